@@ -22,19 +22,29 @@ fn main() -> Result<(), Box<dyn Error>> {
     if std::env::var("PROFILE")? == "debug" {
         println!("cargo:rustc-cfg=sabotage");
     }
-    let mut files: Vec<PathBuf> =
-        fs::read_dir("proto/leasehold/v1")?.map(|entry| entry.map(|e| e.path())).collect::<Result<_, _>>()?;
+    let mut files: Vec<PathBuf> = fs::read_dir("proto/leasehold/v1")?
+        .map(|entry| entry.map(|e| e.path()))
+        .collect::<Result<_, _>>()?;
     files.retain(|path| path.extension().is_some_and(|e| e == "proto"));
     files.sort();
     let mut descriptors = protox::compile(&files, ["proto"])?;
     // The descriptor set feeds the gRPC reflection service.
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is set by cargo")?);
-    fs::write(out.join("descriptors.bin"), prost::Message::encode_to_vec(&descriptors))?;
+    fs::write(
+        out.join("descriptors.bin"),
+        prost::Message::encode_to_vec(&descriptors),
+    )?;
     for (message, field) in KEPT_ENCODED {
-        let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
-        let mut fields = messages.filter(|found| found.name() == message).flat_map(|found| &mut found.field);
-        let found =
-            fields.find(|found| found.name() == field).ok_or("a field of KEPT_ENCODED does not exist")?;
+        let messages = descriptors
+            .file
+            .iter_mut()
+            .flat_map(|file| &mut file.message_type);
+        let mut fields = messages
+            .filter(|found| found.name() == message)
+            .flat_map(|found| &mut found.field);
+        let found = fields
+            .find(|found| found.name() == field)
+            .ok_or("a field of KEPT_ENCODED does not exist")?;
         (found.r#type, found.type_name) = (Some(TYPE_BYTES), None);
     }
     let encoded = KEPT_ENCODED.map(|(message, field)| format!(".leasehold.v1.{message}.{field}"));
@@ -55,7 +65,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.Hello.working_set")
         .boxed(".leasehold.v1.BatchOutcome.unseen")
         .boxed(".leasehold.v1.SessionBatch.handover")
-        .bytes(encoded.iter().map(String::as_str).chain([".leasehold.v1.RaftEntry.payload"]))
+        .bytes(
+            encoded
+                .iter()
+                .map(String::as_str)
+                .chain([".leasehold.v1.RaftEntry.payload"]),
+        )
         // These may contain secrets. `src/redact.rs` has their `Debug` implementations (SEC-07).
         .skip_debug([
             ".leasehold.v1.ReconfigureSecret",
@@ -80,8 +95,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".leasehold.v1.TrafficSample", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.PoolSample", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.Zone", "#[derive(serde::Serialize)]")
-        .field_attribute(".leasehold.v1.Zone.key", "#[serde(skip_serializing_if = \"String::is_empty\")]")
-        .type_attribute(".leasehold.v1.OptionDefinition", "#[derive(serde::Serialize)]")
+        .field_attribute(
+            ".leasehold.v1.Zone.key",
+            "#[serde(skip_serializing_if = \"String::is_empty\")]",
+        )
+        .type_attribute(
+            ".leasehold.v1.OptionDefinition",
+            "#[derive(serde::Serialize)]",
+        )
         .field_attribute(
             ".leasehold.v1.OptionDefinition.enterprise",
             "#[serde(skip_serializing_if = \"Option::is_none\")]",

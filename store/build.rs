@@ -15,15 +15,25 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     // The packages that share this file are at different depths.
     let package = PathBuf::from(env::var("CARGO_MANIFEST_DIR")?);
-    let mut candidates = package.ancestors().map(|directory| directory.join("scripts/build"));
-    let scripts = candidates.find(|path| path.join("rocksdb.sh").exists()).ok_or("rocksdb.sh not found")?;
+    let mut candidates = package
+        .ancestors()
+        .map(|directory| directory.join("scripts/build"));
+    let scripts = candidates
+        .find(|path| path.join("rocksdb.sh").exists())
+        .ok_or("rocksdb.sh not found")?;
     let mut script = Command::new(scripts.join("rocksdb.sh"));
-    let output = script.arg(env::var("PROFILE")?).stderr(Stdio::inherit()).output()?;
+    let output = script
+        .arg(env::var("PROFILE")?)
+        .stderr(Stdio::inherit())
+        .output()?;
     if !output.status.success() {
         return Err("no usable RocksDB: see the messages above".into());
     }
     let library = PathBuf::from(String::from_utf8(output.stdout)?.trim_end());
-    let (directory, name) = library.parent().zip(library.file_name()).ok_or("rocksdb.sh printed no path")?;
+    let (directory, name) = library
+        .parent()
+        .zip(library.file_name())
+        .ok_or("rocksdb.sh printed no path")?;
     println!("cargo:rerun-if-env-changed=PKG_CONFIG_PATH");
     for file in ["rocksdb.sh", "rocksdb-compile.sh", "rocksdb-crc32c.cc"] {
         println!("cargo:rerun-if-changed={}", scripts.join(file).display());

@@ -1,6 +1,9 @@
 //! Checks that the API is backward compatible with each release's `.proto` files in `tests/released`.
 
-#![expect(clippy::disallowed_methods, reason = "this test reads the schema files")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "this test reads the schema files"
+)]
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +15,9 @@ fn api(dir: &Path) -> BTreeSet<String> {
         let text = std::fs::read_to_string(entry.unwrap().path()).unwrap();
         // Format 1 was never released, so its fields may be removed.
         let lines = text.lines().filter(|line| !line.contains("format 1 only"));
-        let code: String = lines.map(|line| line.split("//").next().unwrap().to_owned() + " ").collect();
+        let code: String = lines
+            .map(|line| line.split("//").next().unwrap().to_owned() + " ")
+            .collect();
         let mut scopes: Vec<String> = Vec::new();
         let mut rest = code.as_str();
         while let Some(end) = rest.find([';', '{', '}']) {
@@ -43,9 +48,18 @@ fn api_is_backward_compatible() {
         let dir = release.unwrap().path().join("proto");
         if dir.is_dir() {
             let released = api(&dir);
-            assert!(released.len() > 400, "{}: {} calls, fields and values", dir.display(), released.len());
+            assert!(
+                released.len() > 400,
+                "{}: {} calls, fields and values",
+                dir.display(),
+                released.len()
+            );
             let missing: Vec<&String> = released.difference(&current).collect();
-            assert!(missing.is_empty(), "{}: removed or changed: {missing:#?}", dir.display());
+            assert!(
+                missing.is_empty(),
+                "{}: removed or changed: {missing:#?}",
+                dir.display()
+            );
         }
     }
 }

@@ -3,7 +3,8 @@
 //! converted, and so validated, before use.
 
 use crate::types::{
-    BindingKey, Duid, DuidError, IaKind, Iaid, InvalidName, LinkId, PoolId, Prefix, PrefixError, RangeId,
+    BindingKey, Duid, DuidError, IaKind, Iaid, InvalidName, LinkId, PoolId, Prefix, PrefixError,
+    RangeId,
 };
 use crate::v1;
 
@@ -40,13 +41,18 @@ pub fn required<T>(field: Option<T>, name: &'static str) -> Result<T, ConvertErr
 
 /// Parses exactly 16 bytes as a big-endian address.
 pub fn address(bytes: &[u8], name: &'static str) -> Result<u128, ConvertError> {
-    let bytes: [u8; 16] = bytes.try_into().map_err(|_| ConvertError::AddressLength(name, bytes.len()))?;
+    let bytes: [u8; 16] = bytes
+        .try_into()
+        .map_err(|_| ConvertError::AddressLength(name, bytes.len()))?;
     Ok(u128::from_be_bytes(bytes))
 }
 
 /// Parses a pool's first and last address.
 pub fn pool_bounds(pool: &v1::Pool) -> Result<(u128, u128), ConvertError> {
-    Ok((address(&pool.first, "pool.first")?, address(&pool.last, "pool.last")?))
+    Ok((
+        address(&pool.first, "pool.first")?,
+        address(&pool.last, "pool.last")?,
+    ))
 }
 
 /// Parses an address or prefix.
@@ -54,7 +60,10 @@ pub fn pool_bounds(pool: &v1::Pool) -> Result<(u128, u128), ConvertError> {
 /// # Errors
 /// Fails if the address is not 16 bytes, the length exceeds 128 or host bits are set.
 pub fn prefix(raw: &v1::Prefix) -> Result<Prefix, ConvertError> {
-    Ok(Prefix::new(address(&raw.address, "address")?, raw.length_bits)?)
+    Ok(Prefix::new(
+        address(&raw.address, "address")?,
+        raw.length_bits,
+    )?)
 }
 
 /// Converts an enum to and from the Protobuf enum with the same variant names. The extra "unset" value is an error.
@@ -87,19 +96,28 @@ convert_enum!(IaKind: Na, Pd);
 
 impl From<Prefix> for v1::Prefix {
     fn from(prefix: Prefix) -> Self {
-        Self { address: prefix.bits().to_be_bytes().to_vec(), length_bits: u32::from(prefix.len_bits()) }
+        Self {
+            address: prefix.bits().to_be_bytes().to_vec(),
+            length_bits: u32::from(prefix.len_bits()),
+        }
     }
 }
 
 impl From<RangeId> for v1::RangeId {
     fn from(range: RangeId) -> Self {
-        Self { pool: range.pool.0, slice: range.index }
+        Self {
+            pool: range.pool.0,
+            slice: range.index,
+        }
     }
 }
 
 impl From<&v1::RangeId> for RangeId {
     fn from(raw: &v1::RangeId) -> Self {
-        Self { pool: PoolId(raw.pool), index: raw.slice }
+        Self {
+            pool: PoolId(raw.pool),
+            index: raw.slice,
+        }
     }
 }
 
@@ -129,7 +147,10 @@ impl TryFrom<&v1::BindingKey> for BindingKey {
 
 impl From<(u128, u128)> for v1::AddressSpan {
     fn from((first, last): (u128, u128)) -> Self {
-        Self { first: first.to_be_bytes().to_vec(), last: last.to_be_bytes().to_vec() }
+        Self {
+            first: first.to_be_bytes().to_vec(),
+            last: last.to_be_bytes().to_vec(),
+        }
     }
 }
 
@@ -137,7 +158,10 @@ impl TryFrom<&v1::AddressSpan> for (u128, u128) {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::AddressSpan) -> Result<Self, ConvertError> {
-        let (first, last) = (address(&raw.first, "span.first")?, address(&raw.last, "span.last")?);
+        let (first, last) = (
+            address(&raw.first, "span.first")?,
+            address(&raw.last, "span.last")?,
+        );
         Ok((first.min(last), first.max(last)))
     }
 }

@@ -26,7 +26,11 @@ impl Default for Timing {
 
 impl Timing {
     /// 1000 ppm, 5 s, 1 s: docs/design/safety.md#safety-margin.
-    pub const STANDARD: Self = Self { drift_ppm: 1000, packet_delay_ms: 5000, send_ms: 1000 };
+    pub const STANDARD: Self = Self {
+        drift_ppm: 1000,
+        packet_delay_ms: 5000,
+        send_ms: 1000,
+    };
 
     /// The R4 safety margin for `duration`: packet delay + send delay + drift. Unlimited if `duration` is.
     #[must_use]
@@ -37,7 +41,8 @@ impl Timing {
         if is_off(Mechanism::Margin) {
             return Duration::ZERO;
         }
-        let fixed = Duration::from_millis(u64::from(self.packet_delay_ms) + u64::from(self.send_ms));
+        let fixed =
+            Duration::from_millis(u64::from(self.packet_delay_ms) + u64::from(self.send_ms));
         fixed.saturating_add(self.drift(duration))
     }
 
@@ -54,7 +59,9 @@ impl Timing {
     /// Maximum clock drift over `duration`, rounded up to a millisecond.
     #[must_use]
     pub fn drift(&self, duration: Duration) -> Duration {
-        let parts = duration.as_millis().saturating_mul(u128::from(self.drift_ppm));
+        let parts = duration
+            .as_millis()
+            .saturating_mul(u128::from(self.drift_ppm));
         // Avoid slow 128-bit division, because this runs for every promise.
         Duration::from_millis(match u64::try_from(parts) {
             Ok(parts) => parts.div_ceil(1_000_000),
@@ -80,13 +87,20 @@ impl Default for Timers {
 
 impl Timers {
     /// The values that RFC 9915 section 21.4 recommends.
-    pub const STANDARD: Self = Self { t1_permille: 500, t2_permille: 800 };
+    pub const STANDARD: Self = Self {
+        t1_permille: 500,
+        t2_permille: 800,
+    };
 
     /// Converts configured values, where 0 selects the default.
     #[must_use]
     pub fn from_permille(t1_permille: u32, t2_permille: u32) -> Self {
         let or = |value: u32, default: u16| {
-            if value == 0 { default } else { u16::try_from(value).unwrap_or(1000) }
+            if value == 0 {
+                default
+            } else {
+                u16::try_from(value).unwrap_or(1000)
+            }
         };
         let standard = Self::default();
         Self {
@@ -152,7 +166,11 @@ pub struct Promise {
 /// infinite lifetime must be acknowledged before it is promised (FO-410). The preferred lifetime is capped at the
 /// resulting valid lifetime (FO-407).
 #[must_use]
-pub fn promise(now_at_most: ClusterTime, acked_until: ClusterTime, desired: DesiredLifetimes) -> Promise {
+pub fn promise(
+    now_at_most: ClusterTime,
+    acked_until: ClusterTime,
+    desired: DesiredLifetimes,
+) -> Promise {
     let acknowledged = acked_until.saturating_since(now_at_most);
     let lead = match desired.mclt.finite_secs() {
         Some(secs) => Duration::from_secs(u64::from(secs)),
@@ -174,13 +192,21 @@ pub fn promise(now_at_most: ClusterTime, acked_until: ClusterTime, desired: Desi
     } else {
         now_at_most.after_lifetime(t1) + desired.valid.as_duration()
     };
-    Promise { preferred, valid, valid_until: now_at_most.after_lifetime(valid), ack_until, timers }
+    Promise {
+        preferred,
+        valid,
+        valid_until: now_at_most.after_lifetime(valid),
+        ack_until,
+        timers,
+    }
 }
 
 /// T1 and T2 for a preferred lifetime (SV-208). A Reply with several leases uses the minimum of each.
 #[must_use]
 pub fn t1_t2(preferred: Lifetime, timers: Timers) -> (Lifetime, Lifetime) {
-    let Some(secs) = preferred.finite_secs() else { return (Lifetime::INFINITE, Lifetime::INFINITE) };
+    let Some(secs) = preferred.finite_secs() else {
+        return (Lifetime::INFINITE, Lifetime::INFINITE);
+    };
     let part = |permille: u16| {
         // Multiply first, or tiny lifetimes would round to zero. The product fits in a u64.
         let part = u64::from(secs) * u64::from(permille) / 1000;
@@ -271,7 +297,10 @@ mod tests {
     fn fo_407_preferred_follows_the_granted_valid_lifetime() {
         let p = promise(at(0), ClusterTime::ZERO, desired(86_400, 600));
         assert_eq!(p.preferred, Lifetime::from_wire(600));
-        assert_eq!(t1_t2(p.preferred, p.timers), (Lifetime::from_wire(300), Lifetime::from_wire(480)));
+        assert_eq!(
+            t1_t2(p.preferred, p.timers),
+            (Lifetime::from_wire(300), Lifetime::from_wire(480))
+        );
     }
 
     #[test]
@@ -298,14 +327,23 @@ mod tests {
         assert_eq!(first.valid, Lifetime::from_wire(600));
         assert_eq!(first.ack_until, ClusterTime::NEVER);
         let second = promise(at(1000), ClusterTime::NEVER, d);
-        assert_eq!((second.valid, second.valid_until), (Lifetime::INFINITE, ClusterTime::NEVER));
-        assert_eq!(t1_t2(second.preferred, second.timers), (Lifetime::INFINITE, Lifetime::INFINITE));
+        assert_eq!(
+            (second.valid, second.valid_until),
+            (Lifetime::INFINITE, ClusterTime::NEVER)
+        );
+        assert_eq!(
+            t1_t2(second.preferred, second.timers),
+            (Lifetime::INFINITE, Lifetime::INFINITE)
+        );
     }
 
     #[test]
     fn sv_209_t1_not_above_t2_nor_t2_above_preferred() {
         for (t1_permille, t2_permille) in [(500, 800), (1, 1), (1000, 1000), (333, 334)] {
-            let timers = Timers { t1_permille, t2_permille };
+            let timers = Timers {
+                t1_permille,
+                t2_permille,
+            };
             for secs in [0, 1, 2, 3, 9, 10, 3600, u32::MAX - 1, u32::MAX] {
                 let (t1, t2) = t1_t2(Lifetime::from_wire(secs), timers);
                 assert!(t1 <= t2 && t2 <= Lifetime::from_wire(secs));
@@ -317,12 +355,24 @@ mod tests {
     #[test]
     fn fo_405_ack_until_follows_configured_t1() {
         for t1_permille in [100, 500, 900, 1000] {
-            let timers = Timers { t1_permille, t2_permille: 1000 };
-            let d = DesiredLifetimes { timers, ..desired(3 * 86_400, 3600) };
+            let timers = Timers {
+                t1_permille,
+                t2_permille: 1000,
+            };
+            let d = DesiredLifetimes {
+                timers,
+                ..desired(3 * 86_400, 3600)
+            };
             let first = promise(at(0), ClusterTime::ZERO, d);
             // The lease was shortened, so T1 is capped at half, which leaves time for a Rebind.
             let t1 = u64::from(t1_permille.min(500)) * 3600;
-            assert_eq!(first.timers, Timers { t1_permille: t1_permille.min(500), t2_permille: 800 });
+            assert_eq!(
+                first.timers,
+                Timers {
+                    t1_permille: t1_permille.min(500),
+                    t2_permille: 800
+                }
+            );
             assert_eq!(first.ack_until, at(t1 + 72 * HOUR));
             let second = promise(at(t1), first.ack_until, d);
             assert_eq!(second.valid, d.valid);
@@ -338,10 +388,19 @@ mod tests {
         let day = Duration::from_secs(86_400);
         let hour = Duration::from_secs(3600);
         let expiry = full_expiry(at(0), at(0) + day, ClusterTime::ZERO, hour, &timing);
-        assert_eq!(expiry, at(0) + day + hour + Duration::from_millis(6000 + 90_000));
+        assert_eq!(
+            expiry,
+            at(0) + day + hour + Duration::from_millis(6000 + 90_000)
+        );
         let with_acked = full_expiry(at(0), at(0) + day, at(0) + day + day, hour, &timing);
         assert!(with_acked >= at(0) + day + day + hour);
-        assert_eq!(full_expiry(at(0), ClusterTime::NEVER, at(0), hour, &timing), ClusterTime::NEVER);
-        assert_eq!(full_expiry(at(0), at(0) + day, ClusterTime::NEVER, hour, &timing), ClusterTime::NEVER);
+        assert_eq!(
+            full_expiry(at(0), ClusterTime::NEVER, at(0), hour, &timing),
+            ClusterTime::NEVER
+        );
+        assert_eq!(
+            full_expiry(at(0), at(0) + day, ClusterTime::NEVER, hour, &timing),
+            ClusterTime::NEVER
+        );
     }
 }

@@ -18,7 +18,11 @@ impl v1::ListHostsRequest {
 impl v1::HostResult {
     #[must_use]
     pub fn refused(cause: v1::HostRefusal, refusal: String) -> Self {
-        Self { change: v1::HostChange::Refused.into(), refusal, cause: cause.into() }
+        Self {
+            change: v1::HostChange::Refused.into(),
+            refusal,
+            cause: cause.into(),
+        }
     }
 }
 
@@ -53,9 +57,15 @@ impl v1::NameRow {
     pub fn state(&self) -> v1::UpdateState {
         use v1::UpdateState::{Done, Refused, Taken, Waiting};
         let has = |state: &v1::UpdateState| {
-            self.forward.iter().chain(&self.reverse).any(|update| update.state() == *state)
+            self.forward
+                .iter()
+                .chain(&self.reverse)
+                .any(|update| update.state() == *state)
         };
-        [Refused, Taken, Waiting].into_iter().find(has).unwrap_or(Done)
+        [Refused, Taken, Waiting]
+            .into_iter()
+            .find(has)
+            .unwrap_or(Done)
     }
 }
 

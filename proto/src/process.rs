@@ -29,9 +29,13 @@ impl ProcessInfo {
     #[must_use]
     pub fn sanitized(reported: Option<&Self>) -> Self {
         let Some(reported) = reported else {
-            return Self { version: FIRST_VERSION.to_owned(), ..Self::default() };
+            return Self {
+                version: FIRST_VERSION.to_owned(),
+                ..Self::default()
+            };
         };
-        let truncate = |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
+        let truncate =
+            |text: &str, max| text.chars().filter(|c| !c.is_control()).take(max).collect();
         Self {
             missing_integrations: reported.missing_integrations,
             version: truncate(&reported.version, VERSION_CHARS_MAX),
@@ -50,14 +54,24 @@ impl ProcessInfo {
                 })
                 .collect(),
             activity: reported.activity.as_ref().map(|activity| FrontendActivity {
-                answer_times: activity.answer_times.iter().copied().take(BUCKETS_US.len() + 1).collect(),
+                answer_times: activity
+                    .answer_times
+                    .iter()
+                    .copied()
+                    .take(BUCKETS_US.len() + 1)
+                    .collect(),
                 reserve_pool: truncate(&activity.reserve_pool, POOL_CHARS_MAX),
                 ..*activity
             }),
             unix_ms: reported.unix_ms,
             accepts_signer: reported.accepts_signer,
             authority: truncate(&reported.authority, CA_CHARS_MAX),
-            trusted: reported.trusted.iter().take(CAS_MAX).map(|a| truncate(a, CA_CHARS_MAX)).collect(),
+            trusted: reported
+                .trusted
+                .iter()
+                .take(CAS_MAX)
+                .map(|a| truncate(a, CA_CHARS_MAX))
+                .collect(),
         }
     }
 }
@@ -65,7 +79,10 @@ impl ProcessInfo {
 /// A version's numeric components, for ordering releases.
 #[must_use]
 pub fn release_order(version: &str) -> Vec<u64> {
-    version.split('.').map_while(|part| part.parse().ok()).collect()
+    version
+        .split('.')
+        .map_while(|part| part.parse().ok())
+        .collect()
 }
 
 #[cfg(test)]
@@ -89,13 +106,19 @@ mod tests {
         };
         let sanitized = ProcessInfo::sanitized(Some(&reported));
         let activity = sanitized.activity.unwrap();
-        assert_eq!((activity.answer_times.len(), activity.reserve_pool.len()), (16, 100));
+        assert_eq!(
+            (activity.answer_times.len(), activity.reserve_pool.len()),
+            (16, 100)
+        );
         assert_eq!(
             sanitized.coded_problems,
             vec![Warning::new(WarningCode::Unspecified, "x".repeat(500)); 16]
         );
         assert_eq!(sanitized.trusted, vec!["x".repeat(200); 16]);
-        assert_eq!((sanitized.version, sanitized.problems), ("1".repeat(32), vec!["x".repeat(500); 16]));
+        assert_eq!(
+            (sanitized.version, sanitized.problems),
+            ("1".repeat(32), vec!["x".repeat(500); 16])
+        );
         assert!(release_order(&ProcessInfo::sanitized(None).version) < release_order(VERSION));
         assert!(release_order("0.9.1") < release_order("0.10.0"));
     }

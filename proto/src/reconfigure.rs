@@ -92,7 +92,13 @@ const INCARNATION_MAX: u64 = (1 << 48) - 1;
 /// higher incarnation.
 #[must_use]
 pub fn replay_for_command(incarnation: u16, number: u64, at: ClusterTime) -> u64 {
-    replay(incarnation, number.saturating_mul(COMMAND_STEP_MS).saturating_sub(COMMAND_STEP_MS / 2), at)
+    replay(
+        incarnation,
+        number
+            .saturating_mul(COMMAND_STEP_MS)
+            .saturating_sub(COMMAND_STEP_MS / 2),
+        at,
+    )
 }
 
 /// The replay value of a Reply that carries a key. `at` is the frontend's estimate of cluster time. Clients compare
@@ -103,7 +109,11 @@ pub fn replay_for_command(incarnation: u16, number: u64, at: ClusterTime) -> u64
 /// client then retransmits its Request until the values catch up.
 #[must_use]
 pub fn replay_for_key(incarnation: u16, commands_seen: u64, at: ClusterTime) -> u64 {
-    replay(incarnation, commands_seen.saturating_mul(COMMAND_STEP_MS), at)
+    replay(
+        incarnation,
+        commands_seen.saturating_mul(COMMAND_STEP_MS),
+        at,
+    )
 }
 
 fn replay(incarnation: u16, offset: u64, at: ClusterTime) -> u64 {
@@ -114,7 +124,9 @@ convert_enum!(ReconfigureMessage: Renew, Rebind, InformationRequest);
 
 impl From<&ReconfigureSecret> for v1::ReconfigureSecret {
     fn from(secret: &ReconfigureSecret) -> Self {
-        Self { octets: secret.expose().to_vec() }
+        Self {
+            octets: secret.expose().to_vec(),
+        }
     }
 }
 
@@ -123,7 +135,9 @@ impl TryFrom<&v1::ReconfigureSecret> for ReconfigureSecret {
 
     fn try_from(raw: &v1::ReconfigureSecret) -> Result<Self, ConvertError> {
         let bytes = raw.octets.as_slice().try_into();
-        bytes.map(Self::new).map_err(|_| ConvertError::SecretLength("reconfigure_secret", raw.octets.len()))
+        bytes
+            .map(Self::new)
+            .map_err(|_| ConvertError::SecretLength("reconfigure_secret", raw.octets.len()))
     }
 }
 
@@ -192,8 +206,14 @@ mod tests {
         let before = replay_for_key(1, 6, ahead);
         let command = replay_for_command(1, 7, now);
         let after = replay_for_key(1, 7, behind);
-        assert!(before < command && command < after, "{before} {command} {after}");
-        assert!(replay_for_command(1, 8, now) > command, "two commands within one millisecond");
+        assert!(
+            before < command && command < after,
+            "{before} {command} {after}"
+        );
+        assert!(
+            replay_for_command(1, 8, now) > command,
+            "two commands within one millisecond"
+        );
         assert!(replay_for_key(1, 7, at(5_000_001)) > replay_for_key(1, 7, now));
     }
 
@@ -206,6 +226,9 @@ mod tests {
     #[test]
     fn sec_07_the_secret_is_not_shown() {
         let shown = format!("{:?}", ReconfigureSecret::new([0xab; 32]));
-        assert!(!shown.to_lowercase().contains("ab, ab") && !shown.contains("171"), "{shown}");
+        assert!(
+            !shown.to_lowercase().contains("ab, ab") && !shown.contains("171"),
+            "{shown}"
+        );
     }
 }

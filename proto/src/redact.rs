@@ -5,7 +5,11 @@ use std::fmt;
 
 impl fmt::Debug for v1::ReconfigureSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ReconfigureSecret({} octets, not shown)", self.octets.len())
+        write!(
+            f,
+            "ReconfigureSecret({} octets, not shown)",
+            self.octets.len()
+        )
     }
 }
 
@@ -46,13 +50,23 @@ impl fmt::Debug for v1::RaftEntry {
 
 impl fmt::Debug for v1::RaftSnapshotChunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RaftSnapshotChunk({}, {} octets)", self.number, self.body.len())
+        write!(
+            f,
+            "RaftSnapshotChunk({}, {} octets)",
+            self.number,
+            self.body.len()
+        )
     }
 }
 
 impl fmt::Debug for v1::RaftSnapshotRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RaftSnapshotRow({:02x?}, {} octets)", self.key, self.value.len())
+        write!(
+            f,
+            "RaftSnapshotRow({:02x?}, {} octets)",
+            self.key,
+            self.value.len()
+        )
     }
 }
 
@@ -63,12 +77,36 @@ mod tests {
     #[test]
     fn sec_07_no_generated_type_shows_the_secret() {
         let bytes = vec![0xab; 32];
-        let secret = || Some(v1::ReconfigureSecret { octets: bytes.clone() });
-        let row = v1::OldRow { key: vec![1], value: bytes.clone() };
+        let secret = || {
+            Some(v1::ReconfigureSecret {
+                octets: bytes.clone(),
+            })
+        };
+        let row = v1::OldRow {
+            key: vec![1],
+            value: bytes.clone(),
+        };
         let shown = [
-            format!("{:?}", v1::ClusterRow { reconfigure_secret: secret(), ..Default::default() }),
-            format!("{:?}", v1::Welcome { reconfigure_secret: secret(), ..Default::default() }),
-            format!("{:?}", v1::Command { body: secret().map(v1::command::Body::KeepSecret) }),
+            format!(
+                "{:?}",
+                v1::ClusterRow {
+                    reconfigure_secret: secret(),
+                    ..Default::default()
+                }
+            ),
+            format!(
+                "{:?}",
+                v1::Welcome {
+                    reconfigure_secret: secret(),
+                    ..Default::default()
+                }
+            ),
+            format!(
+                "{:?}",
+                v1::Command {
+                    body: secret().map(v1::command::Body::KeepSecret)
+                }
+            ),
             format!(
                 "{:?}",
                 v1::StoreEvent {
@@ -77,9 +115,27 @@ mod tests {
                     body: secret().map(v1::store_event::Body::ReconfigureSecret)
                 }
             ),
-            format!("{:?}", v1::RestoreRows { rows: vec![row], first: true }),
-            format!("{:?}", v1::RaftSnapshotRow { key: vec![1], value: bytes.clone() }),
-            format!("{:?}", v1::RaftSnapshotChunk { body: bytes.clone(), ..Default::default() }),
+            format!(
+                "{:?}",
+                v1::RestoreRows {
+                    rows: vec![row],
+                    first: true
+                }
+            ),
+            format!(
+                "{:?}",
+                v1::RaftSnapshotRow {
+                    key: vec![1],
+                    value: bytes.clone()
+                }
+            ),
+            format!(
+                "{:?}",
+                v1::RaftSnapshotChunk {
+                    body: bytes.clone(),
+                    ..Default::default()
+                }
+            ),
             format!(
                 "{:?}",
                 v1::RaftEntry {
@@ -89,7 +145,10 @@ mod tests {
             ),
         ];
         for text in shown {
-            assert!(!text.contains("171") && !text.contains("ab, ab") && !text.contains("\\xab"), "{text}");
+            assert!(
+                !text.contains("171") && !text.contains("ab, ab") && !text.contains("\\xab"),
+                "{text}"
+            );
         }
     }
 }

@@ -97,7 +97,13 @@ impl TryFrom<&v1::Registration> for Registration {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::Registration) -> Result<Self, ConvertError> {
-        let RegistrationUpdate { address, link, duid, valid_until, extra } = raw.try_into()?;
+        let RegistrationUpdate {
+            address,
+            link,
+            duid,
+            valid_until,
+            extra,
+        } = raw.try_into()?;
         Ok(Self {
             address,
             link,

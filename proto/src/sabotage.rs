@@ -128,7 +128,11 @@ mod switch {
 
     /// Switches these mechanisms off for this thread, and all others on.
     pub fn switch_off(mechanisms: &[Mechanism]) {
-        OFF.set(mechanisms.iter().fold(0, |off, mechanism| off | bit(*mechanism)));
+        OFF.set(
+            mechanisms
+                .iter()
+                .fold(0, |off, mechanism| off | bit(*mechanism)),
+        );
     }
 
     #[must_use]
@@ -158,5 +162,8 @@ pub const fn is_off(_mechanism: Mechanism) -> bool {
 /// Panics if `mechanisms` is not empty.
 #[cfg(not(sabotage))]
 pub fn switch_off(mechanisms: &[Mechanism]) {
-    assert!(mechanisms.is_empty(), "a release build cannot switch mechanisms off");
+    assert!(
+        mechanisms.is_empty(),
+        "a release build cannot switch mechanisms off"
+    );
 }

@@ -30,7 +30,10 @@ pub struct ShardedTable<T> {
 
 impl<T> Default for ShardedTable<T> {
     fn default() -> Self {
-        Self { shards: Vec::new(), len: 0 }
+        Self {
+            shards: Vec::new(),
+            len: 0,
+        }
     }
 }
 
@@ -39,7 +42,12 @@ impl<T> ShardedTable<T> {
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
         let shards = if capacity == 0 { 0 } else { SHARDS };
-        Self { shards: (0..shards).map(|_| HashTable::with_capacity(capacity / SHARDS)).collect(), len: 0 }
+        Self {
+            shards: (0..shards)
+                .map(|_| HashTable::with_capacity(capacity / SHARDS))
+                .collect(),
+            len: 0,
+        }
     }
 
     #[must_use]
@@ -60,7 +68,10 @@ impl<T> ShardedTable<T> {
     /// Every entry with this hash, in arbitrary order, and possibly others.
     #[inline]
     pub fn candidates(&self, hash: u64) -> impl Iterator<Item = &T> {
-        self.shards.get(shard_of(hash)).into_iter().flat_map(move |shard| shard.iter_hash(hash))
+        self.shards
+            .get(shard_of(hash))
+            .into_iter()
+            .flat_map(move |shard| shard.iter_hash(hash))
     }
 
     /// Adds an entry without looking for an equal one.
@@ -97,7 +108,12 @@ impl<T> ShardedTable<T> {
 
     #[inline]
     pub fn remove(&mut self, hash: u64, matches: impl FnMut(&T) -> bool) -> Option<T> {
-        let (entry, _) = self.shards.get_mut(shard_of(hash))?.find_entry(hash, matches).ok()?.remove();
+        let (entry, _) = self
+            .shards
+            .get_mut(shard_of(hash))?
+            .find_entry(hash, matches)
+            .ok()?
+            .remove();
         self.len -= 1;
         Some(entry)
     }
@@ -138,7 +154,10 @@ mod tests {
             let matches = |entry: &(u32, u32)| entry.0 == key;
             let old = model.remove_entry(&key);
             assert_eq!(table.find(hash(key), matches), old.as_ref());
-            assert_eq!(table.candidates(hash(key)).find(|entry| matches(entry)), old.as_ref());
+            assert_eq!(
+                table.candidates(hash(key)).find(|entry| matches(entry)),
+                old.as_ref()
+            );
             let new = (step % 3 != 0).then_some((key, step));
             model.extend(new);
             match (step % 2, old, new) {
@@ -155,6 +174,11 @@ mod tests {
             }
             assert_eq!(table.len(), model.len());
         }
-        assert!(table.shards.iter().all(|shard| shard.len() < 3 * table.len() / SHARDS));
+        assert!(
+            table
+                .shards
+                .iter()
+                .all(|shard| shard.len() < 3 * table.len() / SHARDS)
+        );
     }
 }

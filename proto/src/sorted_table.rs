@@ -27,7 +27,10 @@ pub struct SortedTable<T: Keyed> {
 
 impl<T: Keyed> Default for SortedTable<T> {
     fn default() -> Self {
-        Self { leaves: BTreeMap::new(), len: 0 }
+        Self {
+            leaves: BTreeMap::new(),
+            len: 0,
+        }
     }
 }
 
@@ -91,7 +94,11 @@ impl<T: Keyed> SortedTable<T> {
     pub fn insert(&mut self, record: T) -> Option<T> {
         let Some((_, leaf)) = self.leaves.range_mut(up_to(record.key())).next_back() else {
             // The record comes first, so the first leaf needs a new key.
-            let mut leaf = self.leaves.pop_first().map(|(_, leaf)| leaf).unwrap_or_default();
+            let mut leaf = self
+                .leaves
+                .pop_first()
+                .map(|(_, leaf)| leaf)
+                .unwrap_or_default();
             self.len += 1;
             let upper = insert_at(&mut leaf, 0, record);
             self.add_leaf(leaf);
@@ -130,7 +137,11 @@ impl<T: Keyed> SortedTable<T> {
 
     /// Like [`SortedTable::insert`], but much faster if the record comes last, as it does while rows are loaded.
     pub fn append(&mut self, record: T) -> Option<T> {
-        if self.iter().next_back().is_some_and(|last| last.key() >= record.key()) {
+        if self
+            .iter()
+            .next_back()
+            .is_some_and(|last| last.key() >= record.key())
+        {
             return self.insert(record);
         }
         self.len += 1;
@@ -199,9 +210,22 @@ mod tests {
             assert_eq!((new.map(|record| record.1), table.len()), (old, map.len()));
             let probe = u16::try_from((random >> 12) % 710).unwrap();
             assert_eq!(table.get(&probe).map(|record| &record.1), map.get(&probe));
-            for start in [Bound::Included(&probe), Bound::Excluded(&probe), Bound::Unbounded] {
-                let expected = map.range((start, Bound::Unbounded)).map(|(key, value)| (*key, *value));
-                assert!(table.iter_from(start).copied().take(40).eq(expected.take(40)), "step {step}");
+            for start in [
+                Bound::Included(&probe),
+                Bound::Excluded(&probe),
+                Bound::Unbounded,
+            ] {
+                let expected = map
+                    .range((start, Bound::Unbounded))
+                    .map(|(key, value)| (*key, *value));
+                assert!(
+                    table
+                        .iter_from(start)
+                        .copied()
+                        .take(40)
+                        .eq(expected.take(40)),
+                    "step {step}"
+                );
             }
         }
         assert!(table.iter().copied().eq(map));
@@ -216,7 +240,10 @@ mod tests {
                 table.insert((order(n), 0));
             }
             let capacity: usize = table.leaves.values().map(Vec::capacity).sum();
-            assert!(capacity < 12_000 && table.leaves.len() <= 10_000 / 16, "{capacity}");
+            assert!(
+                capacity < 12_000 && table.leaves.len() <= 10_000 / 16,
+                "{capacity}"
+            );
         }
     }
 }

@@ -50,7 +50,10 @@ impl Add<Duration> for ClusterTime {
 
     /// Saturates at `NEVER`.
     fn add(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
+        Self(
+            self.0
+                .saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
@@ -90,7 +93,10 @@ impl Add<Duration> for LocalTime {
 
     /// Saturates at `NEVER`.
     fn add(self, duration: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
+        Self(
+            self.0
+                .saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
@@ -99,7 +105,10 @@ impl Sub<Duration> for LocalTime {
 
     /// Saturates at the origin.
     fn sub(self, duration: Duration) -> Self {
-        Self(self.0.saturating_sub(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
+        Self(
+            self.0
+                .saturating_sub(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)),
+        )
     }
 }
 
@@ -132,13 +141,21 @@ impl Lifetime {
         if duration == Duration::MAX {
             return Self::INFINITE;
         }
-        Self(u32::try_from(duration.as_secs()).unwrap_or(u32::MAX).min(Self::FINITE_MAX.0))
+        Self(
+            u32::try_from(duration.as_secs())
+                .unwrap_or(u32::MAX)
+                .min(Self::FINITE_MAX.0),
+        )
     }
 
     /// Seconds, or `None` if infinite.
     #[must_use]
     pub const fn finite_secs(self) -> Option<u32> {
-        if self.0 == u32::MAX { None } else { Some(self.0) }
+        if self.0 == u32::MAX {
+            None
+        } else {
+            Some(self.0)
+        }
     }
 
     /// Infinity maps to `Duration::MAX`.
@@ -163,10 +180,20 @@ impl fmt::Debug for Lifetime {
 /// Formats milliseconds in the two largest units, as in `1h 3m`.
 #[must_use]
 pub fn format_millis(ms: u64) -> String {
-    const UNITS: [(&str, u64); 4] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-    let Some(at) = UNITS.iter().position(|(_, factor)| ms >= *factor) else { return format!("{ms}ms") };
+    const UNITS: [(&str, u64); 4] = [
+        ("d", 86_400_000),
+        ("h", 3_600_000),
+        ("m", 60_000),
+        ("s", 1_000),
+    ];
+    let Some(at) = UNITS.iter().position(|(_, factor)| ms >= *factor) else {
+        return format!("{ms}ms");
+    };
     let (unit, factor) = UNITS[at];
-    let rest = UNITS.get(at + 1).map(|(unit, smaller)| (unit, ms % factor / smaller)).filter(|(_, n)| *n > 0);
+    let rest = UNITS
+        .get(at + 1)
+        .map(|(unit, smaller)| (unit, ms % factor / smaller))
+        .filter(|(_, n)| *n > 0);
     let head = format!("{}{unit}", ms / factor);
     rest.map_or_else(|| head.clone(), |(unit, n)| format!("{head} {n}{unit}"))
 }
@@ -191,10 +218,25 @@ mod tests {
 
     #[test]
     fn infinity_stays_infinity() {
-        assert_eq!(ClusterTime::from_millis(5).after_lifetime(Lifetime::INFINITE), ClusterTime::NEVER);
-        assert_eq!(ClusterTime::NEVER.saturating_since(ClusterTime::ZERO), Duration::MAX);
-        assert_eq!(Lifetime::from_duration_floor(Duration::MAX), Lifetime::INFINITE);
-        assert_eq!(Lifetime::from_duration_floor(Duration::from_secs(u64::MAX / 2)), Lifetime::FINITE_MAX);
-        assert_eq!(Lifetime::from_duration_floor(Duration::from_millis(1999)), Lifetime::from_wire(1));
+        assert_eq!(
+            ClusterTime::from_millis(5).after_lifetime(Lifetime::INFINITE),
+            ClusterTime::NEVER
+        );
+        assert_eq!(
+            ClusterTime::NEVER.saturating_since(ClusterTime::ZERO),
+            Duration::MAX
+        );
+        assert_eq!(
+            Lifetime::from_duration_floor(Duration::MAX),
+            Lifetime::INFINITE
+        );
+        assert_eq!(
+            Lifetime::from_duration_floor(Duration::from_secs(u64::MAX / 2)),
+            Lifetime::FINITE_MAX
+        );
+        assert_eq!(
+            Lifetime::from_duration_floor(Duration::from_millis(1999)),
+            Lifetime::from_wire(1)
+        );
     }
 }

@@ -58,7 +58,9 @@ impl From<&TracedClient> for v1::TracedClient {
             TracedClient::LinkLayer(bytes) => Client::LinkLayer(bytes.clone()),
             TracedClient::Peer(bits) => Client::Peer(bits.to_be_bytes().to_vec()),
         };
-        Self { client: Some(client) }
+        Self {
+            client: Some(client),
+        }
     }
 }
 
@@ -72,7 +74,10 @@ impl TryFrom<&v1::TracedClient> for TracedClient {
                 Self::LinkLayer(bytes.clone())
             }
             Client::LinkLayer(bytes) => {
-                return Err(ConvertError::LinkLayerLength { len: bytes.len(), max: LINK_LAYER_LEN_MAX });
+                return Err(ConvertError::LinkLayerLength {
+                    len: bytes.len(),
+                    max: LINK_LAYER_LEN_MAX,
+                });
             }
             Client::Peer(bytes) => Self::Peer(address(bytes, "peer")?),
         })
@@ -81,7 +86,10 @@ impl TryFrom<&v1::TracedClient> for TracedClient {
 
 impl From<&TraceFilter> for v1::TraceFilter {
     fn from(filter: &TraceFilter) -> Self {
-        Self { id: filter.id, client: Some((&filter.client).into()) }
+        Self {
+            id: filter.id,
+            client: Some((&filter.client).into()),
+        }
     }
 }
 
@@ -89,7 +97,10 @@ impl TryFrom<&v1::TraceFilter> for TraceFilter {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::TraceFilter) -> Result<Self, ConvertError> {
-        Ok(Self { id: raw.id, client: required(raw.client.as_ref(), "client")?.try_into()? })
+        Ok(Self {
+            id: raw.id,
+            client: required(raw.client.as_ref(), "client")?.try_into()?,
+        })
     }
 }
 
@@ -105,7 +116,10 @@ mod tests {
             TracedClient::Peer(7),
         ] {
             let filter = TraceFilter { id: 3, client };
-            assert_eq!(TraceFilter::try_from(&v1::TraceFilter::from(&filter)), Ok(filter));
+            assert_eq!(
+                TraceFilter::try_from(&v1::TraceFilter::from(&filter)),
+                Ok(filter)
+            );
         }
         let refused = |client| TracedClient::try_from(&v1::TracedClient { client }).is_err();
         assert!(refused(None));

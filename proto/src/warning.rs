@@ -28,20 +28,34 @@ impl Warning {
     /// A warning without a subject.
     #[must_use]
     pub fn new(code: WarningCode, text: String) -> Self {
-        Self { code: code.into(), subject: String::new(), text }
+        Self {
+            code: code.into(),
+            subject: String::new(),
+            text,
+        }
     }
 
     /// The warnings in a message: `coded` if the sender supports codes, otherwise its `texts`, classified here.
     pub fn received(coded: &[Self], texts: &[String]) -> impl Iterator<Item = Self> {
         let uncoded = if coded.is_empty() { texts } else { &[] };
-        coded.iter().cloned().chain(uncoded.iter().map(|text| Self::from_released(text)))
+        coded
+            .iter()
+            .cloned()
+            .chain(uncoded.iter().map(|text| Self::from_released(text)))
     }
 
     fn from_released(text: &str) -> Self {
-        let known = RELEASED_PHRASES.iter().find(|(phrase, _)| text.contains(phrase));
+        let known = RELEASED_PHRASES
+            .iter()
+            .find(|(phrase, _)| text.contains(phrase));
         let code = known.map_or(WarningCode::Unspecified, |(_, code)| *code);
-        let pool = text.strip_prefix("pool ").and_then(|rest| rest.split_once(" is full"));
-        Self { subject: pool.unwrap_or_default().0.to_owned(), ..Self::new(code, text.to_owned()) }
+        let pool = text
+            .strip_prefix("pool ")
+            .and_then(|rest| rest.split_once(" is full"));
+        Self {
+            subject: pool.unwrap_or_default().0.to_owned(),
+            ..Self::new(code, text.to_owned())
+        }
     }
 }
 
@@ -60,7 +74,10 @@ mod tests {
         .map(str::to_owned);
         let classified: Vec<_> = Warning::received(&[], &texts).collect();
         assert_eq!(
-            classified.iter().map(|warning| (warning.code(), &*warning.subject)).collect::<Vec<_>>(),
+            classified
+                .iter()
+                .map(|warning| (warning.code(), &*warning.subject))
+                .collect::<Vec<_>>(),
             [
                 (WarningCode::PoolFull, "history"),
                 (WarningCode::NodesUnreachable, ""),
@@ -69,6 +86,9 @@ mod tests {
             ]
         );
         let coded = [Warning::new(WarningCode::DiskSlow, texts[0].clone())];
-        assert_eq!(Warning::received(&coded, &texts[..1]).collect::<Vec<_>>(), coded);
+        assert_eq!(
+            Warning::received(&coded, &texts[..1]).collect::<Vec<_>>(),
+            coded
+        );
     }
 }

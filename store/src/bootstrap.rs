@@ -9,7 +9,9 @@ use data_encoding::HEXLOWER;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, OldRows, Outcome, RestoreOptions};
+use leasehold_store_core::machine::{
+    Bootstrap, Command, CommandBatch, OldRows, Outcome, RestoreOptions,
+};
 use leasehold_store_formats::export::{Export, ExportError};
 use leasehold_store_raft::{Formation, NodeAddress, RaftNode};
 use prost::Message;
@@ -35,9 +37,15 @@ pub(crate) enum BootstrapError {
 
 /// Determines the cluster that this node may bootstrap. If it has a new plan, its data is moved aside. Blocks.
 pub(crate) fn formation(config: &StoreConfig) -> Result<Formation, StartError> {
-    if let Some(plan) = Plans::new(&config.data_dir).activate(&config.limits).map_err(StartError::Plan)? {
+    if let Some(plan) = Plans::new(&config.data_dir)
+        .activate(&config.limits)
+        .map_err(StartError::Plan)?
+    {
         let digest = HEXLOWER.encode(&Sha256::digest(plan.encode_to_vec())[..8]);
-        let members = plan.members.into_iter().map(|m| NodeAddress { name: m.name, address: m.address });
+        let members = plan.members.into_iter().map(|m| NodeAddress {
+            name: m.name,
+            address: m.address,
+        });
         return Ok(Formation::Planned {
             plan: format!("has recovery plan {digest}"),
             incarnation: plan.incarnation,
@@ -69,20 +77,30 @@ fn restore_formation(config: &StoreConfig, from: &RestoreFrom) -> Result<Formati
         );
         return Ok(Formation::JoinOnly { advice });
     }
-    Ok(Formation::Listed { plan: from.describe(&fingerprint) })
+    Ok(Formation::Listed {
+        plan: from.describe(&fingerprint),
+    })
 }
 
-pub(crate) async fn bootstrap(node: &RaftNode<Replica>, config: &StoreConfig) -> Result<(), BootstrapError> {
+pub(crate) async fn bootstrap(
+    node: &RaftNode<Replica>,
+    config: &StoreConfig,
+) -> Result<(), BootstrapError> {
     let plans = Plans::new(&config.data_dir);
     let v1::SavedPlan { plan, call } = plans.active().map_err(unusable)?.unwrap_or_default();
     let is_restoring = lock(node.replica()).machine.is_restoring();
-    let is_first_start = config.bootstrap_until_unix_secs.is_some() && !first_start::had_cluster(config);
+    let is_first_start =
+        config.bootstrap_until_unix_secs.is_some() && !first_start::had_cluster(config);
     let cluster_id = ClusterId::from_random(random_bytes()?).0;
-    let empty = v1::RecoveryPlan { cluster_id, incarnation: 1, ..Default::default() };
+    let empty = v1::RecoveryPlan {
+        cluster_id,
+        incarnation: 1,
+        ..Default::default()
+    };
     let (plan, export) = match (plan, &config.restore) {
         (Some(plan), _) => {
-            let export =
-                export_of(&plan).map(|digest| read_export(&plans.export_file(digest), &config.cluster));
+            let export = export_of(&plan)
+                .map(|digest| read_export(&plans.export_file(digest), &config.cluster));
             (plan, export.transpose().map_err(unusable)?)
         }
         (None, Some(from)) => {
@@ -90,8 +108,16 @@ pub(crate) async fn bootstrap(node: &RaftNode<Replica>, config: &StoreConfig) ->
             if !config.bootstrap {
                 from.mark_used(&fingerprint(&export)).map_err(unusable)?;
             }
-            let RestoreFrom { same_network, without_waiting, .. } = *from;
-            let restore = Some(v1::PlanRestore { same_network, without_waiting, ..Default::default() });
+            let RestoreFrom {
+                same_network,
+                without_waiting,
+                ..
+            } = *from;
+            let restore = Some(v1::PlanRestore {
+                same_network,
+                without_waiting,
+                ..Default::default()
+            });
             (v1::RecoveryPlan { restore, ..empty }, Some(export))
         }
         // The time limit applied when the nodes formed the cluster.
@@ -104,12 +130,24 @@ pub(crate) async fn bootstrap(node: &RaftNode<Replica>, config: &StoreConfig) ->
             ));
         }
     };
-    let params = parameters(&config.cluster, &plan, export.as_ref().map(|export| &export.header))?;
+    let params = parameters(
+        &config.cluster,
+        &plan,
+        export.as_ref().map(|export| &export.header),
+    )?;
     let incarnation = params.incarnation;
     let rows = export.map(|Export { rows, .. }| rows).unwrap_or_default();
     let total = rows.len();
     for (index, rows) in chunks(rows).into_iter().enumerate() {
-        match propose(node, Command::RestoreRows { first: index == 0, rows: OldRows(rows) }).await {
+        match propose(
+            node,
+            Command::RestoreRows {
+                first: index == 0,
+                rows: OldRows(rows),
+            },
+        )
+        .await
+        {
             Some(Outcome::RowsStaged) => {}
             Some(Outcome::RowRefused(detail)) => return Err(unusable(detail)),
             _ => return Err(BootstrapError::Retry),
@@ -124,7 +162,9 @@ pub(crate) async fn bootstrap(node: &RaftNode<Replica>, config: &StoreConfig) ->
     }
     match plan.restore {
         Some(restore) => log_restored(&replica, total, incarnation, restore.without_waiting),
-        None => tracing::info!(event = "cluster_founded", cluster = %config.cluster, "cluster bootstrapped"),
+        None => {
+            tracing::info!(event = "cluster_founded", cluster = %config.cluster, "cluster bootstrapped")
+        }
     }
     Ok(())
 }
@@ -136,7 +176,9 @@ fn unusable(why: impl Display) -> BootstrapError {
 fn random_bytes<const N: usize>() -> Result<[u8; N], BootstrapError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|error| {
-        BootstrapError::Fatal(format!("cannot get random numbers to bootstrap the cluster: {error}"))
+        BootstrapError::Fatal(format!(
+            "cannot get random numbers to bootstrap the cluster: {error}"
+        ))
     })?;
     Ok(bytes)
 }
@@ -146,9 +188,12 @@ fn parameters(
     plan: &v1::RecoveryPlan,
     header: Option<&v1::ExportHeader>,
 ) -> Result<Bootstrap, BootstrapError> {
-    let seed =
-        header.map_or(Ok(random_bytes()?), |old| <[u8; 16]>::try_from(old.server_duid_seed.as_slice()));
-    let incarnation = header.map_or(0, |old| old.incarnation.saturating_add(1)).max(plan.incarnation);
+    let seed = header.map_or(Ok(random_bytes()?), |old| {
+        <[u8; 16]>::try_from(old.server_duid_seed.as_slice())
+    });
+    let incarnation = header
+        .map_or(0, |old| old.incarnation.saturating_add(1))
+        .max(plan.incarnation);
     let (Ok(server_duid_seed), Ok(incarnation)) = (seed, u16::try_from(incarnation)) else {
         return Err(unusable("invalid header; use another node's export"));
     };
@@ -158,15 +203,31 @@ fn parameters(
         ahead_seed: None,
         age: header.and_then(|old| old.age(clock::unix_ms())),
         trust_renewals: restore.trust_renewals || restore.without_waiting,
-        predecessors: restore.predecessors.iter().copied().map(ClusterId).collect(),
+        predecessors: restore
+            .predecessors
+            .iter()
+            .copied()
+            .map(ClusterId)
+            .collect(),
     });
     let id = ClusterId(plan.cluster_id);
-    Ok(Bootstrap { id, cluster: cluster.to_owned(), incarnation, server_duid_seed, restored })
+    Ok(Bootstrap {
+        id,
+        cluster: cluster.to_owned(),
+        incarnation,
+        server_duid_seed,
+        restored,
+    })
 }
 
 fn log_restored(replica: &Replica, total: usize, incarnation: u16, without_waiting: bool) {
     let not_held: Vec<&str> = replica.machine.pools_not_held().collect();
-    let held_until = replica.machine.held_pools().into_values().max().unwrap_or_default();
+    let held_until = replica
+        .machine
+        .held_pools()
+        .into_values()
+        .max()
+        .unwrap_or_default();
     let held_for = held_until.saturating_since(replica.machine.time());
     if without_waiting {
         // Log reference: The cluster was restored with `--without-waiting`, so an address may be assigned twice.

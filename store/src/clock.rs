@@ -8,13 +8,17 @@ use nix::time::{ClockId, clock_gettime};
 
 /// The current monotonic time, or zero if the clock is unsupported (before Linux 2.6.39).
 pub(crate) fn now() -> LocalTime {
-    let elapsed = clock_gettime(ClockId::CLOCK_BOOTTIME).map(Duration::from).unwrap_or_default();
+    let elapsed = clock_gettime(ClockId::CLOCK_BOOTTIME)
+        .map(Duration::from)
+        .unwrap_or_default();
     LocalTime::ZERO + elapsed
 }
 
 /// Wall-clock time, in milliseconds since the Unix epoch.
 pub(crate) fn unix_ms() -> u64 {
-    let elapsed = clock_gettime(ClockId::CLOCK_REALTIME).map(Duration::from).unwrap_or_default();
+    let elapsed = clock_gettime(ClockId::CLOCK_REALTIME)
+        .map(Duration::from)
+        .unwrap_or_default();
     u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX)
 }
 

@@ -115,9 +115,17 @@ impl StartError {
             io::ErrorKind::PermissionDenied => {
                 "ports below 1024 need CAP_NET_BIND_SERVICE: choose a higher one for `listen`"
             }
-            _ => return Self::Listen { address, detail: error.to_string() },
+            _ => {
+                return Self::Listen {
+                    address,
+                    detail: error.to_string(),
+                };
+            }
         };
-        Self::Listen { address, detail: remedy.to_owned() }
+        Self::Listen {
+            address,
+            detail: remedy.to_owned(),
+        }
     }
 }
 
@@ -126,13 +134,28 @@ impl StoreConfig {
     pub(crate) fn raft(&self, formation: Formation) -> NodeConfig {
         let members = self.nodes.iter().map(|node| {
             let own = node.name == self.name;
-            let address = if own { self.advertise.clone() } else { node.address.clone() };
-            NodeAddress { name: node.name.clone(), address }
+            let address = if own {
+                self.advertise.clone()
+            } else {
+                node.address.clone()
+            };
+            NodeAddress {
+                name: node.name.clone(),
+                address,
+            }
         });
-        let mut config = NodeConfig::new(&self.cluster, &self.name, members.collect(), self.data_dir.clone());
+        let mut config = NodeConfig::new(
+            &self.cluster,
+            &self.name,
+            members.collect(),
+            self.data_dir.clone(),
+        );
         if let Formation::Planned { members, .. } = &formation {
-            let is_unlisted = |member: &&NodeAddress| self.nodes.iter().all(|node| node.name != member.name);
-            config.members.extend(members.iter().filter(is_unlisted).cloned());
+            let is_unlisted =
+                |member: &&NodeAddress| self.nodes.iter().all(|node| node.name != member.name);
+            config
+                .members
+                .extend(members.iter().filter(is_unlisted).cloned());
         }
         config.formation = formation;
         config.timing = self.timing;
@@ -143,7 +166,9 @@ impl StoreConfig {
 
     /// Validates the DNS key file, if one is configured.
     pub fn check_dns_keys(&self) -> Result<(), KeysError> {
-        self.dns_keys.as_deref().map_or(Ok(()), |file| Keys::read(file).map(drop))
+        self.dns_keys
+            .as_deref()
+            .map_or(Ok(()), |file| Keys::read(file).map(drop))
     }
 
     /// Opens the certificates, and checks that they belong to this node.
@@ -151,9 +176,10 @@ impl StoreConfig {
         let wanted = Identity::new(self.cluster.clone(), Role::Store, self.name.clone())?;
         let security = self.security.open()?;
         match security.identity() {
-            Some(found) if found != wanted => {
-                Err(StartError::WrongCertificate { wanted: wanted.to_string(), found: found.to_string() })
-            }
+            Some(found) if found != wanted => Err(StartError::WrongCertificate {
+                wanted: wanted.to_string(),
+                found: found.to_string(),
+            }),
             _ => Ok(security),
         }
     }

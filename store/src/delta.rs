@@ -31,7 +31,11 @@ impl Writer<'_> {
     pub(crate) fn bytes(&mut self, old: &[u8], new: &[u8]) {
         let words = old.as_chunks::<8>().0.iter().zip(new.as_chunks::<8>().0);
         let mut common = 8 * words.take_while(|(old, new)| old == new).count();
-        common += old[common..].iter().zip(&new[common..]).take_while(|(old, new)| old == new).count();
+        common += old[common..]
+            .iter()
+            .zip(&new[common..])
+            .take_while(|(old, new)| old == new)
+            .count();
         if common == old.len() && common == new.len() {
             return self.0.push(0);
         }
@@ -50,12 +54,16 @@ impl Reader<'_> {
     }
 
     pub(crate) fn numbers(&mut self, fields: &mut [u64]) -> Option<()> {
-        fields.iter_mut().try_for_each(|field| self.varint().map(|bits| *field ^= bits))
+        fields
+            .iter_mut()
+            .try_for_each(|field| self.varint().map(|bits| *field ^= bits))
     }
 
     pub(crate) fn bytes(&mut self, field: &mut Vec<u8>) -> Option<()> {
         if let Some(common) = self.varint()?.checked_sub(1) {
-            let common = usize::try_from(common).ok().filter(|common| *common <= field.len())?;
+            let common = usize::try_from(common)
+                .ok()
+                .filter(|common| *common <= field.len())?;
             let len = usize::try_from(self.varint()?).ok()?;
             field.truncate(common);
             field.extend_from_slice(self.0.split_off(..len)?);

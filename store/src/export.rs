@@ -28,7 +28,11 @@ pub enum OfflineError {
 }
 
 /// Exports a stopped node's state. A failure leaves no partial file at `to`.
-pub fn export(data_dir: &Path, limits: &DiskLimits, to: &Path) -> Result<ExportReport, OfflineError> {
+pub fn export(
+    data_dir: &Path,
+    limits: &DiskLimits,
+    to: &Path,
+) -> Result<ExportReport, OfflineError> {
     let (export, report) = replay(offline::read(data_dir, limits)?, data_dir)?;
     refuse_older(&export.header, to)?;
     write(&export, to)?;
@@ -44,9 +48,13 @@ pub(crate) fn replay(
     let mut machine = Machine::from_rows(&mut node.rows.into_iter()).map_err(ExportError::from)?;
     let applied = machine.applied().0;
     for (index, payload) in node.entries.iter().filter(|(index, _)| *index > applied) {
-        machine.apply(LogIndex(*index), &CommandBatch::decode(payload).map_err(ExportError::from)?);
+        machine.apply(
+            LogIndex(*index),
+            &CommandBatch::decode(payload).map_err(ExportError::from)?,
+        );
     }
-    let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n)) else {
+    let Some((cluster, incarnation)) = machine.cluster().map(|(name, n)| (name.to_owned(), n))
+    else {
         return Err(OfflineError::NotBootstrapped(data_dir.to_owned()));
     };
     let header = v1::ExportHeader {
@@ -58,8 +66,17 @@ pub(crate) fn replay(
         unix_ms: machine.unix_ms(),
         server_duid_seed: machine.server_duid_seed().unwrap_or_default().to_vec(),
     };
-    let export = Export { header: header.clone(), rows: machine.rows().collect() };
-    Ok((export, ExportReport { log_error: node.log_error, ..ExportReport::of(header, &machine) }))
+    let export = Export {
+        header: header.clone(),
+        rows: machine.rows().collect(),
+    };
+    Ok((
+        export,
+        ExportReport {
+            log_error: node.log_error,
+            ..ExportReport::of(header, &machine)
+        },
+    ))
 }
 
 #[cfg(test)]
@@ -70,7 +87,12 @@ mod tests {
     fn missing_data_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let limits = DiskLimits::default();
-        let error = export(&dir.path().join("nowhere"), &limits, &dir.path().join("export")).unwrap_err();
+        let error = export(
+            &dir.path().join("nowhere"),
+            &limits,
+            &dir.path().join("export"),
+        )
+        .unwrap_err();
         assert!(matches!(error, OfflineError::NoData(_)), "{error}");
     }
 }

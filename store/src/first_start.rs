@@ -28,14 +28,17 @@ pub(crate) fn had_cluster(config: &StoreConfig) -> bool {
 }
 
 pub(crate) fn is_allowed(config: &StoreConfig) -> bool {
-    let is_in_time =
-        config.bootstrap_until_unix_secs.is_some_and(|until| (clock::unix_ms() / 1000).cast_signed() < until);
+    let is_in_time = config
+        .bootstrap_until_unix_secs
+        .is_some_and(|until| (clock::unix_ms() / 1000).cast_signed() < until);
     is_in_time && !had_cluster(config)
 }
 
 /// Writes the marker once the node belongs to a cluster.
 pub(crate) async fn record(node: RaftNode<Replica>, config: StoreConfig) {
-    let Some(file) = marker(&config).filter(|file| !file.exists()) else { return };
+    let Some(file) = marker(&config).filter(|file| !file.exists()) else {
+        return;
+    };
     let mut metrics = node.metrics();
     while lock(node.replica()).lineage().cluster_id == 0 {
         if metrics.changed().await.is_err() {
@@ -49,6 +52,9 @@ pub(crate) async fn record(node: RaftNode<Replica>, config: StoreConfig) {
         let file = file.display();
         // Log reference: If all store nodes lose their data before `bootstrap_until`, they create a second, empty cluster.
         // To rule that out, remove the key from the node file.
-        tracing::warn!(event = "first_start_not_recorded", "cannot write {file}: {error}");
+        tracing::warn!(
+            event = "first_start_not_recorded",
+            "cannot write {file}: {error}"
+        );
     }
 }

@@ -26,14 +26,24 @@ const PAGE_PAUSE: Duration = Duration::from_millis(20);
 const PRUNE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Continuously fills the history's gaps from other nodes.
-pub(crate) async fn fill_gaps(history: Arc<History>, local: RaftNode<Replica>, connector: Connector) {
+pub(crate) async fn fill_gaps(
+    history: Arc<History>,
+    local: RaftNode<Replica>,
+    connector: Connector,
+) {
     let mut last_attempt: Option<(Vec<u64>, Instant)> = None;
     loop {
         sleep(POLL_INTERVAL).await;
         let ends = || {
-            history.gaps_to_backfill(clock::unix_ms()).iter().map(|gap| gap.until_unix_ms).collect::<Vec<_>>()
+            history
+                .gaps_to_backfill(clock::unix_ms())
+                .iter()
+                .map(|gap| gap.until_unix_ms)
+                .collect::<Vec<_>>()
         };
-        if last_attempt.as_ref().is_some_and(|(known, at)| *known == ends() && at.elapsed() < RETRY_INTERVAL)
+        if last_attempt
+            .as_ref()
+            .is_some_and(|(known, at)| *known == ends() && at.elapsed() < RETRY_INTERVAL)
         {
             continue;
         }
@@ -56,21 +66,37 @@ async fn fetch(
     connector: &Connector,
     gap: TimeSpan,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let mut client = AdminClient::new(connector(node)?).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    let mut request = ListChangesRequest { stale: true, during: Some(gap), after: Vec::new() };
+    let mut client =
+        AdminClient::new(connector(node)?).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let mut request = ListChangesRequest {
+        stale: true,
+        during: Some(gap),
+        after: Vec::new(),
+    };
     // Use the gaps reported with the first page, since the node may be filling its own gaps meanwhile.
     let mut peer_gaps = None;
     let (mut fetched, mut rest) = (0, gap);
     loop {
-        let page = timeout(RESPONSE_TIMEOUT, client.list_changes(request.clone())).await??.into_inner();
+        let page = timeout(RESPONSE_TIMEOUT, client.list_changes(request.clone()))
+            .await??
+            .into_inner();
         let peer_gaps: &Vec<TimeSpan> = peer_gaps.get_or_insert(page.missing);
         if without(gap, peer_gaps).is_empty() {
             return Ok(());
         }
-        let complete = without(take_completed(&mut rest, &page.changes, page.next.is_empty()), peer_gaps);
+        let complete = without(
+            take_completed(&mut rest, &page.changes, page.next.is_empty()),
+            peer_gaps,
+        );
         fetched += page.changes.len();
-        let (history, records) =
-            (Arc::clone(history), HistoryPage { changes: page.changes, complete, outages: page.outages });
+        let (history, records) = (
+            Arc::clone(history),
+            HistoryPage {
+                changes: page.changes,
+                complete,
+                outages: page.outages,
+            },
+        );
         spawn_blocking(move || history.backfill(records)).await??;
         if page.next.is_empty() {
             tracing::info!(
@@ -100,7 +126,11 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
             history.backfill(page)?;
             std::thread::sleep(PAGE_PAUSE);
         }
-        tracing::info!(event = "history_restored", changes, "restored the lease history from the backup");
+        tracing::info!(
+            event = "history_restored",
+            changes,
+            "restored the lease history from the backup"
+        );
         Ok(())
     };
     if let Ok(Err(error)) = spawn_blocking(merge).await {
@@ -117,7 +147,10 @@ pub(crate) async fn restore(history: Option<Arc<History>>, backup: PathBuf) {
 pub(crate) async fn write_lines(history: Arc<History>) {
     while history.has_line_output() {
         let writing = Arc::clone(&history);
-        if !spawn_blocking(move || writing.write_lines()).await.unwrap_or(false) {
+        if !spawn_blocking(move || writing.write_lines())
+            .await
+            .unwrap_or(false)
+        {
             sleep(POLL_INTERVAL).await;
         }
     }

@@ -37,8 +37,16 @@ impl Integrations {
 
     /// Makes their names known to the rest of the node.
     pub(crate) fn install(&self, replica: &mut Replica) {
-        replica.own_hooks = self.hooks.iter().map(|(config, _)| hooks::settings(config)).collect();
-        replica.lookups = self.lookups.iter().map(|lookup| lookup.queue(&replica.lookups)).collect();
+        replica.own_hooks = self
+            .hooks
+            .iter()
+            .map(|(config, _)| hooks::settings(config))
+            .collect();
+        replica.lookups = self
+            .lookups
+            .iter()
+            .map(|lookup| lookup.queue(&replica.lookups))
+            .collect();
     }
 }
 
@@ -48,7 +56,10 @@ pub(crate) async fn run(outbox: Outbox, mut latest: watch::Receiver<Arc<Integrat
         let current = Arc::clone(&latest.borrow_and_update());
         current.install(&mut lock(outbox.node.replica()));
         let work = async {
-            tokio::join!(hooks::run(&outbox, &current.hooks), lookups::run(&outbox, &current.lookups))
+            tokio::join!(
+                hooks::run(&outbox, &current.hooks),
+                lookups::run(&outbox, &current.lookups)
+            )
         };
         tokio::select! {
             Ok(()) = latest.changed() => {}
@@ -62,12 +73,17 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
     let mut reported = Vec::new();
     loop {
         sleep(CHECK_INTERVAL).await;
-        let missing = lock(outbox.node.replica()).missing_integrations().unwrap_or_default();
+        let missing = lock(outbox.node.replica())
+            .missing_integrations()
+            .unwrap_or_default();
         let names = missing.join(", ");
         if !missing.is_empty() && missing != reported {
             // Log reference: The cluster uses hooks or lookups that are not in this node's file, so the node avoids being
             // the leader. Copy their tables and secrets from another node, and run `systemctl reload leasehold-store`.
-            tracing::warn!(event = "node_file_incomplete", "this node's file lacks {names}");
+            tracing::warn!(
+                event = "node_file_incomplete",
+                "this node's file lacks {names}"
+            );
         }
         reported = missing;
         if !reported.is_empty()
@@ -86,10 +102,16 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
 /// The reachable voter that lacks the fewest, if that is fewer than this node lacks.
 fn better_leader(outbox: &Outbox, own_missing: usize) -> Option<String> {
     let (processes, status) = (outbox.node.processes(), outbox.node.metrics_now());
-    let others = status.members.into_iter().filter(|member| member.voter && member.raft_id != status.raft_id);
+    let others = status
+        .members
+        .into_iter()
+        .filter(|member| member.voter && member.raft_id != status.raft_id);
     let (missing, name) = others
         .filter_map(|member| {
-            Some((processes.get(&member.node.name)?.missing_integrations?, member.node.name))
+            Some((
+                processes.get(&member.node.name)?.missing_integrations?,
+                member.node.name,
+            ))
         })
         .min()?;
     ((missing as usize) < own_missing).then_some(name)

@@ -118,8 +118,11 @@ impl Leader {
             let is_leader = status.role == NodeRole::Leader;
             let must_confirm = self.must_confirm.swap(false, Ordering::Relaxed);
             if !is_leader || must_confirm || leader_term.is_some_and(|term| term != status.term) {
-                let address =
-                    if is_leader { None } else { status.leader.as_ref().map(|l| l.address.clone()) };
+                let address = if is_leader {
+                    None
+                } else {
+                    status.leader.as_ref().map(|l| l.address.clone())
+                };
                 if leader_term.take().is_some() || address != known_leader {
                     self.step_down(&status, address.clone());
                     known_leader = address;
@@ -129,7 +132,11 @@ impl Leader {
                 }
             }
             if is_leader && leader_term.is_none() && self.take_over(status.term).await? {
-                tracing::info!(event = "leading", term = status.term, "this node is now the leader");
+                tracing::info!(
+                    event = "leading",
+                    term = status.term,
+                    "this node is now the leader"
+                );
                 leader_term = Some(status.term);
                 self.leading.send_replace(true);
             }
@@ -170,7 +177,9 @@ impl Leader {
     fn refuse_waiting(&mut self, status: &NodeMetrics) {
         for command in self.waiting.drain(..) {
             // The caller may have disconnected.
-            let _ = command.reply.send(Err(ProposeError::NotLeader { leader: status.leader.clone() }));
+            let _ = command.reply.send(Err(ProposeError::NotLeader {
+                leader: status.leader.clone(),
+            }));
         }
     }
 
@@ -199,7 +208,11 @@ impl Leader {
         let now = clock::now();
         {
             let mut replica = lock(&self.replica);
-            if replica.manager.next_deadline().is_some_and(|deadline| deadline <= now) {
+            if replica
+                .manager
+                .next_deadline()
+                .is_some_and(|deadline| deadline <= now)
+            {
                 replica.tick(now);
             }
             replica.refresh_states_if_due();
@@ -228,7 +241,8 @@ impl Leader {
         let (mut origins, mut commands) = (Vec::new(), Vec::new());
         let mut size = EntrySize::default();
         let is_admin_turn = self.is_admin_turn && !self.waiting.is_empty();
-        while !is_admin_turn && let Some((token, command)) = size.take(&mut replica.proposals, |next| &next.1)
+        while !is_admin_turn
+            && let Some((token, command)) = size.take(&mut replica.proposals, |next| &next.1)
         {
             origins.push(Origin::Manager(token));
             commands.push(command);
@@ -252,14 +266,19 @@ impl Leader {
         }
         let unix_ms = replica.unix_ms_for_entry();
         let due = replica.machine.next_due().is_some_and(|due| due <= stamp)
-            || replica.recent.open_second_ends_ms().is_some_and(|ends| ends <= unix_ms)
+            || replica
+                .recent
+                .open_second_ends_ms()
+                .is_some_and(|ends| ends <= unix_ms)
             || replica.history.is_some() && self.last_tick + SILENCE_MAX <= now;
         let may_tick = self.next_tick(&replica.machine) <= now;
         drop(replica);
         if spreads {
             self.last_spread = now;
         }
-        while let Some(AdminCommand { command, reply }) = size.take(&mut self.waiting, |next| &next.command) {
+        while let Some(AdminCommand { command, reply }) =
+            size.take(&mut self.waiting, |next| &next.command)
+        {
             origins.push(Origin::Admin(reply));
             commands.push(command);
         }
@@ -275,9 +294,19 @@ impl Leader {
         self.upgrade_format();
         // Each entry asks the kernel, because a generator in this process would repeat after a revert to a memory snapshot.
         let mut entropy = [0; 16];
-        let has_entropy = self.format >= FORMAT_RANDOM_RANGES && getrandom::fill(&mut entropy).is_ok();
+        let has_entropy =
+            self.format >= FORMAT_RANDOM_RANGES && getrandom::fill(&mut entropy).is_ok();
         let entropy = has_entropy.then_some(entropy);
-        Some((origins, CommandBatch { format: self.format, stamp, unix_ms, entropy, commands }))
+        Some((
+            origins,
+            CommandBatch {
+                format: self.format,
+                stamp,
+                unix_ms,
+                entropy,
+                commands,
+            },
+        ))
     }
 
     /// Until when the pending commands wait for further batches, if they do.
@@ -285,14 +314,22 @@ impl Leader {
         let merges = replica.manager.session_count() > 2
             && self.waiting.is_empty()
             && !replica.proposals.is_empty()
-            && can_wait(&replica.machine, replica.proposals.iter().map(|(_, command)| command));
+            && can_wait(
+                &replica.machine,
+                replica.proposals.iter().map(|(_, command)| command),
+            );
         merges.then(|| self.last_tick + MERGE_PAUSE)
     }
 
     /// The earliest time for an entry that only advances time.
     fn next_tick(&self, machine: &Machine) -> LocalTime {
         let is_backlogged = machine.next_due().is_some_and(|due| due <= machine.time());
-        self.last_tick + if is_backlogged { TICK_PAUSE } else { TIMER_PAUSE }
+        self.last_tick
+            + if is_backlogged {
+                TICK_PAUSE
+            } else {
+                TIMER_PAUSE
+            }
     }
 
     /// Switches to this binary's format once all members support it. Switching earlier would stop members that run an
@@ -316,7 +353,10 @@ impl Leader {
             let result = node.propose(payload).await;
             // A leader that has lost quorum disconnects its frontends so that they look for another leader. Signal
             // that here rather than in `finish`, since an earlier entry may wait for a quorum forever.
-            if result.as_ref().is_err_and(|error| !matches!(error, ProposeError::TooLarge { .. })) {
+            if result
+                .as_ref()
+                .is_err_and(|error| !matches!(error, ProposeError::TooLarge { .. }))
+            {
                 must_confirm.store(true, Ordering::Relaxed);
                 wake.notify_one();
             }
@@ -365,10 +405,18 @@ impl Leader {
         };
         // At the in-flight limit, an entry must complete first.
         let checks_spread = replica.machine.uses_auto() && self.in_flight.len() < IN_FLIGHT_MAX;
-        let spread = if checks_spread { self.last_spread + SPREAD_PAUSE } else { LocalTime::NEVER };
-        let second = replica.recent.open_second_ends_ms().map(|ends| ends.saturating_sub(clock::unix_ms()));
-        let second =
-            second.map_or(STATES_INTERVAL, |ms| Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL));
+        let spread = if checks_spread {
+            self.last_spread + SPREAD_PAUSE
+        } else {
+            LocalTime::NEVER
+        };
+        let second = replica
+            .recent
+            .open_second_ends_ms()
+            .map(|ends| ends.saturating_sub(clock::unix_ms()));
+        let second = second.map_or(STATES_INTERVAL, |ms| {
+            Duration::from_millis(ms).clamp(TICK_PAUSE, STATES_INTERVAL)
+        });
         let next = match self.merges_until(&replica) {
             // No entry is built before then.
             Some(until) if self.in_flight.len() < IN_FLIGHT_MAX => until,
@@ -382,5 +430,8 @@ impl Leader {
 
 /// Confirms leadership with a quorum and waits until all previously committed entries are applied.
 async fn confirm(node: &RaftNode<Replica>) -> bool {
-    matches!(tokio::time::timeout(CONFIRM_TIMEOUT, node.linearizable()).await, Ok(Ok(_)))
+    matches!(
+        tokio::time::timeout(CONFIRM_TIMEOUT, node.linearizable()).await,
+        Ok(Ok(_))
+    )
 }

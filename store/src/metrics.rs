@@ -76,7 +76,10 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
     let (raft, processes) = (node.metrics_now(), node.processes());
     let replica = lock(node.replica());
     let machine = &replica.machine;
-    let leader = raft.leader.as_ref().map_or("", |leader| leader.name.as_str());
+    let leader = raft
+        .leader
+        .as_ref()
+        .map_or("", |leader| leader.name.as_str());
     let cluster = replica.manager.is_leading().then(|| ClusterMetrics {
         pools: machine.pool_views().filter(|pool| !pool.retired).collect(),
         free_slots: replica
@@ -87,7 +90,11 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
         frontends: replica
             .manager
             .liveness()
-            .map(|(name, is_live)| PartnerMetrics { is_draining: machine.is_draining(&name), name, is_live })
+            .map(|(name, is_live)| PartnerMetrics {
+                is_draining: machine.is_draining(&name),
+                name,
+                is_live,
+            })
             .collect(),
         names: machine.name_counts(),
         nodes: view::store_nodes(&raft, &processes),
@@ -130,13 +137,16 @@ impl HealthSampler {
     }
 
     fn sample(&self) -> NodeHealth {
-        let (space, history) =
-            (Space::of(&self.data_dir), self.history.as_ref().map(|history| history.metrics()));
+        let (space, history) = (
+            Space::of(&self.data_dir),
+            self.history.as_ref().map(|history| history.metrics()),
+        );
         let mut process = process_info(&self.security);
         if let Some(space) = space.filter(|space| space.is_nearly_full()) {
             let free_mib = space.free_bytes >> 20;
-            let text =
-                format!("the disk holding the data directory has only {free_mib} MiB left: free up space");
+            let text = format!(
+                "the disk holding the data directory has only {free_mib} MiB left: free up space"
+            );
             process.add_problems([Warning::new(WarningCode::DiskFull, text)]);
         }
         if self.node.disk().typical > self.max_write_latency {
@@ -152,10 +162,15 @@ impl HealthSampler {
         {
             let replica = lock(self.node.replica());
             process.add_problems(replica.node_file_warnings());
-            process.missing_integrations =
-                replica.missing_integrations().and_then(|missing| missing.len().try_into().ok());
+            process.missing_integrations = replica
+                .missing_integrations()
+                .and_then(|missing| missing.len().try_into().ok());
         }
         self.node.set_process(process);
-        NodeHealth { space, certificate: CertificateHealth::of(&self.security), history }
+        NodeHealth {
+            space,
+            certificate: CertificateHealth::of(&self.security),
+            history,
+        }
     }
 }

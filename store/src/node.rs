@@ -122,7 +122,10 @@ impl StoreProcess {
         let (address, joins) = (incoming.local_address(), incoming.accept_joins());
 
         let wake = Arc::new(Notify::new());
-        let replica = Arc::new(Mutex::new(Replica::new(ManagerSettings::default(), Arc::clone(&wake))));
+        let replica = Arc::new(Mutex::new(Replica::new(
+            ManagerSettings::default(),
+            Arc::clone(&wake),
+        )));
         let fatal_error = lock(&replica).fatal_error();
         let history = match &config.history {
             Some(history) => Some(open_history(history).await?),
@@ -131,8 +134,12 @@ impl StoreProcess {
         lock(&replica).history.clone_from(&history);
         integrations.borrow().install(&mut lock(&replica));
         let connector = leasehold_store_raft::connector(config.cluster.clone(), security.clone());
-        let node =
-            RaftNode::start(config.raft(formation), Arc::clone(&connector), Arc::clone(&replica)).await?;
+        let node = RaftNode::start(
+            config.raft(formation),
+            Arc::clone(&connector),
+            Arc::clone(&replica),
+        )
+        .await?;
         node.set_process(process_info(&security));
 
         if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
@@ -147,7 +154,11 @@ impl StoreProcess {
         let (commands, waiting) = mpsc::channel(ADMIN_QUEUE);
         let (sender, leading) = watch::channel(false);
         let leader = Leader::new(node.clone(), &config, wake, waiting, sender);
-        let outbox = Outbox { node: node.clone(), commands: commands.clone(), leading: leading.clone() };
+        let outbox = Outbox {
+            node: node.clone(),
+            commands: commands.clone(),
+            leading: leading.clone(),
+        };
         let leases = LeasesService::new(node.clone());
         let admin = Arc::new(AdminService {
             node: node.clone(),
@@ -161,7 +172,10 @@ impl StoreProcess {
             watches: Arc::new(Semaphore::new(WATCHES_MAX)),
             lists: Arc::default(),
         });
-        let credentials = CredentialsService { admin: Arc::clone(&admin), security: security.clone() };
+        let credentials = CredentialsService {
+            admin: Arc::clone(&admin),
+            security: security.clone(),
+        };
         credentials.enforce_revocations();
         let stop = CancellationToken::new();
         let (ended, stopped) = watch::channel(None);
@@ -174,14 +188,20 @@ impl StoreProcess {
         let reflection_error =
             |error: tonic_reflection::server::Error| StartError::Descriptors(error.to_string());
         let session = SessionService::new(node.clone());
-        let recovery =
-            Arc::new(RecoveryService::new(node.clone(), &config, Arc::clone(&session.hellos), forms_cluster));
+        let recovery = Arc::new(RecoveryService::new(
+            node.clone(),
+            &config,
+            Arc::clone(&session.hellos),
+            forms_cluster,
+        ));
         let session = FrontendSessionServer::new(session)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         let services = Routes::new(session)
             .add_service(CredentialsServer::new(credentials.clone()))
-            .add_service(MembersServer::new(MembersService { admin: Arc::clone(&admin) }))
+            .add_service(MembersServer::new(MembersService {
+                admin: Arc::clone(&admin),
+            }))
             .add_service(
                 AdminServer::from_arc(admin)
                     .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -195,10 +215,16 @@ impl StoreProcess {
             // Python's library and older tools support only this version.
             .add_service(reflection().build_v1alpha().map_err(reflection_error)?);
         let authenticator = Authenticator::new(&node, &config.cluster, &security);
-        let server =
-            tokio::spawn(serve(services.prepare(), authenticator, incoming, stop.clone(), ended.clone()));
+        let server = tokio::spawn(serve(
+            services.prepare(),
+            authenticator,
+            incoming,
+            stop.clone(),
+            ended.clone(),
+        ));
         let (health_sender, node_health) = watch::channel(NodeHealth::default());
-        let (data_dir, max_write_latency) = (config.data_dir.clone(), config.timing.max_write_latency());
+        let (data_dir, max_write_latency) =
+            (config.data_dir.clone(), config.timing.max_write_latency());
         let sampler = HealthSampler {
             node: node.clone(),
             security: security.clone(),
@@ -223,11 +249,20 @@ impl StoreProcess {
             tokio::spawn(watch_failures(node.stopped(), fatal_error, ended)),
         ];
         if let Some(restore) = &config.restore {
-            tasks.push(tokio::spawn(history_tasks::restore(history.clone(), restore.file.clone())));
+            tasks.push(tokio::spawn(history_tasks::restore(
+                history.clone(),
+                restore.file.clone(),
+            )));
         }
         if let Some(history) = history {
-            tasks.push(tokio::spawn(history_tasks::fill_gaps(Arc::clone(&history), node.clone(), connector)));
-            tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(&history))));
+            tasks.push(tokio::spawn(history_tasks::fill_gaps(
+                Arc::clone(&history),
+                node.clone(),
+                connector,
+            )));
+            tasks.push(tokio::spawn(history_tasks::write_lines(Arc::clone(
+                &history,
+            ))));
             tasks.push(tokio::spawn(history_tasks::drop_old_days(history)));
         }
         tracing::info!(event = "store_up", name = %config.name, cluster = %config.cluster, %address, "the store node is up");
@@ -276,7 +311,8 @@ async fn open_history(config: &HistoryConfig) -> Result<Arc<History>, StartError
     let start = Instant::now();
     loop {
         match History::open(config.clone()) {
-            Err(HistoryError::Disk(DiskError::InUse { .. })) if start.elapsed() < PREDECESSOR_TIMEOUT => {}
+            Err(HistoryError::Disk(DiskError::InUse { .. }))
+                if start.elapsed() < PREDECESSOR_TIMEOUT => {}
             opened => return Ok(Arc::new(opened?)),
         }
         tokio::time::sleep(PREDECESSOR_POLL).await;
@@ -316,11 +352,18 @@ async fn serve(
             .map(Ok::<_, Infallible>)
             .boxed()
     });
-    let served =
-        tls::server().serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned()).await;
+    let served = tls::server()
+        .serve_with_incoming_shutdown(service, incoming, stop.clone().cancelled_owned())
+        .await;
     if !stop.is_cancelled() {
-        let detail = served.err().map_or_else(|| "the listener closed".to_owned(), |error| error.to_string());
-        end(&ended, StopReason::Failed(format!("the gRPC server stopped: {detail}")));
+        let detail = served.err().map_or_else(
+            || "the listener closed".to_owned(),
+            |error| error.to_string(),
+        );
+        end(
+            &ended,
+            StopReason::Failed(format!("the gRPC server stopped: {detail}")),
+        );
     }
 }
 
@@ -331,9 +374,15 @@ async fn lead(leader: Leader, ended: watch::Sender<Option<StopReason>>) {
     }
 }
 
-async fn restart_for_plan(recovery: Arc<RecoveryService>, ended: watch::Sender<Option<StopReason>>) {
+async fn restart_for_plan(
+    recovery: Arc<RecoveryService>,
+    ended: watch::Sender<Option<StopReason>>,
+) {
     let failed = |error| StopReason::Failed(StartError::Plan(error).to_string());
-    let reason = recovery.run().await.map_or_else(failed, |()| StopReason::Restart);
+    let reason = recovery
+        .run()
+        .await
+        .map_or_else(failed, |()| StopReason::Restart);
     end(&ended, reason);
 }
 
@@ -349,11 +398,20 @@ fn end(ended: &watch::Sender<Option<StopReason>>, reason: StopReason) {
 
 /// Reports health to load balancers and scripts. Only the leader is healthy for frontends, since only the leader serves
 /// them.
-async fn report_health(health: tonic_health::server::HealthReporter, mut leading: watch::Receiver<bool>) {
+async fn report_health(
+    health: tonic_health::server::HealthReporter,
+    mut leading: watch::Receiver<bool>,
+) {
     loop {
         let is_leader = *leading.borrow_and_update();
-        let status = if is_leader { ServingStatus::Serving } else { ServingStatus::NotServing };
-        health.set_service_status("leasehold.v1.FrontendSession", status).await;
+        let status = if is_leader {
+            ServingStatus::Serving
+        } else {
+            ServingStatus::NotServing
+        };
+        health
+            .set_service_status("leasehold.v1.FrontendSession", status)
+            .await;
         if leading.changed().await.is_err() {
             return;
         }
@@ -383,7 +441,9 @@ fn failed(reason: &Option<String>, ended: &watch::Sender<Option<StopReason>>) {
 
 impl fmt::Debug for StoreHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StoreHandle").field("address", &self.address).finish_non_exhaustive()
+        f.debug_struct("StoreHandle")
+            .field("address", &self.address)
+            .finish_non_exhaustive()
     }
 }
 
@@ -413,7 +473,8 @@ impl StoreHandle {
     /// Replaces the hooks and lookups with those of `config`, and reads their files again. `config` is an error if the
     /// node's file could not be loaded. After a failure, the previous ones stay in use and the node reports a problem.
     pub fn reload(&self, config: Result<&StoreConfig, String>) -> Result<(), String> {
-        let opened = config.and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
+        let opened =
+            config.and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
         lock(&self.replica).reload_failed = opened.is_err();
         self.integrations.send_replace(opened?);
         Ok(())
@@ -475,9 +536,15 @@ impl StoreHandle {
         }
         lock(&self.replica).follow(None);
         self.node.shutdown().await;
-        let server = self.server.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let server = self
+            .server
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         if let Some(mut server) = server
-            && tokio::time::timeout(SHUTDOWN_GRACE, &mut server).await.is_err()
+            && tokio::time::timeout(SHUTDOWN_GRACE, &mut server)
+                .await
+                .is_err()
         {
             server.abort();
         }

@@ -47,12 +47,21 @@ impl Outbox {
         }
     }
 
-    async fn confirm(&self, is_needed: fn(&Machine) -> bool, leader_until: watch::Sender<LocalTime>) {
+    async fn confirm(
+        &self,
+        is_needed: fn(&Machine) -> bool,
+        leader_until: watch::Sender<LocalTime>,
+    ) {
         sleep(LEADER_LEASE).await;
         loop {
             let requested_at = clock::now();
             let is_needed = is_needed(&lock(self.node.replica()).machine);
-            if is_needed && matches!(timeout(LEADER_LEASE, self.node.linearizable()).await, Ok(Ok(_))) {
+            if is_needed
+                && matches!(
+                    timeout(LEADER_LEASE, self.node.linearizable()).await,
+                    Ok(Ok(_))
+                )
+            {
                 leader_until.send_replace(requested_at + LEADER_LEASE);
             }
             sleep(LEADER_LEASE / 4).await;
@@ -67,7 +76,10 @@ impl Outbox {
     /// Like [`Self::commit`], with the outcome.
     pub(crate) async fn propose(&self, command: Command) -> Option<Outcome> {
         let (reply, outcome) = oneshot::channel();
-        self.commands.send(AdminCommand { command, reply }).await.ok()?;
+        self.commands
+            .send(AdminCommand { command, reply })
+            .await
+            .ok()?;
         outcome.await.ok()?.ok()
     }
 }
@@ -86,13 +98,21 @@ impl Backoff {
 
     /// How many attempts may be in flight. After a failure, a single one probes the destination.
     pub(crate) fn limit(&self, concurrency: usize, now: LocalTime) -> usize {
-        if self.is_failing() { usize::from(self.retry_at <= now) } else { concurrency }
+        if self.is_failing() {
+            usize::from(self.retry_at <= now)
+        } else {
+            concurrency
+        }
     }
 
     pub(crate) fn record_failure(&mut self, now: LocalTime) {
         // Concurrent attempts fail together and count as one failure.
         if self.retry_at <= now {
-            self.retry_at = now + BACKOFF.0.saturating_mul(1 << self.failures.min(8)).min(BACKOFF.1);
+            self.retry_at = now
+                + BACKOFF
+                    .0
+                    .saturating_mul(1 << self.failures.min(8))
+                    .min(BACKOFF.1);
             self.failures = self.failures.saturating_add(1);
         }
     }
@@ -104,7 +124,10 @@ pub(crate) struct EventLimit(BTreeMap<&'static str, LocalTime>);
 
 impl EventLimit {
     pub(crate) fn admit(&mut self, kind: &'static str, now: LocalTime) -> bool {
-        let is_due = self.0.get(kind).is_none_or(|at| *at + EVENT_INTERVAL <= now);
+        let is_due = self
+            .0
+            .get(kind)
+            .is_none_or(|at| *at + EVENT_INTERVAL <= now);
         if is_due {
             self.0.insert(kind, now);
         }

@@ -30,7 +30,10 @@ pub(crate) fn export_of(plan: &RecoveryPlan) -> Option<&[u8]> {
 
 impl Plans {
     pub(crate) fn new(data_dir: &Path) -> Self {
-        Self { data_dir: data_dir.to_owned(), dir: data_dir.join("recovery") }
+        Self {
+            data_dir: data_dir.to_owned(),
+            dir: data_dir.join("recovery"),
+        }
     }
 
     /// The plan with which the node started.
@@ -60,7 +63,9 @@ impl Plans {
     /// Activates a newly saved plan, and returns the active one. The databases must be closed.
     pub(crate) fn activate(&self, limits: &DiskLimits) -> io::Result<Option<RecoveryPlan>> {
         if self.next()?.is_some() {
-            if let Some(aside) = rocks::leave_cluster(&self.data_dir, limits).map_err(io::Error::other)? {
+            if let Some(aside) =
+                rocks::leave_cluster(&self.data_dir, limits).map_err(io::Error::other)?
+            {
                 tracing::info!(
                     event = "old_data_set_aside",
                     aside = %aside.display(),
@@ -91,7 +96,8 @@ impl Plans {
     }
 
     pub(crate) fn export_file(&self, digest: &[u8]) -> PathBuf {
-        self.dir.join(format!("{EXPORT_PREFIX}{}", HEXLOWER.encode(digest)))
+        self.dir
+            .join(format!("{EXPORT_PREFIX}{}", HEXLOWER.encode(digest)))
     }
 
     /// Keeps an uploaded file in place of earlier uploads.
@@ -102,15 +108,24 @@ impl Plans {
 
     /// The digests of the uploaded exports.
     pub(crate) fn exports(&self) -> Vec<Vec<u8>> {
-        let digest = |name: &str| HEXLOWER.decode(name.strip_prefix(EXPORT_PREFIX)?.as_bytes()).ok();
+        let digest = |name: &str| {
+            HEXLOWER
+                .decode(name.strip_prefix(EXPORT_PREFIX)?.as_bytes())
+                .ok()
+        };
         let files = fs::read_dir(&self.dir).into_iter().flatten().flatten();
-        files.filter_map(|file| digest(file.file_name().to_str()?)).collect()
+        files
+            .filter_map(|file| digest(file.file_name().to_str()?))
+            .collect()
     }
 
     fn remove_unused_exports(&self) -> io::Result<()> {
         let plan = self.latest()?;
         let used = plan.as_ref().and_then(export_of);
-        let mut unused = self.exports().into_iter().filter(|digest| Some(digest.as_slice()) != used);
+        let mut unused = self
+            .exports()
+            .into_iter()
+            .filter(|digest| Some(digest.as_slice()) != used);
         unused.try_for_each(|digest| fs::remove_file(self.export_file(&digest)))
     }
 
@@ -142,8 +157,16 @@ mod tests {
     fn interrupted_move_is_completed_once_and_keeps_the_history() {
         let dir = tempfile::tempdir().unwrap();
         let (plans, limits) = (Plans::new(dir.path()), DiskLimits::default());
-        let plan = Some(RecoveryPlan { cluster_id: 7, ..Default::default() });
-        plans.save(&SavedPlan { plan: plan.clone(), call: None }).unwrap();
+        let plan = Some(RecoveryPlan {
+            cluster_id: 7,
+            ..Default::default()
+        });
+        plans
+            .save(&SavedPlan {
+                plan: plan.clone(),
+                call: None,
+            })
+            .unwrap();
         for name in ["replaced.tmp/log", "state-1", "history"] {
             fs::create_dir_all(dir.path().join(name)).unwrap();
         }

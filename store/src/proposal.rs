@@ -29,7 +29,11 @@ pub(crate) struct EntrySize {
 
 impl EntrySize {
     /// Removes the first item of a queue if its command fits into the entry. An empty entry accepts any command.
-    pub(crate) fn take<T>(&mut self, queue: &mut VecDeque<T>, command: fn(&T) -> &Command) -> Option<T> {
+    pub(crate) fn take<T>(
+        &mut self,
+        queue: &mut VecDeque<T>,
+        command: fn(&T) -> &Command,
+    ) -> Option<T> {
         let (updates, bytes) = size(command(queue.front()?));
         let (updates, bytes) = (self.updates + updates, self.bytes + bytes);
         if self.bytes > 0 && (updates > ENTRY_UPDATES || bytes > ENTRY_BYTES) {
@@ -42,10 +46,16 @@ impl EntrySize {
 
 /// Whether commands can wait for others to share an entry with: they are small, and no client waits for their commit.
 pub(crate) fn can_wait<'c>(machine: &Machine, commands: impl Iterator<Item = &'c Command>) -> bool {
-    let has_commit_wait = |pool| machine.pool(pool).is_some_and(|pool| pool.commit_wait_ms > 0);
+    let has_commit_wait = |pool| {
+        machine
+            .pool(pool)
+            .is_some_and(|pool| pool.commit_wait_ms > 0)
+    };
     let mut updates = 0;
     for command in commands {
-        let Command::Session(batch) = command else { return false };
+        let Command::Session(batch) = command else {
+            return false;
+        };
         updates += 1 + batch.updates.len() + batch.fixed.len();
         if updates > ENTRY_UPDATES / 2 || batch.handover.is_some() || !batch.requests.is_empty() {
             return false;
@@ -62,10 +72,16 @@ pub(crate) fn can_wait<'c>(machine: &Machine, commands: impl Iterator<Item = &'c
 /// Estimates a command's number of updates and size in bytes.
 pub(crate) fn size(command: &Command) -> (usize, usize) {
     if let Command::PutHosts { hosts, .. } = command {
-        return (hosts.len(), hosts.iter().map(prost::Message::encoded_len).sum());
+        return (
+            hosts.len(),
+            hosts.iter().map(prost::Message::encoded_len).sum(),
+        );
     }
     if let Command::ChangeAnswers(change) = command {
-        return (change.put.len() + change.remove.len(), prost::Message::encoded_len(change));
+        return (
+            change.put.len() + change.remove.len(),
+            prost::Message::encoded_len(change),
+        );
     }
     if let Command::ImportLeases(import) = command {
         return (import.leases.len(), prost::Message::encoded_len(import));
@@ -73,13 +89,20 @@ pub(crate) fn size(command: &Command) -> (usize, usize) {
     if let Command::RemoveHosts(names) = command {
         return (names.len(), command.encoded_len());
     }
-    let Some(batch) = command.session_batch() else { return (1, UPDATE_BYTES + command.encoded_len()) };
+    let Some(batch) = command.session_batch() else {
+        return (1, UPDATE_BYTES + command.encoded_len());
+    };
     if let Some(part) = &batch.handover {
-        let items = part.leases.len() + part.hosts.len() + part.reservations.len() + part.registrations.len();
+        let items = part.leases.len()
+            + part.hosts.len()
+            + part.reservations.len()
+            + part.registrations.len();
         return (1 + batch.updates.len() + items, command.encoded_len());
     }
     let all = batch.updates.iter().chain(&batch.fixed);
-    let all = all.map(|update| &update.extra).chain(batch.registrations.iter().map(|update| &update.extra));
+    let all = all
+        .map(|update| &update.extra)
+        .chain(batch.registrations.iter().map(|update| &update.extra));
     let updates = all.clone().count();
     let extras: usize = all.flatten().map(LeaseExtra::size).sum();
     let items = 1 + updates + batch.requests.len() + batch.returned.len();

@@ -33,7 +33,10 @@ pub(crate) fn read_export(file: &Path, cluster: &str) -> Result<Export, ExportEr
              file, or use another export",
             export.header.cluster
         );
-        return Err(ExportError::Damaged { path: file.to_owned(), detail });
+        return Err(ExportError::Damaged {
+            path: file.to_owned(),
+            detail,
+        });
     }
     Ok(export)
 }
@@ -46,8 +49,16 @@ pub(crate) fn fingerprint(export: &Export) -> String {
 impl RestoreFrom {
     /// A description that is equal on two nodes only if they would restore the same cluster.
     pub(crate) fn describe(&self, fingerprint: &str) -> String {
-        let same_network = if self.same_network { " --same-network" } else { "" };
-        let without_waiting = if self.without_waiting { " --without-waiting" } else { "" };
+        let same_network = if self.same_network {
+            " --same-network"
+        } else {
+            ""
+        };
+        let without_waiting = if self.without_waiting {
+            " --without-waiting"
+        } else {
+            ""
+        };
         format!("was started with --restore (export {fingerprint}){same_network}{without_waiting}")
     }
 
@@ -66,7 +77,11 @@ impl RestoreFrom {
 
     fn with_marker<T>(&self, action: impl FnOnce(File) -> io::Result<T>) -> Result<T, ExportError> {
         let path = self.file.with_added_extension("restored");
-        let opened = OpenOptions::new().read(true).append(true).create(true).open(&path);
+        let opened = OpenOptions::new()
+            .read(true)
+            .append(true)
+            .create(true)
+            .open(&path);
         opened.and_then(action).map_err(|error| {
             let source = io::Error::other(format!(
                 "{error}; move the export to a directory that this node can write to, or start the node \

@@ -41,7 +41,10 @@ fn single_node(data_dir: &Path) -> StoreConfig {
         data_dir: data_dir.to_owned(),
         listen: "127.0.0.1:0".parse().unwrap(),
         advertise: "127.0.0.1:1".into(),
-        nodes: vec![NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() }],
+        nodes: vec![NodeAddress {
+            name: "a".into(),
+            address: "127.0.0.1:1".into(),
+        }],
         security: SecurityConfig::InsecureLoopback,
         timing: Timing::default(),
         on_damage: OnDamage::Refuse,
@@ -75,14 +78,23 @@ fn machine_reloads_from_rows() {
     assert_eq!(applied.outcome.len(), 2);
     let mut second = replica();
     let mut machine = Machine::default();
-    for (key, value) in applied.rows.iter().filter_map(|(key, value)| Some((key, value?))) {
+    for (key, value) in applied
+        .rows
+        .iter()
+        .filter_map(|(key, value)| Some((key, value?)))
+    {
         Replica::load(&mut machine, key, value).unwrap();
     }
     Replica::finish_loading(&mut machine);
     second.replace(machine);
     assert_eq!(second.machine.cluster(), Some(("berlin", 1)));
     assert!(second.machine.rows().eq(first.machine.rows()));
-    assert_eq!(Replica::load(&mut Machine::default(), &[99], &[1]).unwrap_err().key, vec![99]);
+    assert_eq!(
+        Replica::load(&mut Machine::default(), &[99], &[1])
+            .unwrap_err()
+            .key,
+        vec![99]
+    );
 }
 
 #[test]
@@ -94,7 +106,11 @@ fn records_are_neither_unloaded_during_a_read_nor_read_while_unloaded() {
     drop(reading);
     assert!(replica.unload().is_some());
     assert!(replica.keep_records().is_err());
-    assert_eq!(replica.machine.cluster(), Some(("berlin", 1)), "the node must not look new");
+    assert_eq!(
+        replica.machine.cluster(),
+        Some(("berlin", 1)),
+        "the node must not look new"
+    );
     replica.replace(Machine::default());
     assert!(replica.keep_records().is_ok());
 }
@@ -105,10 +121,16 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
     let config = single_node(dir.path());
     let raft = NodeConfig::new("berlin", "a", config.nodes.clone(), config.data_dir.clone());
     let connector = connector("berlin".into(), Security::InsecureLoopback);
-    let node = RaftNode::start(raft, connector, Arc::new(Mutex::new(replica()))).await.unwrap();
+    let node = RaftNode::start(raft, connector, Arc::new(Mutex::new(replica())))
+        .await
+        .unwrap();
     let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
-    let leader = tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
-    tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads)).await.unwrap().unwrap();
+    let leader =
+        tokio::spawn(Leader::new(node.clone(), &config, Arc::default(), waiting, sender).run());
+    tokio::time::timeout(Duration::from_secs(60), leading.wait_for(|leads| *leads))
+        .await
+        .unwrap()
+        .unwrap();
     let writes = || node.disk().writes.counts.iter().sum::<u64>();
     let writes_before = writes();
     // Together they exceed the largest entry that Raft accepts.
@@ -119,7 +141,10 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
         outcome
     });
     for outcome in outcomes {
-        outcome.await.unwrap().unwrap_or_else(|error| panic!("{error}: {:?}", node.disk()));
+        outcome
+            .await
+            .unwrap()
+            .unwrap_or_else(|error| panic!("{error}: {:?}", node.disk()));
     }
     // Raft may append the four entries in flight together. Larger writes could make the disk count as hung.
     assert!(writes() - writes_before >= 48 / 4, "{:?}", node.disk());
@@ -130,26 +155,50 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
 #[tokio::test]
 async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
     let dir = tempfile::tempdir().unwrap();
-    let address = NodeAddress { name: "a".into(), address: "127.0.0.1:1".into() };
+    let address = NodeAddress {
+        name: "a".into(),
+        address: "127.0.0.1:1".into(),
+    };
     let config = NodeConfig::new("berlin", "a", vec![address], dir.path().to_owned());
     let shared = Arc::new(Mutex::new(replica()));
     let mut fatal_error = lock(&shared).fatal_error();
     let connector = connector("berlin".into(), Security::InsecureLoopback);
-    let node = RaftNode::start(config, connector, Arc::clone(&shared)).await.unwrap();
+    let node = RaftNode::start(config, connector, Arc::clone(&shared))
+        .await
+        .unwrap();
     let timeout = Duration::from_secs(60);
     let mut metrics = node.metrics();
-    tokio::time::timeout(timeout, metrics.wait_for(|m| m.role == NodeRole::Leader)).await.unwrap().unwrap();
+    tokio::time::timeout(timeout, metrics.wait_for(|m| m.role == NodeRole::Leader))
+        .await
+        .unwrap()
+        .unwrap();
     node.propose(bootstrap_entry().into()).await.unwrap();
     let before = lock(&shared).machine.applied();
 
-    let newer = v1::CommandBatch { format_version: FORMAT_VERSION + 1, stamp_ms: 9, ..Default::default() };
+    let newer = v1::CommandBatch {
+        format_version: FORMAT_VERSION + 1,
+        stamp_ms: 9,
+        ..Default::default()
+    };
     assert!(node.propose(newer.encode_to_vec().into()).await.is_err());
-    let reason = tokio::time::timeout(timeout, fatal_error.wait_for(Option::is_some)).await.unwrap().unwrap();
+    let reason = tokio::time::timeout(timeout, fatal_error.wait_for(Option::is_some))
+        .await
+        .unwrap()
+        .unwrap();
     let reason = reason.clone().unwrap();
-    assert!(reason.contains("newer than the supported format") && reason.contains("upgrade"), "{reason}");
-    assert!(node.propose(bootstrap_entry().into()).await.is_err(), "nothing later is applied");
+    assert!(
+        reason.contains("newer than the supported format") && reason.contains("upgrade"),
+        "{reason}"
+    );
+    assert!(
+        node.propose(bootstrap_entry().into()).await.is_err(),
+        "nothing later is applied"
+    );
     assert_eq!(lock(&shared).machine.applied(), before);
-    tokio::time::timeout(timeout, node.stopped().wait_for(Option::is_some)).await.unwrap().unwrap();
+    tokio::time::timeout(timeout, node.stopped().wait_for(Option::is_some))
+        .await
+        .unwrap()
+        .unwrap();
     node.shutdown().await;
 }
 
@@ -158,7 +207,10 @@ async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
     let dir = tempfile::tempdir().unwrap();
     let (data_dir, file) = (dir.path().join("data"), dir.path().join("export"));
     let config = StoreConfig {
-        restore: Some(RestoreFrom { file: file.clone(), ..RestoreFrom::default() }),
+        restore: Some(RestoreFrom {
+            file: file.clone(),
+            ..RestoreFrom::default()
+        }),
         ..single_node(&data_dir)
     };
     let header = |cluster: &str| v1::ExportHeader {
@@ -170,20 +222,44 @@ async fn fo_907_unusable_export_fails_startup_or_stops_the_node() {
     let refused = async |expected: &str| {
         let error = StoreProcess::start(config.clone()).await.unwrap_err();
         assert!(matches!(error, StartError::Export(_)), "{error}");
-        assert!(error.to_string().contains(expected) && !data_dir.exists(), "{error}");
+        assert!(
+            error.to_string().contains(expected) && !data_dir.exists(),
+            "{error}"
+        );
     };
     refused("/export: No such file").await;
     std::fs::write(&file, "something else").unwrap();
     refused("/export: not a backup or export").await;
-    export::write(&Export { header: header("paris"), rows: Vec::new() }, &file).unwrap();
+    export::write(
+        &Export {
+            header: header("paris"),
+            rows: Vec::new(),
+        },
+        &file,
+    )
+    .unwrap();
     refused("from cluster `paris`").await;
 
     // A row that only the machine can recognise as invalid.
-    export::write(&Export { header: header("berlin"), rows: vec![(vec![99], vec![1])] }, &file).unwrap();
+    export::write(
+        &Export {
+            header: header("berlin"),
+            rows: vec![(vec![99], vec![1])],
+        },
+        &file,
+    )
+    .unwrap();
     let running = StoreProcess::start(config.clone()).await.unwrap();
-    let reason = tokio::time::timeout(Duration::from_secs(60), running.wait()).await.unwrap();
-    let StopReason::Failed(reason) = reason else { panic!("{reason:?}") };
-    assert!(reason.starts_with("cannot restore the cluster: row [63]"), "{reason}");
+    let reason = tokio::time::timeout(Duration::from_secs(60), running.wait())
+        .await
+        .unwrap();
+    let StopReason::Failed(reason) = reason else {
+        panic!("{reason:?}")
+    };
+    assert!(
+        reason.starts_with("cannot restore the cluster: row [63]"),
+        "{reason}"
+    );
     running.shutdown().await;
     // The flag may remain in a systemd unit after the export was deleted.
     std::fs::remove_file(&file).unwrap();

@@ -30,13 +30,21 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let mut world =
-            Self { machine: Machine::default(), index: 0, epoch: Epoch::NONE, sequence: 0, time_ms: 0 };
+        let mut world = Self {
+            machine: Machine::default(),
+            index: 0,
+            epoch: Epoch::NONE,
+            sequence: 0,
+            time_ms: 0,
+        };
         let address = |last: u128| ((0x2001_0db8_u128 << 96) + last).to_be_bytes().to_vec();
         let mut network = v1::Network {
             links: vec![v1::Link {
                 name: "lan".into(),
-                prefixes: vec![v1::Prefix { address: address(0), length_bits: 64 }],
+                prefixes: vec![v1::Prefix {
+                    address: address(0),
+                    length_bits: 64,
+                }],
                 ..Default::default()
             }],
             pools: vec![v1::Pool {
@@ -74,9 +82,15 @@ impl World {
                 network: Box::new(network),
                 about: Default::default(),
             },
-            Command::OpenSession { frontend, host: None, working_set: None },
+            Command::OpenSession {
+                frontend,
+                host: None,
+                working_set: None,
+            },
         ]);
-        let Some(Outcome::SessionOpened(epoch)) = outcomes.last() else { panic!("{outcomes:?}") };
+        let Some(Outcome::SessionOpened(epoch)) = outcomes.last() else {
+            panic!("{outcomes:?}")
+        };
         world.epoch = *epoch;
         let pool = world.machine.network().unwrap().pools[0].id;
         let mut first = world.batch(Vec::new());
@@ -153,7 +167,10 @@ impl World {
         self.index += 1;
         self.time_ms += 10;
         let stamp = ClusterTime::from_millis(self.time_ms);
-        (LogIndex(self.index), CommandBatch::new(stamp, vec![Command::Session(batch)]))
+        (
+            LogIndex(self.index),
+            CommandBatch::new(stamp, vec![Command::Session(batch)]),
+        )
     }
 }
 
@@ -162,11 +179,20 @@ fn relayed(client: u64) -> LeaseExtra {
     let relay = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1);
     let peer_address =
         Ipv6Addr::from_bits(0xfe80 << 112 | u128::from(client.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-    let relay_chain =
-        &[&[12, 0][..], &relay.octets(), &peer_address.octets(), &[0, 18, 0, 8], &client.to_be_bytes()]
-            .concat();
+    let relay_chain = &[
+        &[12, 0][..],
+        &relay.octets(),
+        &peer_address.octets(),
+        &[0, 18, 0, 8],
+        &client.to_be_bytes(),
+    ]
+    .concat();
     LeaseExtra::new(
-        Some(RelayData { peer_address, relay_chain, relay_source: Some((relay, 547)) }),
+        Some(RelayData {
+            peer_address,
+            relay_chain,
+            relay_source: Some((relay, 547)),
+        }),
         false,
         None,
     )

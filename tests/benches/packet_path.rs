@@ -7,14 +7,18 @@
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_frontend_core::engine::overload::{Arrival, Bounds, OverloadQueue};
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
 use leasehold_model::network::{Network, fill_defaults};
 use leasehold_model::session::{
     BatchOutcome, FromStore, LoadChunk, RangeRecord, StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{
+    ClusterId, Epoch, FrontendId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+};
 use leasehold_proto::v1;
 use std::hint::black_box;
 use std::net::Ipv6Addr;
@@ -44,7 +48,9 @@ impl ReplySink for Sink {
 }
 
 fn bits(text: &str) -> Vec<u8> {
-    text.parse::<Ipv6Addr>().map(|ip| ip.octets().to_vec()).unwrap_or_default()
+    text.parse::<Ipv6Addr>()
+        .map(|ip| ip.octets().to_vec())
+        .unwrap_or_default()
 }
 
 fn network(classes: Vec<v1::Class>) -> Arc<Network> {
@@ -53,11 +59,17 @@ fn network(classes: Vec<v1::Class>) -> Arc<Network> {
         version: 1,
         links: vec![v1::Link {
             name: "lan".into(),
-            prefixes: vec![v1::Prefix { address: bits("2001:db8:1::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix {
+                address: bits("2001:db8:1::"),
+                length_bits: 64,
+            }],
             ..v1::Link::default()
         }],
         // The clock never advances here, so clients would soon hit the default rate limit.
-        limits: Some(v1::Limits { messages_per_client: Some(1_000_000_000), ..v1::Limits::default() }),
+        limits: Some(v1::Limits {
+            messages_per_client: Some(1_000_000_000),
+            ..v1::Limits::default()
+        }),
         pools: vec![v1::Pool {
             name: "a1".into(),
             link: "lan".into(),
@@ -78,8 +90,16 @@ fn network(classes: Vec<v1::Class>) -> Arc<Network> {
         }],
         options: Some(v1::DhcpOptions {
             options: vec![
-                v1::DhcpOption { code: 23, data: bits("2001:db8::53"), forced: false },
-                v1::DhcpOption { code: 24, data: b"\x07example\x03com\0".to_vec(), forced: false },
+                v1::DhcpOption {
+                    code: 23,
+                    data: bits("2001:db8::53"),
+                    forced: false,
+                },
+                v1::DhcpOption {
+                    code: 24,
+                    data: b"\x07example\x03com\0".to_vec(),
+                    forced: false,
+                },
             ],
             ..v1::DhcpOptions::default()
         }),
@@ -96,7 +116,11 @@ fn engine() -> Engine {
 /// An engine that is loaded and owns two ranges of 65,536 addresses.
 fn engine_with(classes: Vec<v1::Class>) -> Engine {
     let frontend = FrontendId::new("fe-a").expect("a name");
-    let settings = Settings { frontend: frontend.clone(), hash_key: [3; 16], limits: Limits::default() };
+    let settings = Settings {
+        frontend: frontend.clone(),
+        hash_key: [3; 16],
+        limits: Limits::default(),
+    };
     let mut engine = Engine::new(settings);
     let (mut sink, mut sent) = (Sink::default(), Vec::new());
     engine.set_interfaces(vec![Interface {
@@ -134,7 +158,10 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
     let mut events: Vec<StoreEvent> = (0..2)
         .map(|range_index| {
             StoreEvent::Range(RangeRecord {
-                range: RangeId { pool: PoolId(1), index: range_index },
+                range: RangeId {
+                    pool: PoolId(1),
+                    index: range_index,
+                },
                 owner: Epoch(7),
                 frontend: Some(frontend.clone()),
                 closed: false,
@@ -154,7 +181,14 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
             }));
         }
     }
-    engine.apply(NOW, FromStore::Entry(StreamEntry { index: LogIndex(11), events }), &mut sink);
+    engine.apply(
+        NOW,
+        FromStore::Entry(StreamEntry {
+            index: LogIndex(11),
+            events,
+        }),
+        &mut sink,
+    );
     engine
 }
 
@@ -207,7 +241,11 @@ fn cycle(engine: &mut Engine, messages: &[Vec<u8>], rounds: u64) -> Duration {
     let mut sink = Sink::default();
     engine.begin_batch(NOW);
     let start = Instant::now();
-    for message in messages.iter().cycle().take(usize::try_from(rounds).unwrap_or(usize::MAX)) {
+    for message in messages
+        .iter()
+        .cycle()
+        .take(usize::try_from(rounds).unwrap_or(usize::MAX))
+    {
         handle(engine, message, &mut sink);
     }
     let took = start.elapsed();
@@ -219,11 +257,17 @@ fn packet_path(c: &mut Criterion) {
     let mut group = c.benchmark_group("packet_path");
     group.throughput(Throughput::Elements(1));
 
-    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
-    let requests: Vec<_> = (0..CLIENTS).map(|n| message(msg::REQUEST, n, true, None)).collect();
+    let solicits: Vec<_> = (0..CLIENTS)
+        .map(|n| message(msg::SOLICIT, n, false, None))
+        .collect();
+    let requests: Vec<_> = (0..CLIENTS)
+        .map(|n| message(msg::REQUEST, n, true, None))
+        .collect();
 
     let mut fresh = engine();
-    group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut fresh, &solicits, rounds)));
+    group.bench_function("solicit", |b| {
+        b.iter_custom(|rounds| cycle(&mut fresh, &solicits, rounds))
+    });
 
     group.bench_function("request_of_a_new_client", |b| {
         b.iter_custom(|mut rounds| {
@@ -239,7 +283,9 @@ fn packet_path(c: &mut Criterion) {
 
     let mut populated = engine();
     let renews = prepare_renews(&mut populated, 0..CLIENTS);
-    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut populated, &renews, rounds)));
+    group.bench_function("renew", |b| {
+        b.iter_custom(|rounds| cycle(&mut populated, &renews, rounds))
+    });
     group.finish();
 }
 
@@ -250,9 +296,18 @@ fn with_hosts(c: &mut Criterion) {
     let host_events = |n: u32| {
         let prefix = Prefix::address(address(n));
         let (link, fixed) = ("lan".into(), vec![prefix.into()]);
-        let raw = v1::Host { name: n.to_string(), link, duid: duid(n).to_vec(), fixed, ..Default::default() };
+        let raw = v1::Host {
+            name: n.to_string(),
+            link,
+            duid: duid(n).to_vec(),
+            fixed,
+            ..Default::default()
+        };
         let host = Host::try_from(&raw).expect("a valid host");
-        let (key, bounds) = (Some(host.key.clone()), FixedBounds::from_wire(86_400_000, 172_800));
+        let (key, bounds) = (
+            Some(host.key.clone()),
+            FixedBounds::from_wire(86_400_000, 172_800),
+        );
         let reservation = Reservation {
             prefix,
             host: key,
@@ -262,18 +317,40 @@ fn with_hosts(c: &mut Criterion) {
             bounds,
             lease: None,
         };
-        [HostEvent::Host(host.into()), HostEvent::Reservation(reservation.into())].map(StoreEvent::Host)
+        [
+            HostEvent::Host(host.into()),
+            HostEvent::Reservation(reservation.into()),
+        ]
+        .map(StoreEvent::Host)
     };
     let mut engine = engine();
     let events = (CLIENTS..CLIENTS + HOSTS).flat_map(host_events).collect();
-    engine.apply(NOW, FromStore::Entry(StreamEntry { index: LogIndex(12), events }), &mut Sink::default());
+    engine.apply(
+        NOW,
+        FromStore::Entry(StreamEntry {
+            index: LogIndex(12),
+            events,
+        }),
+        &mut Sink::default(),
+    );
     let mut group = c.benchmark_group("million_hosts");
-    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
-    group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
+    let solicits: Vec<_> = (0..CLIENTS)
+        .map(|n| message(msg::SOLICIT, n, false, None))
+        .collect();
+    group.bench_function("solicit", |b| {
+        b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds))
+    });
     let renews = prepare_renews(&mut engine, 0..CLIENTS);
-    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
-    let renews = prepare_renews(&mut engine, (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)));
-    group.bench_function("renew_of_a_host", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
+    group.bench_function("renew", |b| {
+        b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds))
+    });
+    let renews = prepare_renews(
+        &mut engine,
+        (0..CLIENTS).map(|n| CLIENTS + n * (HOSTS / CLIENTS)),
+    );
+    group.bench_function("renew_of_a_host", |b| {
+        b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds))
+    });
     group.finish();
 }
 
@@ -287,14 +364,24 @@ fn with_expressions(c: &mut Criterion) {
             3 => format!("unknown and hexstring(duid.mac, ':') == '52:54:00:00:00:{n:02x}'"),
             _ => format!("not member('c{}') and pkt6.msgtype == 11", n - 1),
         };
-        v1::Class { name: format!("c{n}"), test, ..v1::Class::default() }
+        v1::Class {
+            name: format!("c{n}"),
+            test,
+            ..v1::Class::default()
+        }
     };
     let mut engine = engine_with((0..100).map(class).collect());
     let mut group = c.benchmark_group("hundred_expressions");
-    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
-    group.bench_function("solicit", |b| b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds)));
+    let solicits: Vec<_> = (0..CLIENTS)
+        .map(|n| message(msg::SOLICIT, n, false, None))
+        .collect();
+    group.bench_function("solicit", |b| {
+        b.iter_custom(|rounds| cycle(&mut engine, &solicits, rounds))
+    });
     let renews = prepare_renews(&mut engine, 0..CLIENTS);
-    group.bench_function("renew", |b| b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds)));
+    group.bench_function("renew", |b| {
+        b.iter_custom(|rounds| cycle(&mut engine, &renews, rounds))
+    });
     group.finish();
 }
 
@@ -313,14 +400,24 @@ fn overload_queue(c: &mut Criterion) {
     const WAITING: u32 = 1_000;
     let mut group = c.benchmark_group("admission");
     group.throughput(Throughput::Elements(1));
-    let solicits: Vec<_> = (0..CLIENTS).map(|n| message(msg::SOLICIT, n, false, None)).collect();
+    let solicits: Vec<_> = (0..CLIENTS)
+        .map(|n| message(msg::SOLICIT, n, false, None))
+        .collect();
     group.bench_function("wait", |b| {
         let mut queue = OverloadQueue::new([3; 16], Bounds::default());
         let mut messages = solicits.iter().cycle();
         let mut offer = |queue: &mut OverloadQueue<u32>| {
             if let Some(bytes) = messages.next() {
                 let sender = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0xc);
-                queue.offer(NOW, &Arrival { bytes: black_box(bytes), sender, interface_index: 1 }, 7);
+                queue.offer(
+                    NOW,
+                    &Arrival {
+                        bytes: black_box(bytes),
+                        sender,
+                        interface_index: 1,
+                    },
+                    7,
+                );
             }
         };
         for _ in 0..WAITING {
@@ -330,17 +427,28 @@ fn overload_queue(c: &mut Criterion) {
             offer(&mut queue);
             black_box(queue.take(NOW)).map(|(bytes, _)| bytes.len())
         });
-        assert_eq!(queue.len(), WAITING, "no message was lost or treated as a duplicate");
+        assert_eq!(
+            queue.len(),
+            WAITING,
+            "no message was lost or treated as a duplicate"
+        );
     });
     group.finish();
 }
 
 /// The address in a Reply.
 fn assigned_address(reply: &[u8]) -> [u8; 16] {
-    let reply = leasehold_frontend_core::codec::reply::ServerMessage::decode(reply).expect("a valid Reply");
+    let reply =
+        leasehold_frontend_core::codec::reply::ServerMessage::decode(reply).expect("a valid Reply");
     let lease = reply.ias[0].leases().next().expect("an address");
     lease.bits.to_be_bytes()
 }
 
-criterion_group!(benches, packet_path, with_expressions, with_hosts, overload_queue);
+criterion_group!(
+    benches,
+    packet_path,
+    with_expressions,
+    with_hosts,
+    overload_queue
+);
 criterion_main!(benches);

@@ -10,22 +10,37 @@ const ROW_HEIGHT: u32 = 26;
 /// The file name and chart for each metric that was measured.
 pub(crate) fn all(metrics: &Metrics) -> impl Iterator<Item = (&'static str, String)> {
     let charts = [
-        ("bench-exchanges.svg", "New leases per second, four messages each", "exchanges.per_second"),
-        ("bench-renewals.svg", "Renewals per second", "renewals.per_second"),
+        (
+            "bench-exchanges.svg",
+            "New leases per second, four messages each",
+            "exchanges.per_second",
+        ),
+        (
+            "bench-renewals.svg",
+            "Renewals per second",
+            "renewals.per_second",
+        ),
     ];
-    charts.into_iter().filter_map(|(file, title, metric)| Some((file, chart(metrics, title, metric)?)))
+    charts
+        .into_iter()
+        .filter_map(|(file, title, metric)| Some((file, chart(metrics, title, metric)?)))
 }
 
 fn chart(metrics: &Metrics, title: &str, metric: &str) -> Option<String> {
     let names = metrics.contestants_with(metric).into_iter();
-    let mut bars: Vec<(&str, f64)> =
-        names.filter_map(|name| Some((name, metrics.median(name, metric)?))).collect();
+    let mut bars: Vec<(&str, f64)> = names
+        .filter_map(|name| Some((name, metrics.median(name, metric)?)))
+        .collect();
     bars.sort_by(|one, other| other.1.total_cmp(&one.1));
     let longest = bars.first()?.1;
     let (mut shapes, mut top) = (String::new(), ROW_HEIGHT + 12);
     for (name, value) in bars {
         let (width, line) = (value / longest * BARS_WIDTH, top + 14);
-        let colour = if name.starts_with("Leasehold") { "#1f6feb" } else { "#8c959f" };
+        let colour = if name.starts_with("Leasehold") {
+            "#1f6feb"
+        } else {
+            "#8c959f"
+        };
         let name = name.replace('&', "&amp;").replace('<', "&lt;");
         shapes += &format!(
             "<text x='{}' y='{line}' text-anchor='end'>{name}</text>\

@@ -98,25 +98,42 @@ impl Contestant {
 
     /// The name, followed by the file name of an alternative `leasehold` binary, if any.
     pub(crate) fn name_with(self, program: Option<&Path>) -> String {
-        let file = program.and_then(Path::file_name).map(|file| format!(" ({})", file.display()));
+        let file = program
+            .and_then(Path::file_name)
+            .map(|file| format!(" ({})", file.display()));
         format!("{}{}", self.name(), file.unwrap_or_default())
     }
 
     pub(crate) fn is_leasehold(self) -> bool {
-        matches!(self, Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait)
+        matches!(
+            self,
+            Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait
+        )
     }
 
     /// The servers to which the relay sends each message.
     pub(crate) fn sides(self) -> &'static [Side] {
-        if matches!(self, Self::LeaseholdPair | Self::KeaPair) { &[Side::A, Side::B] } else { &[Side::A] }
+        if matches!(self, Self::LeaseholdPair | Self::KeaPair) {
+            &[Side::A, Side::B]
+        } else {
+            &[Side::A]
+        }
     }
 
     /// dhcpd answers relays only on port 547 (no RFC 8357), so its clients are directly attached.
     pub(crate) fn generator(self, lab: &Lab) -> Generator<'_> {
-        Generator { lab, sides: self.sides(), is_relay: self != Self::Dhcpd }
+        Generator {
+            lab,
+            sides: self.sides(),
+            is_relay: self != Self::Dhcpd,
+        }
     }
 
-    pub(crate) fn start<'lab>(self, lab: &'lab Lab, program: Option<&Path>) -> Result<RunningServer<'lab>> {
+    pub(crate) fn start<'lab>(
+        self,
+        lab: &'lab Lab,
+        program: Option<&Path>,
+    ) -> Result<RunningServer<'lab>> {
         lab.wire_to_relay()?;
         let (mut cluster, mut database) = (None, None);
         let processes = match self {
@@ -138,13 +155,24 @@ impl Contestant {
                 vec![spawn_ready(lab, Side::A, &argv, "canned answers")?]
             }
         };
-        Ok(RunningServer { cluster, _processes: processes, _database: database })
+        Ok(RunningServer {
+            cluster,
+            _processes: processes,
+            _database: database,
+        })
     }
 
     pub(crate) fn setup(self, program: Option<&Path>) -> Setup {
-        let pool = if self == Self::LeaseholdCommitWait { "commit_wait = \"500ms\"" } else { "" };
-        let partner =
-            if self == Self::LeaseholdPair { "secondary = \"fe-b\"\nbuckets = \"hot-standby\"" } else { "" };
+        let pool = if self == Self::LeaseholdCommitWait {
+            "commit_wait = \"500ms\""
+        } else {
+            ""
+        };
+        let partner = if self == Self::LeaseholdPair {
+            "secondary = \"fe-b\"\nbuckets = \"hot-standby\""
+        } else {
+            ""
+        };
         let network = Some(NETWORK.replace("POOL", pool).replace("PARTNER", partner));
         let program = program.map(Path::to_owned);
         let extra = ExtraConfig {
@@ -152,7 +180,13 @@ impl Contestant {
             frontend: METRICS.into(),
             ..ExtraConfig::default()
         };
-        Setup { network, extra, frontends: self.sides(), program, ..Setup::default() }
+        Setup {
+            network,
+            extra,
+            frontends: self.sides(),
+            program,
+            ..Setup::default()
+        }
     }
 }
 
@@ -165,7 +199,9 @@ impl RunningServer<'_> {
 
 /// Waits until the store has committed all leases.
 pub(crate) fn settle(cluster: &Deployment<'_>) -> Result<()> {
-    wait_until("the store to have all leases", TIMEOUT, || Ok((unreported(cluster)? == 0.0).then_some(())))
+    wait_until("the store to have all leases", TIMEOUT, || {
+        Ok((unreported(cluster)? == 0.0).then_some(()))
+    })
 }
 
 /// The store nodes that do not lead.
@@ -188,9 +224,17 @@ pub(crate) fn restart_all(cluster: &mut Deployment<'_>) -> Result<Instant> {
 /// Runs an admin command that may take minutes, and returns its duration in seconds.
 pub(crate) fn time_admin(cluster: &Deployment<'_>, arguments: &[&str]) -> Result<f64> {
     let started = Instant::now();
-    let output =
-        cluster.command().current_dir(cluster.dir()).args(arguments).args(["-c", "admin.toml"]).output()?;
-    ensure!(output.status.success(), "{arguments:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    let output = cluster
+        .command()
+        .current_dir(cluster.dir())
+        .args(arguments)
+        .args(["-c", "admin.toml"])
+        .output()?;
+    ensure!(
+        output.status.success(),
+        "{arguments:?} failed: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     Ok(started.elapsed().as_secs_f64())
 }
 
@@ -213,7 +257,10 @@ pub(crate) fn spawn_ready(lab: &Lab, side: Side, argv: &[OsString], ready: &str)
 
 /// dhcpd always logs every message. `-q -f` sends that to syslog, which the lab does not run.
 fn dhcpd(lab: &Lab) -> Result<Proc> {
-    let (file, leases) = (lab.dir().join("dhcpd6.conf"), lab.dir().join("dhcpd6.leases"));
+    let (file, leases) = (
+        lab.dir().join("dhcpd6.conf"),
+        lab.dir().join("dhcpd6.leases"),
+    );
     fs::write(&file, DHCPD)?;
     fs::write(&leases, "")?;
     let mut argv = debian::program("dhcpd")?.argv();

@@ -36,9 +36,17 @@ pub(crate) fn name(send_threads: u8) -> String {
 pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     for round in 1..=options.core_rounds {
         for send_threads in [0, 1] {
-            eprintln!("round {round} of {}: {}", options.core_rounds, name(send_threads));
+            eprintln!(
+                "round {round} of {}: {}",
+                options.core_rounds,
+                name(send_threads)
+            );
             in_lab(|lab| {
-                metrics.record(&name(send_threads), "burst.per_second", run_round(lab, send_threads)?);
+                metrics.record(
+                    &name(send_threads),
+                    "burst.per_second",
+                    run_round(lab, send_threads)?,
+                );
                 Ok(())
             })?;
         }
@@ -52,17 +60,26 @@ fn run_round(lab: &Lab, send_threads: u8) -> Result<f64> {
     setup.extra.frontend = format!("[overload]\nsend_threads = {send_threads}\n");
     let mut cluster = Deployment::start_with(lab, setup)?;
     Contestant::Leasehold.generator(lab).first_lease(1)?;
-    let relay = lab.inside(Node::Relay, || UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547)))??;
+    let relay = lab.inside(Node::Relay, || {
+        UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 547))
+    })??;
     setsockopt(&relay, sockopt::RcvBufForce, &(32 << 20))?;
     setsockopt(&relay, sockopt::ReceiveTimestampns, &true)?;
     let mut per_second = 0.0;
     for burst in 0..BURSTS {
         cluster.signal(Node::Frontend(Side::A), Signal::SIGSTOP)?;
-        let threads = format!("/proc/{}/task", cluster.process(Node::Frontend(Side::A))?.pid());
-        wait_until("the frontend to stop", TIMEOUT, || Ok(is_stopped(&threads)?.then_some(())))?;
+        let threads = format!(
+            "/proc/{}/task",
+            cluster.process(Node::Frontend(Side::A))?.pid()
+        );
+        wait_until("the frontend to stop", TIMEOUT, || {
+            Ok(is_stopped(&threads)?.then_some(()))
+        })?;
         for client in burst * SOLICITS..(burst + 1) * SOLICITS {
-            let message =
-                Message::relayed(&Level::new(lab.relay_link_address(), client + 1), &solicit(client));
+            let message = Message::relayed(
+                &Level::new(lab.relay_link_address(), client + 1),
+                &solicit(client),
+            );
             relay.send_to(message.bytes(), (lab.near_address(Side::A), 547))?;
         }
         cluster.signal(Node::Frontend(Side::A), Signal::SIGCONT)?;
@@ -73,7 +90,11 @@ fn run_round(lab: &Lab, send_threads: u8) -> Result<f64> {
             "{} of {SOLICITS} Solicits were answered",
             arrivals.len()
         );
-        let (first, last) = arrivals.iter().min().zip(arrivals.iter().max()).context("no answer")?;
+        let (first, last) = arrivals
+            .iter()
+            .min()
+            .zip(arrivals.iter().max())
+            .context("no answer")?;
         per_second = f64::from(SOLICITS) / (*last - *first).as_secs_f64();
     }
     Ok(per_second)
@@ -89,7 +110,12 @@ fn is_stopped(threads: &str) -> Result<bool> {
 fn arrival(socket: &UdpSocket) -> Option<Duration> {
     let (mut bytes, mut control) = ([0; 512], nix::cmsg_space!(TimeSpec));
     let mut buffers = [IoSliceMut::new(&mut bytes)];
-    let read = recvmsg::<()>(socket.as_raw_fd(), &mut buffers, Some(&mut control), MsgFlags::MSG_DONTWAIT);
+    let read = recvmsg::<()>(
+        socket.as_raw_fd(),
+        &mut buffers,
+        Some(&mut control),
+        MsgFlags::MSG_DONTWAIT,
+    );
     read.ok()?.cmsgs().ok()?.find_map(|message| match message {
         ControlMessageOwned::ScmTimestampns(at) => Some(at.into()),
         _ => None,

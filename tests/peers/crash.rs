@@ -39,10 +39,15 @@ fn run_round(
     duration: Duration,
     metrics: &mut Metrics,
 ) -> Result<()> {
-    let mut cluster =
-        Contestant::LeaseholdPair.start(lab, program)?.cluster.context("Leasehold has a cluster")?;
+    let mut cluster = Contestant::LeaseholdPair
+        .start(lab, program)?
+        .cluster
+        .context("Leasehold has a cluster")?;
     let generator = Contestant::LeaseholdPair.generator(lab);
-    let run = generator.start(Plan { rate_per_sec: Some(rate.into()), ..generator.plan(3 * rate, 2) })?;
+    let run = generator.start(Plan {
+        rate_per_sec: Some(rate.into()),
+        ..generator.plan(3 * rate, 2)
+    })?;
     sleep(duration);
     cluster.kill_node(Node::Frontend(Side::A))?;
     let outcome = finish(run)?;
@@ -54,19 +59,35 @@ fn run_round(
     let relay = Relay::in_lab(lab, Ipv6Addr::UNSPECIFIED, &[Side::B])?;
     let exchange = |client: u32, message: Message| {
         relay.forward(&Level::new(lab.relay_link_address(), client + 1), &message)?;
-        relay.receive(Duration::from_secs(10))?.context("the partner does not respond")
+        relay
+            .receive(Duration::from_secs(10))?
+            .context("the partner does not respond")
     };
     let advertise = exchange(0, solicit(0))?;
-    let server = advertise.server_id().context("the Advertise has no server identifier")?;
+    let server = advertise
+        .server_id()
+        .context("the Advertise has no server identifier")?;
     let (mut unreported, mut kept) = (0, 0);
-    for lease in outcome.held.iter().filter(|lease| !stored.contains_key(&lease.prefix.ip().to_string())) {
+    for lease in outcome
+        .held
+        .iter()
+        .filter(|lease| !stored.contains_key(&lease.prefix.ip().to_string()))
+    {
         unreported += 1;
         let reply = exchange(lease.iaid, renew(server, lease))?;
         kept += u32::from(reply.assigned().contains(&Prefix::host(lease.prefix.ip())));
     }
     let name = Contestant::Leasehold.name_with(program);
-    metrics.record(&name, &format!("crash_{rate}.per_second"), outcome.report.leases_given_per_second);
-    metrics.record(&name, &format!("crash_{rate}.unreported"), unreported.into());
+    metrics.record(
+        &name,
+        &format!("crash_{rate}.per_second"),
+        outcome.report.leases_given_per_second,
+    );
+    metrics.record(
+        &name,
+        &format!("crash_{rate}.unreported"),
+        unreported.into(),
+    );
     metrics.record(&name, &format!("crash_{rate}.kept"), kept.into());
     Ok(())
 }

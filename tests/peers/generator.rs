@@ -62,12 +62,19 @@ impl Measurement {
 
 impl Generator<'_> {
     fn servers(&self) -> Vec<SocketAddrV6> {
-        self.sides.iter().map(|side| SocketAddrV6::new(self.lab.near_address(*side), 547, 0, 0)).collect()
+        self.sides
+            .iter()
+            .map(|side| SocketAddrV6::new(self.lab.near_address(*side), 547, 0, 0))
+            .collect()
     }
 
     /// Runs `leasehold load` with extra arguments and returns its report. Fails on any incorrect response.
     fn load(&self, arguments: &str) -> Result<Value> {
-        let servers: Vec<String> = self.servers().iter().map(|server| format!("--server {server}")).collect();
+        let servers: Vec<String> = self
+            .servers()
+            .iter()
+            .map(|server| format!("--server {server}"))
+            .collect();
         let link = self.lab.relay_link_address();
         let target = match self.is_relay {
             true => format!("--relay {} --link-address {link}", servers.join(" ")),
@@ -77,7 +84,10 @@ impl Generator<'_> {
         let mut argv = vec![binary().into_os_string()];
         argv.extend(line.split(' ').map(OsString::from));
         let report = load_report(self.lab.spawn(Node::Relay, &argv)?, 10 * TIMEOUT)?;
-        ensure!(report["passed"] == true && report["exchanges"] != 0, "the load run failed: {report}");
+        ensure!(
+            report["passed"] == true && report["exchanges"] != 0,
+            "the load run failed: {report}"
+        );
         Ok(report)
     }
 
@@ -92,10 +102,16 @@ impl Generator<'_> {
         let report = self.load(arguments)?;
         let ended = Instant::now();
         server.settle()?;
-        let store_behind_ms = server.cluster.as_ref().map_or(0.0, |_| ended.elapsed().as_secs_f64() * 1e3);
+        let store_behind_ms = server
+            .cluster
+            .as_ref()
+            .map_or(0.0, |_| ended.elapsed().as_secs_f64() * 1e3);
         let after = usage::sample();
-        let number =
-            |value: &Value| value.as_f64().with_context(|| format!("a metric is missing in {report}"));
+        let number = |value: &Value| {
+            value
+                .as_f64()
+                .with_context(|| format!("a metric is missing in {report}"))
+        };
         let count = number(&report[kind]["count"])?;
         ensure!(count > 0.0, "no {kind} was answered: {report}");
         Ok(Measurement {
@@ -103,8 +119,9 @@ impl Generator<'_> {
             per_second: count / number(&report["seconds"])?,
             p50_ms: number(&report[kind]["p50_us"])? / 1e3,
             p99_ms: number(&report[kind]["p99_us"])? / 1e3,
-            cpu_us: [None, Some("frontend"), Some("store")]
-                .map(|process_kind| usage::cpu_seconds(&before, &after, process_kind) * 1e6 / count),
+            cpu_us: [None, Some("frontend"), Some("store")].map(|process_kind| {
+                usage::cpu_seconds(&before, &after, process_kind) * 1e6 / count
+            }),
         })
     }
 
@@ -141,13 +158,15 @@ impl Generator<'_> {
             ..self.plan(60_000, seed)
         };
         if !self.is_relay {
-            let interface_index =
-                self.lab.inside(Node::Relay, || nix::net::if_::if_nametoindex(INTERFACE))??;
+            let interface_index = self
+                .lab
+                .inside(Node::Relay, || nix::net::if_::if_nametoindex(INTERFACE))??;
             plan.target = Target::Direct { interface_index };
         }
         let run = self.start(plan)?;
-        let served =
-            wait_until("a lease", TIMEOUT, || Ok((run.snapshot().leases_given > 0).then(Instant::now)));
+        let served = wait_until("a lease", TIMEOUT, || {
+            Ok((run.snapshot().leases_given > 0).then(Instant::now))
+        });
         run.finish_early();
         run.join()?;
         served
@@ -155,17 +174,22 @@ impl Generator<'_> {
 
     /// Runs `perfdhcp` with `per_second` new clients, and returns the achieved leases per second.
     pub(crate) fn perfdhcp(&self, per_second: f64, seconds: u32) -> Result<f64> {
-        let (relay, server) = (self.lab.relay_link_address(), self.lab.near_address(Side::A));
+        let (relay, server) = (
+            self.lab.relay_link_address(),
+            self.lab.near_address(Side::A),
+        );
         // Its second thread would take a core from the server.
-        let line =
-            format!("-6 -g single -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}");
+        let line = format!(
+            "-6 -g single -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}"
+        );
         let mut argv = debian::program("perfdhcp")?.argv();
         argv.extend(line.split(' ').map(OsString::from));
         let mut process = self.lab.spawn(Node::Relay, &argv)?;
         process.wait_exit(TIMEOUT)?;
         let output = process.output();
-        let rate =
-            output.lines().find_map(|line| line.strip_prefix("Rate: ")?.split(' ').next()?.parse().ok());
+        let rate = output
+            .lines()
+            .find_map(|line| line.strip_prefix("Rate: ")?.split(' ').next()?.parse().ok());
         rate.with_context(|| format!("perfdhcp printed no rate: {output}"))
     }
 }
@@ -174,6 +198,10 @@ impl Generator<'_> {
 pub(crate) fn finish(run: Run) -> Result<Outcome> {
     run.finish_early();
     let outcome = run.join()?;
-    ensure!(outcome.report.passed, "the load run failed: {}", outcome.report);
+    ensure!(
+        outcome.report.passed,
+        "the load run failed: {}",
+        outcome.report
+    );
     Ok(outcome)
 }

@@ -21,14 +21,18 @@ const CLIENTS: u32 = 100_000;
 const WRITE_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
-    options.programs(options.rounds).try_for_each(|program| in_lab(|lab| run_round(lab, program, metrics)))
+    options
+        .programs(options.rounds)
+        .try_for_each(|program| in_lab(|lab| run_round(lab, program, metrics)))
 }
 
 fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result<()> {
     let name = Contestant::Leasehold.name_with(program);
     eprintln!("history: {name}");
-    let mut cluster =
-        Contestant::Leasehold.start(lab, program)?.cluster.context("Leasehold has a cluster")?;
+    let mut cluster = Contestant::Leasehold
+        .start(lab, program)?
+        .cluster
+        .context("Leasehold has a cluster")?;
     let generator = Contestant::Leasehold.generator(lab);
     let [with, without] = followers(&cluster)?;
     let file = cluster.dir().join(format!("{}.toml", name_of(without)?));
@@ -37,7 +41,10 @@ fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result
     cluster.run(without)?;
     cluster.wait_caught_up(without)?;
 
-    let (with, without) = (cluster.process(with)?.pid(), cluster.process(without)?.pid());
+    let (with, without) = (
+        cluster.process(with)?.pid(),
+        cluster.process(without)?.pid(),
+    );
     let cpu = || anyhow::Ok((cpu_time(with)?.used, cpu_time(without)?.used));
     // The history skips a renewal that follows the last one within minutes, unless it comes through another relay.
     for (metric, relay) in [("history.new", 0), ("history.renewed", 1)] {
@@ -49,7 +56,11 @@ fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result
         generator.run_until(plan, CLIENTS)?;
         std::thread::sleep(WRITE_DELAY);
         let after = cpu()?;
-        metrics.record(&name, metric, (after.0 - before.0).div_duration_f64(after.1 - before.1));
+        metrics.record(
+            &name,
+            metric,
+            (after.0 - before.0).div_duration_f64(after.1 - before.1),
+        );
     }
     Ok(())
 }

@@ -27,21 +27,34 @@ pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
 fn run_round(lab: &Lab, program: Option<&Path>, metrics: &mut Metrics) -> Result<()> {
     let name = Contestant::Leasehold.name_with(program);
     eprintln!("hosts: {name}");
-    let mut cluster =
-        Contestant::Leasehold.start(lab, program)?.cluster.context("Leasehold has a cluster")?;
+    let mut cluster = Contestant::Leasehold
+        .start(lab, program)?
+        .cluster
+        .context("Leasehold has a cluster")?;
     let mut text = "name,duid,addresses\n".to_owned();
     for host in 0..HOSTS {
-        let address = Ipv6Addr::from(lab.relay_link_address().to_bits() + 0x1000 + u128::from(host));
-        writeln!(text, "host-{host},{},{address}", Duid::new(ClientDuid::new(SEED, host).as_bytes())?)?;
+        let address =
+            Ipv6Addr::from(lab.relay_link_address().to_bits() + 0x1000 + u128::from(host));
+        writeln!(
+            text,
+            "host-{host},{},{address}",
+            Duid::new(ClientDuid::new(SEED, host).as_bytes())?
+        )?;
     }
     std::fs::write(cluster.dir().join("hosts.csv"), text)?;
-    metrics.record(&name, "hosts.import_s", time_admin(&cluster, &["hosts", "import", "hosts.csv"])?);
+    metrics.record(
+        &name,
+        "hosts.import_s",
+        time_admin(&cluster, &["hosts", "import", "hosts.csv"])?,
+    );
     for kind in ["frontend", "store"] {
         let mib = usage::resident_bytes(&usage::sample(), kind) / f64::from(1 << 20);
         metrics.record(&name, &format!("hosts.{kind}_mib"), mib);
     }
     let started = restart_all(&mut cluster)?;
-    let served = Contestant::Leasehold.generator(lab).first_lease(SEED.into())?;
+    let served = Contestant::Leasehold
+        .generator(lab)
+        .first_lease(SEED.into())?;
     metrics.record(&name, "hosts.restart_s", (served - started).as_secs_f64());
     Ok(())
 }

@@ -31,28 +31,50 @@ impl Release {
         if !*HAS_KEA_3 {
             return Self::of_system();
         }
-        Ok(Self { argv: debian::kea3::argv("kea-dhcp6")?, hooks: debian::kea3::hooks_dir()? })
+        Ok(Self {
+            argv: debian::kea3::argv("kea-dhcp6")?,
+            hooks: debian::kea3::hooks_dir()?,
+        })
     }
 
     fn of_system() -> Result<Self> {
         let program = debian::program("kea-dhcp6")?;
-        let libraries = program.path().ancestors().nth(2).context("unexpected path to Kea")?.join("lib");
-        let mut hooks = fs::read_dir(libraries)?.flatten().map(|entry| entry.path().join("kea/hooks"));
-        let hooks = hooks.find(|dir| dir.is_dir()).context("Kea's package has no hooks")?;
-        Ok(Self { argv: program.argv(), hooks })
+        let libraries = program
+            .path()
+            .ancestors()
+            .nth(2)
+            .context("unexpected path to Kea")?
+            .join("lib");
+        let mut hooks = fs::read_dir(libraries)?
+            .flatten()
+            .map(|entry| entry.path().join("kea/hooks"));
+        let hooks = hooks
+            .find(|dir| dir.is_dir())
+            .context("Kea's package has no hooks")?;
+        Ok(Self {
+            argv: program.argv(),
+            hooks,
+        })
     }
 }
 
 /// The version that is measured with lease files.
 pub(crate) fn version() -> Result<String> {
-    let output = Command::new("env").args(Release::newest()?.argv).arg("-v").output()?;
+    let output = Command::new("env")
+        .args(Release::newest()?.argv)
+        .arg("-v")
+        .output()?;
     Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
 /// One server, with a lease file or this database.
 pub(crate) fn standalone(lab: &Lab, database: Option<Value>) -> Result<Vec<Proc>> {
     // The database has the schema of this system's Kea.
-    let release = if database.is_some() { Release::of_system()? } else { Release::newest()? };
+    let release = if database.is_some() {
+        Release::of_system()?
+    } else {
+        Release::newest()?
+    };
     Ok(vec![start(lab, &release, Side::A, database, &json!([]))?])
 }
 
@@ -60,7 +82,10 @@ pub(crate) fn standalone(lab: &Lab, database: Option<Value>) -> Result<Vec<Proc>
 pub(crate) fn pair(lab: &Lab) -> Result<Vec<Proc>> {
     let release = Release::newest()?;
     let peer = |side: Side, role: &str| -> Result<Value> {
-        let url = format!("http://[{}]:8000/", lab.store_address(Node::Frontend(side))?);
+        let url = format!(
+            "http://[{}]:8000/",
+            lab.store_address(Node::Frontend(side))?
+        );
         Ok(json!({ "name": role, "role": role, "url": url }))
     };
     let peers = [peer(Side::A, "primary")?, peer(Side::B, "standby")?];
@@ -82,11 +107,18 @@ pub(crate) fn pair(lab: &Lab) -> Result<Vec<Proc>> {
         .into_iter()
         .map(start_peer)
         .collect::<Result<Vec<_>>>()?;
-    both.iter_mut().try_for_each(|server| server.wait_output("to HOT-STANDBY state", TIMEOUT))?;
+    both.iter_mut()
+        .try_for_each(|server| server.wait_output("to HOT-STANDBY state", TIMEOUT))?;
     Ok(both)
 }
 
-fn start(lab: &Lab, release: &Release, side: Side, database: Option<Value>, hooks: &Value) -> Result<Proc> {
+fn start(
+    lab: &Lab,
+    release: &Release,
+    side: Side,
+    database: Option<Value>,
+    hooks: &Value,
+) -> Result<Proc> {
     let dir = &lab.dir().join(format!("kea-{side:?}"));
     fs::create_dir(dir)?;
     let memfile = json!({ "type": "memfile", "name": dir.join("leases.csv"), "lfc-interval": 0 });
@@ -110,7 +142,11 @@ fn start(lab: &Lab, release: &Release, side: Side, database: Option<Value>, hook
     }});
     fs::write(dir.join("kea.conf"), file.to_string())?;
     let setting = |name: &str, path: &Path| format!("{name}={}", path.display()).into();
-    let mut argv = vec!["env".into(), setting("KEA_PIDFILE_DIR", dir), setting("KEA_LOCKFILE_DIR", dir)];
+    let mut argv = vec![
+        "env".into(),
+        setting("KEA_PIDFILE_DIR", dir),
+        setting("KEA_LOCKFILE_DIR", dir),
+    ];
     argv.push(setting("KEA_DHCP_DATA_DIR", dir));
     argv.extend(release.argv.iter().cloned());
     argv.extend(["-c".into(), dir.join("kea.conf").into()]);

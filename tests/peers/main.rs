@@ -37,7 +37,11 @@ use metrics::Metrics;
 #[derive(Debug, Parser, serde::Serialize)]
 struct Options {
     /// Comma-separated list of parts to run.
-    #[arg(long, value_delimiter = ',', default_value = "rates,history,cores,crash,hosts,scale")]
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "rates,history,cores,crash,hosts,scale"
+    )]
     parts: Vec<Part>,
     /// Number of rounds. Medians are reported.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(0..=100))]
@@ -68,7 +72,11 @@ struct Options {
 impl Options {
     /// The binaries to measure, once per round. `None` is the one that was just built.
     fn programs(&self, rounds: u32) -> impl Iterator<Item = Option<&Path>> {
-        (0..rounds).flat_map(|_| [None].into_iter().chain(self.other.iter().map(|file| Some(file.as_path()))))
+        (0..rounds).flat_map(|_| {
+            [None]
+                .into_iter()
+                .chain(self.other.iter().map(|file| Some(file.as_path())))
+        })
     }
 }
 
@@ -84,7 +92,8 @@ enum Part {
 
 fn main() -> Result<()> {
     let options = Options::parse();
-    fs::create_dir_all(&options.out).with_context(|| format!("cannot make {}", options.out.display()))?;
+    fs::create_dir_all(&options.out)
+        .with_context(|| format!("cannot make {}", options.out.display()))?;
     let save = |name: &str, text: &str| {
         let file = options.out.join(name);
         fs::write(&file, text).with_context(|| format!("cannot write {}", file.display()))
@@ -102,13 +111,17 @@ fn main() -> Result<()> {
         };
         measure(&options, &mut metrics)
     });
-    let tables = tables::all(&metrics) + "\n" + &goals::table(&options, &metrics).unwrap_or_default();
+    let tables =
+        tables::all(&metrics) + "\n" + &goals::table(&options, &metrics).unwrap_or_default();
     println!("{tables}");
     save("figures.json", &serde_json::to_string_pretty(&metrics)?)?;
     save("tables.md", &tables)?;
     for (name, chart) in charts::all(&metrics) {
         save(name, &chart)?;
     }
-    println!("The results of all rounds, these tables and the charts are in {}", options.out.display());
+    println!(
+        "The results of all rounds, these tables and the charts are in {}",
+        options.out.display()
+    );
     measured
 }

@@ -21,8 +21,9 @@ impl Metrics {
     pub(crate) fn new(options: &crate::Options) -> Self {
         let read = |file| std::fs::read_to_string(file).unwrap_or_default();
         let processors = read("/proc/cpuinfo");
-        let model =
-            processors.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
+        let model = processors
+            .lines()
+            .find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
         let conditions = serde_json::json!({
             "unix_secs": std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
             "version": env!("CARGO_PKG_VERSION"),
@@ -32,15 +33,29 @@ impl Metrics {
             "kernel": read("/proc/sys/kernel/osrelease").trim(),
             "options": options,
         });
-        Self { conditions, contestants: Vec::new() }
+        Self {
+            conditions,
+            contestants: Vec::new(),
+        }
     }
 
     pub(crate) fn record(&mut self, name: &str, metric: &str, value: f64) {
         if self.series(name).is_none() {
-            self.contestants.push(Series { name: name.to_owned(), rounds: BTreeMap::new() });
+            self.contestants.push(Series {
+                name: name.to_owned(),
+                rounds: BTreeMap::new(),
+            });
         }
-        for series in self.contestants.iter_mut().filter(|series| series.name == name) {
-            series.rounds.entry(metric.to_owned()).or_default().push(value);
+        for series in self
+            .contestants
+            .iter_mut()
+            .filter(|series| series.name == name)
+        {
+            series
+                .rounds
+                .entry(metric.to_owned())
+                .or_default()
+                .push(value);
         }
     }
 
@@ -50,13 +65,18 @@ impl Metrics {
 
     /// The contestants with results for this metric.
     pub(crate) fn contestants_with(&self, metric: &str) -> Vec<&str> {
-        let matching = self.contestants.iter().filter(|series| series.rounds.contains_key(metric));
+        let matching = self
+            .contestants
+            .iter()
+            .filter(|series| series.rounds.contains_key(metric));
         matching.map(|series| series.name.as_str()).collect()
     }
 
     /// The number of rounds that measured this metric.
     pub(crate) fn rounds(&self, name: &str, metric: &str) -> usize {
-        self.series(name).and_then(|series| series.rounds.get(metric)).map_or(0, Vec::len)
+        self.series(name)
+            .and_then(|series| series.rounds.get(metric))
+            .map_or(0, Vec::len)
     }
 
     pub(crate) fn median(&self, name: &str, metric: &str) -> Option<f64> {

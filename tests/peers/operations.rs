@@ -37,18 +37,34 @@ pub(crate) fn measure(
         })?;
         record(&format!("scale.{name}_s"), operation()?);
         let report = finish(run)?.report;
-        ensure!(report.leases_lost + report.clients_unanswered == 0, "the {name} affected clients: {report}");
-        let longest = report.longest_waits.new_lease_ms.max(report.longest_waits.renewal_ms);
-        record(&format!("scale.{name}_wait_ms"), Duration::from_millis(longest).as_secs_f64() * 1e3);
+        ensure!(
+            report.leases_lost + report.clients_unanswered == 0,
+            "the {name} affected clients: {report}"
+        );
+        let longest = report
+            .longest_waits
+            .new_lease_ms
+            .max(report.longest_waits.renewal_ms);
+        record(
+            &format!("scale.{name}_wait_ms"),
+            Duration::from_millis(longest).as_secs_f64() * 1e3,
+        );
         Ok(())
     };
-    under_load("backup", &mut || time_admin(cluster, &["backup", "site.backup"]))?;
+    under_load("backup", &mut || {
+        time_admin(cluster, &["backup", "site.backup"])
+    })?;
     under_load("replacement", &mut || replace(generator, cluster, node))?;
     record(
         "scale.backup_mib",
-        f64::from(u32::try_from(fs::metadata(cluster.dir().join("site.backup"))?.len() >> 20)?),
+        f64::from(u32::try_from(
+            fs::metadata(cluster.dir().join("site.backup"))?.len() >> 20,
+        )?),
     );
-    record("scale.snapshot_peak", snapshot_peak(generator, cluster, node, seed)?);
+    record(
+        "scale.snapshot_peak",
+        snapshot_peak(generator, cluster, node, seed)?,
+    );
     Ok(())
 }
 
@@ -63,9 +79,14 @@ fn renewing(generator: &Generator<'_>, seed: u64) -> Plan {
 fn replace(generator: &Generator<'_>, cluster: &mut Deployment<'_>, node: Node) -> Result<f64> {
     cluster.kill_node(node)?;
     fs::remove_dir_all(Deployment::data_dir(generator.lab, node)?)?;
-    let (started, address) = (Instant::now(), format!("[{}]:7547", generator.lab.store_address(node)?));
+    let (started, address) = (
+        Instant::now(),
+        format!("[{}]:7547", generator.lab.store_address(node)?),
+    );
     cluster.run(node)?;
-    cluster.process(node)?.wait_output("the store node is up", TIMEOUT)?;
+    cluster
+        .process(node)?
+        .wait_output("the store node is up", TIMEOUT)?;
     time_admin(cluster, &["nodes", "replace", &name_of(node)?, &address])?;
     wait_caught_up(cluster, node)?;
     Ok(started.elapsed().as_secs_f64())
@@ -79,7 +100,11 @@ fn snapshot_peak(
     seed: u64,
 ) -> Result<f64> {
     let pid = cluster.process(node)?.pid();
-    let memory = |key| usage::status(pid, key).map(f64::from).context("the node has exited");
+    let memory = |key| {
+        usage::status(pid, key)
+            .map(f64::from)
+            .context("the node has exited")
+    };
     let state_name = Deployment::data_dir(generator.lab, node)?.join("state.current");
     let (before, old_state) = (memory("VmRSS:")?, fs::read(&state_name)?);
     cluster.signal(node, Signal::SIGSTOP)?;
@@ -89,11 +114,16 @@ fn snapshot_peak(
     cluster.signal(node, Signal::SIGCONT)?;
     settle(cluster)?;
     wait_caught_up(cluster, node)?;
-    ensure!(fs::read(&state_name)? != old_state, "{node} caught up without a snapshot");
+    ensure!(
+        fs::read(&state_name)? != old_state,
+        "{node} caught up without a snapshot"
+    );
     Ok(memory("VmHWM:")? / before)
 }
 
 /// The deployment's own timeout is too short for many millions of leases.
 fn wait_caught_up(cluster: &Deployment<'_>, node: Node) -> Result<()> {
-    wait_until("the node to catch up", TIMEOUT, || Ok(cluster.wait_caught_up(node).ok()))
+    wait_until("the node to catch up", TIMEOUT, || {
+        Ok(cluster.wait_caught_up(node).ok())
+    })
 }

@@ -30,7 +30,11 @@ pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
                 programs.extend(options.other.iter().map(PathBuf::as_path).map(Some));
             }
             for program in programs {
-                eprintln!("round {round} of {}: {}", options.rounds, contestant.name_with(program));
+                eprintln!(
+                    "round {round} of {}: {}",
+                    options.rounds,
+                    contestant.name_with(program)
+                );
                 in_lab(|lab| run_round(lab, *contestant, program, options.seconds, metrics))?;
             }
         }
@@ -40,8 +44,10 @@ pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
 
 /// Runs `work` in a new lab. Errors include the tails of the lab's logs.
 pub(crate) fn in_lab(work: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
-    let lab = Lab::build().map_err(|error| error.context("the bench needs root, for network namespaces"))?;
-    work(&lab).map_err(|error| anyhow::anyhow!("{error:#}\nThe logs end with:\n{}", lab.log_tails(15)))
+    let lab = Lab::build()
+        .map_err(|error| error.context("the bench needs root, for network namespaces"))?;
+    work(&lab)
+        .map_err(|error| anyhow::anyhow!("{error:#}\nThe logs end with:\n{}", lab.log_tails(15)))
 }
 
 fn run_round(
@@ -58,37 +64,64 @@ fn run_round(
     if matches!(contestant, Contestant::Leasehold | Contestant::Kea) {
         for rate in EVERYDAY_RATES {
             // Long enough to include the writes that store nodes defer.
-            let arguments = format!("--rate {rate}/s --duration 10s --clients {} --seed {rate}", rate * 11);
-            generator.measure(&server, "new_lease", &arguments)?.record(metrics, name, &format!("at_{rate}"));
+            let arguments = format!(
+                "--rate {rate}/s --duration 10s --clients {} --seed {rate}",
+                rate * 11
+            );
+            generator.measure(&server, "new_lease", &arguments)?.record(
+                metrics,
+                name,
+                &format!("at_{rate}"),
+            );
         }
     }
     let full_load = format!("--in-flight {IN_FLIGHT} --duration {seconds}s");
 
-    let arguments = format!("{full_load} --clients {} --seed 2", CLIENTS_PER_SECOND * seconds);
+    let arguments = format!(
+        "{full_load} --clients {} --seed 2",
+        CLIENTS_PER_SECOND * seconds
+    );
     let exchanges = generator.measure(&server, "new_lease", &arguments)?;
     exchanges.record(metrics, name, "exchanges");
     if contestant == Contestant::LeaseholdPair
         && let Some(cluster) = server.cluster.as_mut()
     {
-        let mut cpu = |side| anyhow::Ok(cpu_time(cluster.process(Node::Frontend(side))?.pid())?.used);
-        metrics.record(name, "standby.cpu_ratio", cpu(Side::B)?.div_duration_f64(cpu(Side::A)?));
+        let mut cpu =
+            |side| anyhow::Ok(cpu_time(cluster.process(Node::Frontend(side))?.pid())?.used);
+        metrics.record(
+            name,
+            "standby.cpu_ratio",
+            cpu(Side::B)?.div_duration_f64(cpu(Side::A)?),
+        );
     }
 
     // Enough clients that no lease is renewed twice within one batch to the store, which would favour Leasehold.
     // Scaled by the rate, since slow servers could not assign as many leases in time.
     let clients = (exchanges.per_second / 5.0).max(f64::from(IN_FLIGHT));
     let arguments = format!("{full_load} --clients {clients:.0} --renew-interval 0s --seed 3");
-    generator.measure(&server, "renewal", &arguments)?.record(metrics, name, "renewals");
+    generator
+        .measure(&server, "renewal", &arguments)?
+        .record(metrics, name, "renewals");
 
     let kea_rate = metrics.median(Contestant::Kea.name(), "exchanges.per_second");
-    if let Some(half) = kea_rate.map(|rate| rate / 2.0).filter(|half| *half < exchanges.per_second) {
+    if let Some(half) = kea_rate
+        .map(|rate| rate / 2.0)
+        .filter(|half| *half < exchanges.per_second)
+    {
         let clients = half * f64::from(seconds + 1);
-        let arguments = format!("--rate {half:.0}/s --duration {seconds}s --clients {clients:.0} --seed 4");
-        generator.measure(&server, "new_lease", &arguments)?.record(metrics, name, "light");
+        let arguments =
+            format!("--rate {half:.0}/s --duration {seconds}s --clients {clients:.0} --seed 4");
+        generator
+            .measure(&server, "new_lease", &arguments)?
+            .record(metrics, name, "light");
     }
     // perfdhcp supports only one server. It is open-loop, so offer the rate that was just achieved.
     if contestant.sides().len() == 1 {
-        metrics.record(name, "perfdhcp.per_second", generator.perfdhcp(exchanges.per_second, seconds)?);
+        metrics.record(
+            name,
+            "perfdhcp.per_second",
+            generator.perfdhcp(exchanges.per_second, seconds)?,
+        );
     }
     Ok(())
 }

@@ -22,13 +22,22 @@ const FILL_SEED: u64 = 1000;
 
 pub(crate) fn measure(options: &Options, metrics: &mut Metrics) -> Result<()> {
     for program in options.programs(options.scale_rounds) {
-        eprintln!("{} leases: {}", options.leases, Contestant::Leasehold.name_with(program));
+        eprintln!(
+            "{} leases: {}",
+            options.leases,
+            Contestant::Leasehold.name_with(program)
+        );
         in_lab(|lab| run_round(lab, program, options, metrics))?;
     }
     Ok(())
 }
 
-fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut Metrics) -> Result<()> {
+fn run_round(
+    lab: &Lab,
+    program: Option<&Path>,
+    options: &Options,
+    metrics: &mut Metrics,
+) -> Result<()> {
     let name = &Contestant::Leasehold.name_with(program);
     let mut server = Contestant::Leasehold.start(lab, program)?;
     let generator = Contestant::Leasehold.generator(lab);
@@ -40,11 +49,26 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
     server.settle()?;
     let (full, leases) = (usage::sample(), leases(&server)?);
     metrics.record(name, "scale.leases", leases);
-    metrics.record(name, "scale.fill_per_second", leases / started.elapsed().as_secs_f64());
+    metrics.record(
+        name,
+        "scale.fill_per_second",
+        leases / started.elapsed().as_secs_f64(),
+    );
     for kind in ["frontend", "store"] {
-        let (before, after) = (usage::resident_bytes(&empty, kind), usage::resident_bytes(&full, kind));
-        metrics.record(name, &format!("scale.{kind}_mib"), after / f64::from(1 << 20));
-        metrics.record(name, &format!("scale.{kind}_bytes_per_lease"), (after - before) / leases);
+        let (before, after) = (
+            usage::resident_bytes(&empty, kind),
+            usage::resident_bytes(&full, kind),
+        );
+        metrics.record(
+            name,
+            &format!("scale.{kind}_mib"),
+            after / f64::from(1 << 20),
+        );
+        metrics.record(
+            name,
+            &format!("scale.{kind}_bytes_per_lease"),
+            (after - before) / leases,
+        );
     }
 
     let cluster = server.cluster.as_mut().context("Leasehold has a cluster")?;
@@ -52,12 +76,21 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
     cluster.kill_node(FRONTEND)?;
     let started = Instant::now();
     cluster.run(FRONTEND)?;
-    record("scale.fresh_frontend_first_lease_s", (generator.first_lease(5)? - started).as_secs_f64());
+    record(
+        "scale.fresh_frontend_first_lease_s",
+        (generator.first_lease(5)? - started).as_secs_f64(),
+    );
     wait_loaded(cluster)?;
-    record("scale.fresh_frontend_loaded_s", started.elapsed().as_secs_f64());
+    record(
+        "scale.fresh_frontend_loaded_s",
+        started.elapsed().as_secs_f64(),
+    );
 
     let started = restart_all(cluster)?;
-    record("scale.restart_first_lease_s", (generator.first_lease(6)? - started).as_secs_f64());
+    record(
+        "scale.restart_first_lease_s",
+        (generator.first_lease(6)? - started).as_secs_f64(),
+    );
     wait_loaded(cluster)?;
 
     record(
@@ -69,17 +102,29 @@ fn run_round(lab: &Lab, program: Option<&Path>, options: &Options, metrics: &mut
 
 /// The deployment's own timeout is too short for many millions of leases.
 fn wait_loaded(cluster: &Deployment<'_>) -> Result<()> {
-    wait_until("the frontend to load all leases", TIMEOUT, || Ok(cluster.wait_serving(&[Side::A]).ok()))
+    wait_until("the frontend to load all leases", TIMEOUT, || {
+        Ok(cluster.wait_serving(&[Side::A]).ok())
+    })
 }
 
 fn leases(server: &RunningServer<'_>) -> Result<f64> {
-    let status = server.cluster.as_ref().context("Leasehold has a cluster")?.admin(&["status"])?;
-    status["leases"]["ACTIVE"].as_f64().with_context(|| format!("no count of leases in {status}"))
+    let status = server
+        .cluster
+        .as_ref()
+        .context("Leasehold has a cluster")?
+        .admin(&["status"])?;
+    status["leases"]["ACTIVE"]
+        .as_f64()
+        .with_context(|| format!("no count of leases in {status}"))
 }
 
 /// Measures the store's commits per second without clients competing for a core. The frontend renews leases while
 /// disconnected and then reports them. Its heartbeats show the progress at a resolution of 200 ms.
-fn backlog_commit_rate(generator: &Generator<'_>, cluster: &Deployment<'_>, clients: u32) -> Result<f64> {
+fn backlog_commit_rate(
+    generator: &Generator<'_>,
+    cluster: &Deployment<'_>,
+    clients: u32,
+) -> Result<f64> {
     // The same seed brings back the same clients, which request their existing leases.
     generator.lab.cut(FRONTEND, "eth1")?;
     generator.run_until(generator.plan(clients, FILL_SEED), clients)?;

@@ -36,8 +36,17 @@ pub(crate) fn format_number(value: Option<f64>) -> String {
 }
 
 pub(crate) fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<String> {
-    let rows: String = rows.into_iter().map(|cells| format!("| {} |\n", cells.join(" | "))).collect();
-    (!rows.is_empty()).then(|| format!("| {} |\n|{}\n{rows}", head.join(" | "), " --- |".repeat(head.len())))
+    let rows: String = rows
+        .into_iter()
+        .map(|cells| format!("| {} |\n", cells.join(" | ")))
+        .collect();
+    (!rows.is_empty()).then(|| {
+        format!(
+            "| {} |\n|{}\n{rows}",
+            head.join(" | "),
+            " --- |".repeat(head.len())
+        )
+    })
 }
 
 fn load_table(metrics: &Metrics, load: &str, title: &str) -> Option<String> {
@@ -54,7 +63,10 @@ fn load_table(metrics: &Metrics, load: &str, title: &str) -> Option<String> {
             median("p50_ms"),
             median("p99_ms"),
         ];
-        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
+        [name.to_owned()]
+            .into_iter()
+            .chain(values.map(format_number))
+            .collect()
     };
     let head = [
         title,
@@ -69,17 +81,34 @@ fn load_table(metrics: &Metrics, load: &str, title: &str) -> Option<String> {
     // Omit servers that sustained the light load only in their fastest rounds, whose median would be biased.
     let in_all_rounds =
         |name: &&str| metrics.rounds(name, &rate) == metrics.rounds(name, "exchanges.per_second");
-    table(&head, metrics.contestants_with(&rate).into_iter().filter(in_all_rounds).map(row))
+    table(
+        &head,
+        metrics
+            .contestants_with(&rate)
+            .into_iter()
+            .filter(in_all_rounds)
+            .map(row),
+    )
 }
 
 fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
     let rate = "perfdhcp.per_second";
     let row = |name: &str| {
-        let values = [metrics.median(name, "exchanges.per_second"), metrics.median(name, rate)];
-        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
+        let values = [
+            metrics.median(name, "exchanges.per_second"),
+            metrics.median(name, rate),
+        ];
+        [name.to_owned()]
+            .into_iter()
+            .chain(values.map(format_number))
+            .collect()
     };
     table(
-        &["new leases by perfdhcp", "offered per second", "assigned per second"],
+        &[
+            "new leases by perfdhcp",
+            "offered per second",
+            "assigned per second",
+        ],
         metrics.contestants_with(rate).into_iter().map(row),
     )
 }
@@ -87,8 +116,14 @@ fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
 fn cores_table(metrics: &Metrics) -> Option<String> {
     let rate = "burst.per_second";
     let row = |name: &str| {
-        let values = [metrics.median(name, rate), metrics.ratio(name, &crate::cores::name(0), rate)];
-        [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
+        let values = [
+            metrics.median(name, rate),
+            metrics.ratio(name, &crate::cores::name(0), rate),
+        ];
+        [name.to_owned()]
+            .into_iter()
+            .chain(values.map(format_number))
+            .collect()
     };
     table(
         &["a burst of Solicits", "answers per second", "ratio"],
@@ -98,13 +133,27 @@ fn cores_table(metrics: &Metrics) -> Option<String> {
 
 fn crash_table(metrics: &Metrics) -> Option<String> {
     let rows = crate::crash::RATES.into_iter().flat_map(|rate| {
-        metrics.contestants_with(&format!("crash_{rate}.kept")).into_iter().map(move |name| {
-            let values = ["per_second", "unreported", "kept"]
-                .map(|metric| metrics.median(name, &format!("crash_{rate}.{metric}")));
-            [name.to_owned()].into_iter().chain(values.map(format_number)).collect()
-        })
+        metrics
+            .contestants_with(&format!("crash_{rate}.kept"))
+            .into_iter()
+            .map(move |name| {
+                let values = ["per_second", "unreported", "kept"]
+                    .map(|metric| metrics.median(name, &format!("crash_{rate}.{metric}")));
+                [name.to_owned()]
+                    .into_iter()
+                    .chain(values.map(format_number))
+                    .collect()
+            })
     });
-    table(&["a frontend is killed", "new leases per second", "unreported", "kept by their clients"], rows)
+    table(
+        &[
+            "a frontend is killed",
+            "new leases per second",
+            "unreported",
+            "kept by their clients",
+        ],
+        rows,
+    )
 }
 
 fn scale_table(metrics: &Metrics) -> Option<String> {
@@ -113,25 +162,52 @@ fn scale_table(metrics: &Metrics) -> Option<String> {
         ("assigned per second", "scale.fill_per_second"),
         ("memory of the frontend, MiB", "scale.frontend_mib"),
         ("memory of the largest store node, MiB", "scale.store_mib"),
-        ("new frontend: time to first lease, s", "scale.fresh_frontend_first_lease_s"),
-        ("new frontend: time to load all leases, s", "scale.fresh_frontend_loaded_s"),
-        ("full restart: time to first lease, s", "scale.restart_first_lease_s"),
-        ("updates committed per second by three nodes", "scale.committed_per_second"),
+        (
+            "new frontend: time to first lease, s",
+            "scale.fresh_frontend_first_lease_s",
+        ),
+        (
+            "new frontend: time to load all leases, s",
+            "scale.fresh_frontend_loaded_s",
+        ),
+        (
+            "full restart: time to first lease, s",
+            "scale.restart_first_lease_s",
+        ),
+        (
+            "updates committed per second by three nodes",
+            "scale.committed_per_second",
+        ),
         ("backup, s", "scale.backup_s"),
         ("backup, MiB", "scale.backup_mib"),
-        ("backup: longest wait of a client, ms", "scale.backup_wait_ms"),
+        (
+            "backup: longest wait of a client, ms",
+            "scale.backup_wait_ms",
+        ),
         ("replacing a node, s", "scale.replacement_s"),
-        ("replacing a node: longest wait of a client, ms", "scale.replacement_wait_ms"),
+        (
+            "replacing a node: longest wait of a client, ms",
+            "scale.replacement_wait_ms",
+        ),
         ("a million hosts: frontend, MiB", "hosts.frontend_mib"),
         ("a million hosts: store node, MiB", "hosts.store_mib"),
-        ("CPU per new lease with the history, × without", "history.new"),
+        (
+            "CPU per new lease with the history, × without",
+            "history.new",
+        ),
     ];
-    let rows = ROWS.into_iter().filter(|(_, metric)| !metrics.contestants_with(metric).is_empty());
+    let rows = ROWS
+        .into_iter()
+        .filter(|(_, metric)| !metrics.contestants_with(metric).is_empty());
     let names = metrics.contestants_with(rows.clone().next()?.1);
     let row = |(what, metric): (&str, &str)| {
         [what.to_owned()]
             .into_iter()
-            .chain(names.iter().map(|name| format_number(metrics.median(name, metric))))
+            .chain(
+                names
+                    .iter()
+                    .map(|name| format_number(metrics.median(name, metric))),
+            )
             .collect()
     };
     table(&[&["at scale"], &names[..]].concat(), rows.map(row))

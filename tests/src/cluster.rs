@@ -64,9 +64,17 @@ pub fn binary() -> PathBuf {
     }
     let test = std::env::current_exe().expect("the test binary's path");
     // Tests are in `deps`, whereas the benchmark is next to the binary.
-    let dir = test.ancestors().skip(1).find(|dir| !dir.ends_with("deps")).expect("a parent directory");
+    let dir = test
+        .ancestors()
+        .skip(1)
+        .find(|dir| !dir.ends_with("deps"))
+        .expect("a parent directory");
     let binary = dir.join("leasehold");
-    assert!(binary.is_file(), "{} is missing: run `cargo test` without `--package`", binary.display());
+    assert!(
+        binary.is_file(),
+        "{} is missing: run `cargo test` without `--package`",
+        binary.display()
+    );
     binary
 }
 
@@ -80,7 +88,10 @@ pub fn build_preload(library: &std::path::Path, source: &str) -> anyhow::Result<
         let file = library.with_extension("c");
         std::fs::write(&file, source)?;
         let mut cc = std::process::Command::new("cc");
-        let status = cc.args(["-shared", "-fPIC", "-o"]).args([library, &file]).status()?;
+        let status = cc
+            .args(["-shared", "-fPIC", "-o"])
+            .args([library, &file])
+            .status()?;
         anyhow::ensure!(status.success(), "cannot compile {}", file.display());
     }
     Ok(format!("LD_PRELOAD={}", library.display()))
@@ -103,7 +114,10 @@ impl Drop for KillOnDrop {
 /// If the files cannot be written.
 #[must_use]
 pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::TempDir) {
-    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().expect("a temporary directory");
+    let dir = tempfile::Builder::new()
+        .prefix("leasehold-test-")
+        .tempdir()
+        .expect("a temporary directory");
     let options = Options {
         dir: dir.path().to_owned(),
         binary: binary(),
@@ -131,7 +145,10 @@ pub fn start_serving() -> (LocalCluster, tempfile::TempDir) {
 /// When they do not in time.
 pub fn configure(cluster: &mut LocalCluster) {
     let file = cluster.layout().dir().join("network.toml");
-    cluster.layout().write(&file, NETWORK).expect("the network file");
+    cluster
+        .layout()
+        .write(&file, NETWORK)
+        .expect("the network file");
     cluster.apply_network(&file).expect("the network");
     cluster.wait_serving(&["fe-a", "fe-b"]).expect("service");
 }
@@ -139,7 +156,12 @@ pub fn configure(cluster: &mut LocalCluster) {
 /// The addresses on which the frontends receive relayed messages.
 #[must_use]
 pub fn servers(cluster: &LocalCluster) -> Vec<SocketAddrV6> {
-    cluster.layout().frontends().iter().map(|(_, address)| *address).collect()
+    cluster
+        .layout()
+        .frontends()
+        .iter()
+        .map(|(_, address)| *address)
+        .collect()
 }
 
 /// Clients with an address and a prefix each that renew every second, all bound after about a second.
@@ -171,7 +193,11 @@ pub fn new_client_plan(cluster: &LocalCluster, per_second: u32, duration: Durati
         duration,
         grace: TIMEOUT,
         seed: 2,
-        ..Plan::relayed(servers(cluster), LINK_ADDRESS, per_second.saturating_mul(seconds))
+        ..Plan::relayed(
+            servers(cluster),
+            LINK_ADDRESS,
+            per_second.saturating_mul(seconds),
+        )
     }
 }
 
@@ -185,7 +211,9 @@ pub fn active_leases(cluster: &mut LocalCluster) -> BTreeMap<Prefix, Vec<u8>> {
     let listing = cluster.leases().expect("a list of leases");
     listing
         .iter()
-        .map(|info| Lease::try_from(info.lease.as_ref().expect("a lease")).expect("a lease of this release"))
+        .map(|info| {
+            Lease::try_from(info.lease.as_ref().expect("a lease")).expect("a lease of this release")
+        })
         .filter(|lease| lease.state == LeaseState::Active)
         .map(|lease| (lease.prefix, lease.binding.duid.as_bytes().to_vec()))
         .collect()
@@ -202,7 +230,11 @@ pub fn expect_clean(what: &str, outcome: &Outcome) {
         report.longest_waits.renewal_ms
     );
     assert!(report.passed && report.leases_given > 0, "{report}");
-    assert_eq!((report.leases_lost, report.leases_expired), (0, 0), "{report}");
+    assert_eq!(
+        (report.leases_lost, report.leases_expired),
+        (0, 0),
+        "{report}"
+    );
     assert_eq!(report.clients_unanswered, 0, "{report}");
 }
 
@@ -227,7 +259,11 @@ pub fn expect_all_committed(cluster: &mut LocalCluster, outcomes: &[&Outcome]) {
                 .flat_map(|o| &o.held)
                 .filter(|held| committed.get(&held.prefix) != Some(&held.duid))
                 .count();
-            if missing == 0 { Ok(Some(())) } else { Err(format!("{missing} leases are missing")) }
+            if missing == 0 {
+                Ok(Some(()))
+            } else {
+                Err(format!("{missing} leases are missing"))
+            }
         })
         .expect("all promises in the store");
 }
@@ -263,7 +299,11 @@ const LOAD_MAX: Duration = Duration::from_secs(600);
 /// # Panics
 ///
 /// If a client went unanswered, or a lease was lost, assigned twice or not recorded.
-pub fn under_load(cluster: &mut LocalCluster, what: &str, event: impl FnOnce(&mut LocalCluster, &Run)) {
+pub fn under_load(
+    cluster: &mut LocalCluster,
+    what: &str,
+    event: impl FnOnce(&mut LocalCluster, &Run),
+) {
     under_load_with(cluster, what, None, event);
 }
 
@@ -274,8 +314,10 @@ pub fn under_load_with(
     renew_after: Option<Duration>,
     event: impl FnOnce(&mut LocalCluster, &Run),
 ) {
-    let mut arriving =
-        Plan { renews_when_due: renew_after.is_some(), ..new_client_plan(cluster, 50, LOAD_MAX) };
+    let mut arriving = Plan {
+        renews_when_due: renew_after.is_some(),
+        ..new_client_plan(cluster, 50, LOAD_MAX)
+    };
     arriving.behaviour.renew_after = renew_after;
     let renewers = Run::start(renewal_plan(cluster, 300, LOAD_MAX)).expect("clients that renew");
     let arrivals = Run::start(arriving).expect("new clients");
@@ -287,18 +329,36 @@ pub fn under_load_with(
         .expect("leases before the event");
     event(cluster, &arrivals);
     wait_for_renewals(&renewers, 900);
-    assert!(!arrivals.is_finished(), "{what} took longer than {} s", LOAD_MAX.as_secs());
+    assert!(
+        !arrivals.is_finished(),
+        "{what} took longer than {} s",
+        LOAD_MAX.as_secs()
+    );
     renewers.finish_early();
     arrivals.finish_early();
-    let (renewers, arrivals) =
-        (renewers.join().expect("the run's outcome"), arrivals.join().expect("the run's outcome"));
+    let (renewers, arrivals) = (
+        renewers.join().expect("the run's outcome"),
+        arrivals.join().expect("the run's outcome"),
+    );
     expect_clean(what, &renewers);
     expect_clean(what, &arrivals);
     assert_eq!(renewers.report.clients_bound, 300);
     expect_all_committed(cluster, &[&renewers, &arrivals]);
     let after = active_leases(cluster);
-    let lost: Vec<_> = before.iter().filter(|(prefix, duid)| after.get(prefix) != Some(duid)).collect();
+    let lost: Vec<_> = before
+        .iter()
+        .filter(|(prefix, duid)| after.get(prefix) != Some(duid))
+        .collect();
     assert!(lost.is_empty(), "committed leases lost: {lost:?}");
-    let held: BTreeSet<Prefix> = renewers.held.iter().chain(&arrivals.held).map(|h| h.prefix).collect();
-    assert_eq!(held.len(), renewers.held.len() + arrivals.held.len(), "an address is held twice");
+    let held: BTreeSet<Prefix> = renewers
+        .held
+        .iter()
+        .chain(&arrivals.held)
+        .map(|h| h.prefix)
+        .collect();
+    assert_eq!(
+        held.len(),
+        renewers.held.len() + arrivals.held.len(),
+        "an address is held twice"
+    );
 }

@@ -30,10 +30,18 @@ pub trait Stores {
     /// Runs a subcommand with the admin profile, and returns its JSON output.
     fn leasehold(&self, args: &[&str]) -> Result<Value> {
         let mut command = self.command();
-        command.args(args).args(["--output", "json", "-c", "admin.toml"]).current_dir(self.dir());
+        command
+            .args(args)
+            .args(["--output", "json", "-c", "admin.toml"])
+            .current_dir(self.dir());
         let output = command.stdin(Stdio::null()).output()?;
         let stderr = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{args:?} failed ({}): {}", output.status, stderr.trim());
+        ensure!(
+            output.status.success(),
+            "{args:?} failed ({}): {}",
+            output.status,
+            stderr.trim()
+        );
         serde_json::from_slice(&output.stdout).with_context(|| format!("{args:?} printed no JSON"))
     }
 }
@@ -71,7 +79,12 @@ pub enum Disaster {
 }
 
 impl Disaster {
-    pub const ALL: [Self; 4] = [Self::MajorityLost, Self::AllLost, Self::Reverted, Self::StaleBackup];
+    pub const ALL: [Self; 4] = [
+        Self::MajorityLost,
+        Self::AllLost,
+        Self::Reverted,
+        Self::StaleBackup,
+    ];
 
     /// Takes the backup or snapshot. [`Disaster::Reverted`] leaves node 3 down.
     pub fn prepare(self, stores: &mut impl Stores) -> Result<()> {
@@ -90,7 +103,9 @@ impl Disaster {
 
     /// Kills all nodes and damages their data.
     pub fn damage(self, stores: &mut impl Stores) -> Result<()> {
-        NODES.into_iter().try_for_each(|node| stores.set_running(node, false))?;
+        NODES
+            .into_iter()
+            .try_for_each(|node| stores.set_running(node, false))?;
         let lost: &[u8] = match self {
             Self::MajorityLost => &[1, 2],
             Self::AllLost | Self::StaleBackup => &NODES,
@@ -98,7 +113,9 @@ impl Disaster {
         };
         // A data directory may be a mount point.
         let dirs = lost.iter().map(|node| data_dir(stores, *node));
-        run(Command::new("find").args(dirs).args(["-mindepth", "1", "-delete"]))?;
+        run(Command::new("find")
+            .args(dirs)
+            .args(["-mindepth", "1", "-delete"]))?;
         if self == Self::Reverted {
             let snapshot = stores.dir().join(SNAPSHOT);
             copy(&snapshot, &data_dir(stores, 2))?;
@@ -110,13 +127,21 @@ impl Disaster {
     /// Damages the data and restarts the nodes. [`Disaster::Reverted`] leaves node 1 down.
     pub fn strike(self, stores: &mut impl Stores) -> Result<()> {
         self.damage(stores)?;
-        NODES.into_iter().try_for_each(|node| stores.set_running(node, self != Self::Reverted || node != 1))
+        NODES
+            .into_iter()
+            .try_for_each(|node| stores.set_running(node, self != Self::Reverted || node != 1))
     }
 
     /// Starts all nodes, runs `leasehold recover` without overrides, and returns its report.
     pub fn recover(self, stores: &mut impl Stores) -> Result<Value> {
-        NODES.into_iter().try_for_each(|node| stores.set_running(node, true))?;
-        let backup: &[&str] = if self == Self::StaleBackup { &[BACKUP] } else { &[] };
+        NODES
+            .into_iter()
+            .try_for_each(|node| stores.set_running(node, true))?;
+        let backup: &[&str] = if self == Self::StaleBackup {
+            &[BACKUP]
+        } else {
+            &[]
+        };
         stores.leasehold(&[&["recover", "--yes"], backup].concat())
     }
 }
@@ -135,5 +160,7 @@ fn run(command: &mut Command) -> Result<()> {
 }
 
 fn retry(stores: &impl Stores, args: &[&str]) -> Result<()> {
-    wait_until(&args.join(" "), TIMEOUT, || Ok(stores.leasehold(args).ok().map(drop)))
+    wait_until(&args.join(" "), TIMEOUT, || {
+        Ok(stores.leasehold(args).ok().map(drop))
+    })
 }

@@ -45,19 +45,37 @@ impl Disks {
     /// Without root or loop devices.
     pub fn mount(dirs: &[PathBuf]) -> Result<Self> {
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--", "sh", "-c", KEEPER, "sh"]).args(dirs);
+        command
+            .args(["--mount", "--", "sh", "-c", KEEPER, "sh"])
+            .args(dirs);
         let keeper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut disks = Self { keeper: keeper.context("cannot run unshare")? };
+        let mut disks = Self {
+            keeper: keeper.context("cannot run unshare")?,
+        };
         let output = BufReader::new(disks.keeper.stdout.take().context("no output")?);
-        let is_mounted = output.lines().map_while(Result::ok).any(|line| line == "mounted");
-        ensure!(is_mounted, "no file system can be mounted here (it needs root and loop devices)");
+        let is_mounted = output
+            .lines()
+            .map_while(Result::ok)
+            .any(|line| line == "mounted");
+        ensure!(
+            is_mounted,
+            "no file system can be mounted here (it needs root and loop devices)"
+        );
         Ok(disks)
     }
 
     /// The command prefix that runs a program in the disks' namespace.
     #[must_use]
     pub fn enter(&self) -> Vec<OsString> {
-        ["nsenter", "--target", &self.keeper.id().to_string(), "--mount", "--"].map(OsString::from).to_vec()
+        [
+            "nsenter",
+            "--target",
+            &self.keeper.id().to_string(),
+            "--mount",
+            "--",
+        ]
+        .map(OsString::from)
+        .to_vec()
     }
 
     /// Makes every write to a disk hang.
@@ -83,12 +101,15 @@ impl Disks {
     ///
     /// On any I/O error other than a full disk.
     pub fn fill(&self, dir: &Path) -> Result<()> {
-        let mut file = fs::File::create(self.host_path(dir).join(FILLER)).context("cannot fill the disk")?;
+        let mut file =
+            fs::File::create(self.host_path(dir).join(FILLER)).context("cannot fill the disk")?;
         let mut chunk: &[u8] = &[0; 64 * 1024];
         while !chunk.is_empty() {
             match file.write_all(chunk) {
                 Ok(()) => {}
-                Err(error) if error.kind() == ErrorKind::StorageFull => chunk = &chunk[..chunk.len() / 2],
+                Err(error) if error.kind() == ErrorKind::StorageFull => {
+                    chunk = &chunk[..chunk.len() / 2]
+                }
                 Err(error) => return Err(error).context("cannot fill the disk"),
             }
         }
@@ -111,7 +132,11 @@ impl Disks {
     pub fn wipe(&self, dir: &Path) -> Result<()> {
         for entry in fs::read_dir(self.host_path(dir))? {
             let path = entry?.path();
-            let removed = if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+            let removed = if path.is_dir() {
+                fs::remove_dir_all(&path)
+            } else {
+                fs::remove_file(&path)
+            };
             removed.with_context(|| format!("cannot delete {}", path.display()))?;
         }
         Ok(())
@@ -134,8 +159,15 @@ impl Disks {
     }
 
     fn fsfreeze(&self, flag: &str, dir: &Path) -> Result<()> {
-        let status = Command::new("fsfreeze").arg(flag).arg(self.host_path(dir)).status()?;
-        ensure!(status.success(), "fsfreeze {flag} {}: {status}", dir.display());
+        let status = Command::new("fsfreeze")
+            .arg(flag)
+            .arg(self.host_path(dir))
+            .status()?;
+        ensure!(
+            status.success(),
+            "fsfreeze {flag} {}: {status}",
+            dir.display()
+        );
         Ok(())
     }
 

@@ -105,9 +105,17 @@ impl<'lab> Deployment<'lab> {
         let dir = cluster_dir(lab);
         fs::create_dir_all(&dir).context("cannot create the cluster's directory")?;
         write_files(lab, &dir, &setup)?;
-        let mut deployment = Self { lab, setup, dir, running: BTreeMap::new() };
+        let mut deployment = Self {
+            lab,
+            setup,
+            dir,
+            running: BTreeMap::new(),
+        };
         let frontends = deployment.setup.frontends;
-        for node in STORES.map(Node::Store).chain(frontends.iter().copied().map(Node::Frontend)) {
+        for node in STORES
+            .map(Node::Store)
+            .chain(frontends.iter().copied().map(Node::Frontend))
+        {
             deployment.run(node)?;
         }
         apply_first_network(lab, Node::Core, &deployment.dir)?;
@@ -131,7 +139,10 @@ impl<'lab> Deployment<'lab> {
     ///
     /// If `node` is not a store node.
     pub fn data_dir(lab: &Lab, node: Node) -> Result<PathBuf> {
-        ensure!(matches!(node, Node::Store(_)), "{node} has no data directory");
+        ensure!(
+            matches!(node, Node::Store(_)),
+            "{node} has no data directory"
+        );
         Ok(cluster_dir(lab).join(format!("{}.data", name_of(node)?)))
     }
 
@@ -148,10 +159,21 @@ impl<'lab> Deployment<'lab> {
     /// # Errors
     /// As [`Deployment::run`].
     pub fn run_with(&mut self, node: Node, arguments: &[&str]) -> Result<()> {
-        ensure!(!self.running.contains_key(&node), "{node} is running already");
-        let kind = if matches!(node, Node::Store(_)) { "store" } else { "frontend" };
+        ensure!(
+            !self.running.contains_key(&node),
+            "{node} is running already"
+        );
+        let kind = if matches!(node, Node::Store(_)) {
+            "store"
+        } else {
+            "frontend"
+        };
         let file = self.dir.join(format!("{}.toml", name_of(node)?));
-        let wrapper = self.setup.wrappers.iter().find(|(wrapped, _)| *wrapped == node);
+        let wrapper = self
+            .setup
+            .wrappers
+            .iter()
+            .find(|(wrapped, _)| *wrapped == node);
         let mut argv = wrapper.map(|(_, argv)| argv.clone()).unwrap_or_default();
         let program = self.setup.program.clone().unwrap_or_else(binary);
         argv.extend([program.into(), kind.into(), "-c".into(), file.into()]);
@@ -166,7 +188,9 @@ impl<'lab> Deployment<'lab> {
     /// When it is not running.
     pub fn kill_node(&mut self, node: Node) -> Result<()> {
         let process = self.running.remove(&node);
-        process.with_context(|| format!("{node} is not running"))?.kill()
+        process
+            .with_context(|| format!("{node} is not running"))?
+            .kill()
     }
 
     /// Sends SIGTERM to a node's process and waits for it to exit.
@@ -175,7 +199,10 @@ impl<'lab> Deployment<'lab> {
     ///
     /// If it is not running, or on timeout.
     pub fn stop_node(&mut self, node: Node) -> Result<ExitStatus> {
-        let mut process = self.running.remove(&node).with_context(|| format!("{node} is not running"))?;
+        let mut process = self
+            .running
+            .remove(&node)
+            .with_context(|| format!("{node} is not running"))?;
         process.signal(Signal::SIGTERM)?;
         process.wait_exit(TIMEOUT)
     }
@@ -205,7 +232,9 @@ impl<'lab> Deployment<'lab> {
     /// # Errors
     /// When it was killed or stopped and not started again.
     pub fn process(&mut self, node: Node) -> Result<&mut Proc> {
-        self.running.get_mut(&node).with_context(|| format!("{node} is not running"))
+        self.running
+            .get_mut(&node)
+            .with_context(|| format!("{node} is not running"))
     }
 
     /// Starts `leasehold load` with `args` in the relay's namespace, relaying to both frontends.
@@ -216,9 +245,15 @@ impl<'lab> Deployment<'lab> {
     pub fn load(&self, args: &[&str]) -> Result<Proc> {
         let mut command: Vec<OsString> = vec![binary().into(), "load".into(), "--relay".into()];
         for side in SIDES {
-            command.extend(["--server".into(), format!("[{}]:547", self.lab.near_address(side)).into()]);
+            command.extend([
+                "--server".into(),
+                format!("[{}]:547", self.lab.near_address(side)).into(),
+            ]);
         }
-        command.extend(["--link-address".into(), self.lab.relay_link_address().to_string().into()]);
+        command.extend([
+            "--link-address".into(),
+            self.lab.relay_link_address().to_string().into(),
+        ]);
         command.extend(["--output", "json"].iter().chain(args).map(OsString::from));
         self.lab.spawn(Node::Relay, &command)
     }
@@ -232,9 +267,14 @@ impl<'lab> Deployment<'lab> {
 pub fn load_report(mut load: Proc, timeout: Duration) -> Result<Value> {
     load.wait_exit(timeout)?;
     let output = load.output();
-    let json = output.find('{').and_then(|at| output.get(at..)).unwrap_or_default();
+    let json = output
+        .find('{')
+        .and_then(|at| output.get(at..))
+        .unwrap_or_default();
     let report = serde_json::Deserializer::from_str(json).into_iter().next();
-    report.context("no report")?.with_context(|| format!("leasehold load printed:\n{output}"))
+    report
+        .context("no report")?
+        .with_context(|| format!("leasehold load printed:\n{output}"))
 }
 
 impl Stores for Deployment<'_> {

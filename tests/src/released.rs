@@ -28,8 +28,15 @@ pub enum Release {
 pub fn program(release: Release) -> PathBuf {
     // Tests run in the directory of their package.
     let mut script = Command::new("../scripts/test/released-binary.sh");
-    let built = script.arg(format!("{release:?}").to_lowercase()).output().expect("the script runs");
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let built = script
+        .arg(format!("{release:?}").to_lowercase())
+        .output()
+        .expect("the script runs");
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     String::from_utf8_lossy(&built.stdout).trim().into()
 }
 
@@ -41,8 +48,15 @@ pub fn program(release: Release) -> PathBuf {
 #[must_use]
 pub fn admin(program: &Path, profile: &Path, args: &[&str]) -> Output {
     let mut command = Command::new(program);
-    command.args(["admin", "-c"]).arg(profile).args(["--output", "json"]).args(args);
-    command.stdin(Stdio::null()).output().expect("the program runs")
+    command
+        .args(["admin", "-c"])
+        .arg(profile)
+        .args(["--output", "json"])
+        .args(args);
+    command
+        .stdin(Stdio::null())
+        .output()
+        .expect("the program runs")
 }
 
 /// Parses a command's output.
@@ -52,7 +66,11 @@ pub fn admin(program: &Path, profile: &Path, args: &[&str]) -> Output {
 /// If the command failed or did not print JSON.
 #[must_use]
 pub fn json(what: &str, output: &Output) -> Value {
-    assert!(output.status.success(), "{what}: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{what}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 
@@ -62,7 +80,11 @@ fn fields(node: &Value) -> BTreeSet<String> {
         Value::Object(node) => {
             let mut all: BTreeSet<String> = node.keys().cloned().collect();
             for (name, value) in node {
-                all.extend(fields(value).into_iter().map(|field| format!("{name}.{field}")));
+                all.extend(
+                    fields(value)
+                        .into_iter()
+                        .map(|field| format!("{name}.{field}")),
+                );
             }
             all
         }
@@ -99,8 +121,12 @@ const VOLATILE_FIELDS: [&str; 12] = [
 pub fn strip_volatile(printed: Value) -> Value {
     match printed {
         Value::Object(fields) => {
-            let fields = fields.into_iter().filter(|(name, _)| !VOLATILE_FIELDS.contains(&name.as_str()));
-            fields.map(|(name, value)| (name, strip_volatile(value))).collect()
+            let fields = fields
+                .into_iter()
+                .filter(|(name, _)| !VOLATILE_FIELDS.contains(&name.as_str()));
+            fields
+                .map(|(name, value)| (name, strip_volatile(value)))
+                .collect()
         }
         Value::Array(items) => items.into_iter().map(strip_volatile).collect(),
         other => other,

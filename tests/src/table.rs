@@ -17,11 +17,17 @@ use crate::cluster::binary;
 /// When the file cannot be read or written.
 pub fn put(name: &str, head: &str, key_columns: usize, lines: &[String]) -> Result<()> {
     let path = path(name)?;
-    update(&path, head, key_columns, lines).with_context(|| format!("cannot write {}", path.display()))
+    update(&path, head, key_columns, lines)
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
 fn update(path: &Path, head: &str, key_columns: usize, lines: &[String]) -> io::Result<()> {
-    let mut file = File::options().create(true).truncate(false).read(true).write(true).open(path)?;
+    let mut file = File::options()
+        .create(true)
+        .truncate(false)
+        .read(true)
+        .write(true)
+        .open(path)?;
     file.lock()?;
     let mut table = String::new();
     file.read_to_string(&mut table)?;
@@ -34,7 +40,11 @@ fn update(path: &Path, head: &str, key_columns: usize, lines: &[String]) -> io::
 }
 
 fn path(name: &str) -> Result<PathBuf> {
-    let target = binary().ancestors().nth(2).context("the binary is not in a target directory")?.to_owned();
+    let target = binary()
+        .ancestors()
+        .nth(2)
+        .context("the binary is not in a target directory")?
+        .to_owned();
     let dir = target.join("test-tables");
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(dir.join(format!("{name}.table")))
@@ -43,9 +53,11 @@ fn path(name: &str) -> Result<PathBuf> {
 /// Replaces the line with the same key, or appends.
 fn upsert(table: &str, head: &str, key_columns: usize, line: &str) -> String {
     let mut lines: Vec<&str> = table.lines().filter(|old| *old != head).collect();
-    let found = lines
-        .iter_mut()
-        .find(|old| old.split(" | ").take(key_columns).eq(line.split(" | ").take(key_columns)));
+    let found = lines.iter_mut().find(|old| {
+        old.split(" | ")
+            .take(key_columns)
+            .eq(line.split(" | ").take(key_columns))
+    });
     match found {
         Some(old) => *old = line,
         None => lines.push(line),
@@ -61,9 +73,17 @@ mod tests {
     #[test]
     fn line_replaces_older_line_with_same_key() {
         let mut table = String::new();
-        for line in ["kill | a | 1", "kill again | a | 2", "kill | b | 3", "kill | a | 4"] {
+        for line in [
+            "kill | a | 1",
+            "kill again | a | 2",
+            "kill | b | 3",
+            "kill | a | 4",
+        ] {
             table = upsert(&table, "failure | who | ms", 2, line);
         }
-        assert_eq!(table, "failure | who | ms\nkill | a | 4\nkill again | a | 2\nkill | b | 3\n");
+        assert_eq!(
+            table,
+            "failure | who | ms\nkill | a | 4\nkill again | a | 2\nkill | b | 3\n"
+        );
     }
 }

@@ -46,8 +46,15 @@ pub(crate) fn require_yes(question: &str, mut terminal: impl Write) -> Result<()
 }
 
 /// Confirms a command that overrides the safety rules and lacks `--i-made-sure`. Fails if there is no terminal.
-pub(crate) fn safety_override(store: &StoreArguments, effect: &str, risk: &str) -> Result<(), Failure> {
-    let effect = output::sanitize(&format!("Using {}, this command will {effect}.", store.source()?));
+pub(crate) fn safety_override(
+    store: &StoreArguments,
+    effect: &str,
+    risk: &str,
+) -> Result<(), Failure> {
+    let effect = output::sanitize(&format!(
+        "Using {}, this command will {effect}.",
+        store.source()?
+    ));
     let risk = output::sanitize(risk);
     let Some(terminal) = output::terminal() else {
         let message = format!("Nothing was changed. {effect} {risk}, then add --i-made-sure.");

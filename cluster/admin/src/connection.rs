@@ -72,11 +72,19 @@ impl fmt::Display for ProfileSource {
 impl StoreArguments {
     /// Loads the certificates without connecting.
     pub fn access(&self) -> Result<StoreAccess, Failure> {
-        let AdminProfile { store, security, .. } = self.profile()?;
-        let security = security.open().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+        let AdminProfile {
+            store, security, ..
+        } = self.profile()?;
+        let security = security
+            .open()
+            .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         let access = StoreAccess::new(store, security).interactive();
         // `--store` selects particular nodes.
-        Ok(if self.store.is_empty() { access.with_learned_members() } else { access })
+        Ok(if self.store.is_empty() {
+            access.with_learned_members()
+        } else {
+            access
+        })
     }
 
     /// The source given explicitly with `-c`, `--store` or the TLS options.
@@ -93,7 +101,8 @@ impl StoreArguments {
             Ok(match (self.explicit_source(), &self.context) {
                 (Some(given), None) => given,
                 (Some(given), Some(name)) => {
-                    let message = format!("cannot use both {given} and context {name}; specify only one");
+                    let message =
+                        format!("cannot use both {given} and context {name}; specify only one");
                     return Err(Failure::usage(message));
                 }
                 (None, Some(name)) => ProfileSource::Context(name.clone()),
@@ -104,7 +113,10 @@ impl StoreArguments {
                 },
             })
         };
-        self.source.get_or_init(find).as_ref().map_err(Failure::clone)
+        self.source
+            .get_or_init(find)
+            .as_ref()
+            .map_err(Failure::clone)
     }
 
     /// Prints the active context, if any, since a modifying command may not show it on its command line.
@@ -117,14 +129,16 @@ impl StoreArguments {
     /// Like [`Self::access`], but first bootstraps a new site ([`FirstStart::run`]) and renews the certificate.
     pub fn access_or_bootstrap(&self) -> Result<StoreAccess, Failure> {
         let access = self.access()?;
-        self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
+        self.profile_file()?
+            .map_or(Ok(()), |file| FirstStart::of(&file).run(&access))?;
         keep_profile_renewed(&access);
         Ok(access.wait_for_start())
     }
 
     /// Ensures that no later command bootstraps a cluster.
     pub(crate) fn cancel_first_start(&self) -> Result<(), Failure> {
-        self.profile_file()?.map_or(Ok(()), |file| FirstStart::of(&file).remove().map(drop))
+        self.profile_file()?
+            .map_or(Ok(()), |file| FirstStart::of(&file).remove().map(drop))
     }
 
     fn profile_file(&self) -> Result<Option<PathBuf>, Failure> {
@@ -138,9 +152,8 @@ impl StoreArguments {
     /// Resolves the store addresses and certificate paths.
     pub(crate) fn profile(&self) -> Result<AdminProfile, Failure> {
         match self.profile_file()? {
-            Some(file) => {
-                AdminProfile::load(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))
-            }
+            Some(file) => AdminProfile::load(&file)
+                .map_err(|errors| Failure::new(ExitKind::Configuration, errors)),
             None if self.store.is_empty() => Err(Failure::usage(
                 "no cluster specified; pass -c FILE or --store ADDR:PORT, or select a context with \
                  `leasehold context use NAME`",
@@ -156,9 +169,9 @@ impl StoreArguments {
     fn security(&self) -> Result<SecurityConfig, String> {
         if self.insecure_loopback {
             return match self.store.iter().find(|address| !is_loopback(address)) {
-                Some(address) => {
-                    Err(format!("`{address}` is not a loopback address, which --insecure-loopback requires"))
-                }
+                Some(address) => Err(format!(
+                    "`{address}` is not a loopback address, which --insecure-loopback requires"
+                )),
                 None => Ok(SecurityConfig::InsecureLoopback),
             };
         }
@@ -180,15 +193,19 @@ impl StoreArguments {
 
 /// The most privileged profile in `dir`, preferring one that this user may read.
 fn default_profile(dir: &Path) -> Option<PathBuf> {
-    let is_denied =
-        |file: &Path| File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied);
+    let is_denied = |file: &Path| {
+        File::open(file).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    };
     let profiles = ["admin.toml", "viewer.toml"].map(|name| dir.join(name));
-    profiles.into_iter().filter(|file| file.exists()).min_by_key(|file| {
-        match AdminProfile::load(file).map(|profile| profile.security) {
-            Ok(SecurityConfig::Tls(files)) => is_denied(&files.key),
-            _ => is_denied(file),
-        }
-    })
+    profiles
+        .into_iter()
+        .filter(|file| file.exists())
+        .min_by_key(
+            |file| match AdminProfile::load(file).map(|profile| profile.security) {
+                Ok(SecurityConfig::Tls(files)) => is_denied(&files.key),
+                _ => is_denied(file),
+            },
+        )
 }
 
 #[cfg(test)]

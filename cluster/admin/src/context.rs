@@ -85,8 +85,11 @@ pub fn run(command: &ContextCommand) -> Result<(), Failure> {
         Action::Add { name, store } => add(&contexts, name, store)?,
         Action::Use { context, .. } => switch_to(&contexts, context.as_deref())?,
         Action::List { output } => {
-            let views: Result<Vec<_>, _> =
-                contexts.names().iter().map(|name| view(&contexts, name)).collect();
+            let views: Result<Vec<_>, _> = contexts
+                .names()
+                .iter()
+                .map(|name| view(&contexts, name))
+                .collect();
             output.render(&views?, |views| rows(views))?
         }
         Action::Show { context, output } => {
@@ -107,26 +110,34 @@ pub fn run(command: &ContextCommand) -> Result<(), Failure> {
 
 fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String, Failure> {
     let Some(source) = store.explicit_source() else {
-        let message =
-            "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
+        let message = "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
         return Err(Failure::usage(message));
     };
     // Validate the profile and certificate now rather than on first use.
     store.access()?;
     if let ProfileSource::File(profile) = source {
-        contexts.add(name, |file| std::os::unix::fs::symlink(std::path::absolute(profile)?, file))?;
+        contexts.add(name, |file| {
+            std::os::unix::fs::symlink(std::path::absolute(profile)?, file)
+        })?;
     } else {
         let mut profile = store.profile()?;
         let other = |error: &dyn std::error::Error| Failure::other(error);
         if let SecurityConfig::Tls(files) = &mut profile.security {
-            for path in [&mut files.ca, &mut files.cert, &mut files.key].into_iter().chain(&mut files.crl) {
+            for path in [&mut files.ca, &mut files.cert, &mut files.key]
+                .into_iter()
+                .chain(&mut files.crl)
+            {
                 *path = std::path::absolute(&*path).map_err(|error| other(&error))?;
             }
         }
         let text = profile.to_toml().map_err(|error| other(&error))?;
-        contexts.add(name, |file| std::fs::File::create_new(file)?.write_all(text.as_bytes()))?;
+        contexts.add(name, |file| {
+            std::fs::File::create_new(file)?.write_all(text.as_bytes())
+        })?;
     }
-    Ok(format!("Added context {name}. To switch to it, run `leasehold context use {name}`."))
+    Ok(format!(
+        "Added context {name}. To switch to it, run `leasehold context use {name}`."
+    ))
 }
 
 fn switch_to(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure> {
@@ -137,7 +148,10 @@ fn switch_to(contexts: &Contexts, name: Option<&str>) -> Result<String, Failure>
             "warning: this shell will keep using context `{other}` until you unset {CONTEXT_ENV}"
         ));
     }
-    Ok(name.map_or_else(|| "No context is in use.".to_owned(), |name| format!("Switched to context {name}.")))
+    Ok(name.map_or_else(
+        || "No context is in use.".to_owned(),
+        |name| format!("Switched to context {name}."),
+    ))
 }
 
 fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
@@ -147,11 +161,15 @@ fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
         name: name.to_owned(),
         in_use: Contexts::selected()?.as_deref() == Some(name),
         profile: file.display().to_string(),
-        store: profile.as_ref().map(|profile| profile.store.clone()).unwrap_or_default(),
+        store: profile
+            .as_ref()
+            .map(|profile| profile.store.clone())
+            .unwrap_or_default(),
         certificate: match &profile {
-            Ok(AdminProfile { security: SecurityConfig::Tls(files), .. }) => {
-                Some(files.cert.display().to_string())
-            }
+            Ok(AdminProfile {
+                security: SecurityConfig::Tls(files),
+                ..
+            }) => Some(files.cert.display().to_string()),
             _ => None,
         },
         problem: profile.err().map(|errors| errors.to_string()),
@@ -161,21 +179,41 @@ fn view(contexts: &Contexts, name: &str) -> Result<ContextView, Failure> {
 fn rows(views: &[ContextView]) -> String {
     let mut rows = table(["", "context", "store", "profile"]);
     for view in views {
-        let store =
-            if view.problem.is_some() { "(cannot read profile)".to_owned() } else { view.store.join(" ") };
-        rows.add_row([if view.in_use { "*" } else { "" }, &view.name, &store, &view.profile]);
+        let store = if view.problem.is_some() {
+            "(cannot read profile)".to_owned()
+        } else {
+            view.store.join(" ")
+        };
+        rows.add_row([
+            if view.in_use { "*" } else { "" },
+            &view.name,
+            &store,
+            &view.profile,
+        ]);
     }
     text(&rows)
 }
 
 fn details(view: &ContextView) -> String {
     let details = [
-        ("context", Some(format!("{}{}", view.name, if view.in_use { " (in use)" } else { "" }))),
+        (
+            "context",
+            Some(format!(
+                "{}{}",
+                view.name,
+                if view.in_use { " (in use)" } else { "" }
+            )),
+        ),
         ("profile", Some(view.profile.clone())),
-        ("store", view.problem.is_none().then(|| view.store.join(" "))),
+        (
+            "store",
+            view.problem.is_none().then(|| view.store.join(" ")),
+        ),
         ("certificate", view.certificate.clone()),
         ("problem", view.problem.clone()),
     ];
-    let lines = details.into_iter().filter_map(|(label, value)| Some(format!(" {label:<11}  {}", value?)));
+    let lines = details
+        .into_iter()
+        .filter_map(|(label, value)| Some(format!(" {label:<11}  {}", value?)));
     lines.collect::<Vec<_>>().join("\n")
 }

@@ -10,7 +10,14 @@ use serde::Serialize;
 use serde_json::Value;
 
 /// The endings of the names of fields that contain bytes in hex.
-const HEX_FIELDS: [&str; 6] = ["duid", "mac", "macs", "link_layer", "link_layers", "relay_chain"];
+const HEX_FIELDS: [&str; 6] = [
+    "duid",
+    "mac",
+    "macs",
+    "link_layer",
+    "link_layers",
+    "relay_chain",
+];
 
 /// The conditions that a row must meet, all of them.
 #[derive(Args, Debug)]
@@ -51,12 +58,21 @@ impl RowFilter {
         }
         let row = serde_json::to_value(row).map_err(Failure::other)?;
         // No short-circuit, so that an unknown field is reported even if another condition rejects the row.
-        self.conditions.iter().try_fold(true, |all, condition| Ok(condition.matches(&row)? && all))
+        self.conditions
+            .iter()
+            .try_fold(true, |all, condition| Ok(condition.matches(&row)? && all))
     }
 
     /// Returns the matching rows.
-    pub(crate) fn apply<V: Serialize>(&self, rows: impl IntoIterator<Item = V>) -> Result<Vec<V>, Failure> {
-        let select = |row: V| self.matches(&row).map(|is_kept| is_kept.then_some(row)).transpose();
+    pub(crate) fn apply<V: Serialize>(
+        &self,
+        rows: impl IntoIterator<Item = V>,
+    ) -> Result<Vec<V>, Failure> {
+        let select = |row: V| {
+            self.matches(&row)
+                .map(|is_kept| is_kept.then_some(row))
+                .transpose()
+        };
         rows.into_iter().filter_map(select).collect()
     }
 }
@@ -64,17 +80,22 @@ impl RowFilter {
 impl Condition {
     fn parse(text: &str) -> Result<Self, String> {
         let (field, rest) = text.split_at(text.find(['=', '!', '~']).unwrap_or(0));
-        let mut tests =
-            [("=", Operator::Equals), ("!=", Operator::NotEquals), ("~", Operator::Contains)].into_iter();
+        let mut tests = [
+            ("=", Operator::Equals),
+            ("!=", Operator::NotEquals),
+            ("~", Operator::Contains),
+        ]
+        .into_iter();
         match tests.find_map(|(symbol, operator)| Some((operator, rest.strip_prefix(symbol)?))) {
             Some((operator, value)) if !field.trim().is_empty() => Ok(Self {
                 path: field.trim().split('.').map(str::to_owned).collect(),
                 operator,
                 value: value.trim().to_lowercase(),
             }),
-            _ => {
-                Err("expected FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING, such as state=active".to_owned())
-            }
+            _ => Err(
+                "expected FIELD=VALUE, FIELD!=VALUE or FIELD~SUBSTRING, such as state=active"
+                    .to_owned(),
+            ),
         }
     }
 
@@ -82,27 +103,41 @@ impl Condition {
         let field = &self.path[0];
         let both = [row, &row["resource"]];
         let Some(row) = both.into_iter().find(|row| row.get(field).is_some()) else {
-            let keys = both.into_iter().filter_map(Value::as_object).flat_map(|row| row.keys());
+            let keys = both
+                .into_iter()
+                .filter_map(Value::as_object)
+                .flat_map(|row| row.keys());
             let known = Vec::from_iter(BTreeSet::from_iter(keys.map(String::as_str)));
             let hint = did_you_mean(field, known.iter().copied());
-            let message =
-                format!("--filter: unknown field `{field}`{hint}\nAvailable fields: {}", known.join(", "));
+            let message = format!(
+                "--filter: unknown field `{field}`{hint}\nAvailable fields: {}",
+                known.join(", ")
+            );
             return Err(Failure::usage(message));
         };
         // DUIDs and MAC addresses match in any notation.
-        let is_hex = self.path.last().is_some_and(|name| HEX_FIELDS.iter().any(|end| name.ends_with(end)));
-        let digits = if is_hex { parse_hex(&self.value).map(|bytes| hex(&bytes)) } else { None };
+        let is_hex = self
+            .path
+            .last()
+            .is_some_and(|name| HEX_FIELDS.iter().any(|end| name.ends_with(end)));
+        let digits = if is_hex {
+            parse_hex(&self.value).map(|bytes| hex(&bytes))
+        } else {
+            None
+        };
         let either = |spelling: &str, test: fn(&str, &str) -> bool| {
             test(spelling, &self.value)
-                || digits.as_ref().is_some_and(|digits| test(&spelling.replace(':', ""), digits))
+                || digits
+                    .as_ref()
+                    .is_some_and(|digits| test(&spelling.replace(':', ""), digits))
         };
         let is = |spelling: &str| either(spelling, |text, value| text == value);
         Ok(match self.operator {
             Operator::Equals => any(row, &self.path, &is),
             Operator::NotEquals => !any(row, &self.path, &is),
-            Operator::Contains => {
-                any(row, &self.path, &|spelling| either(spelling, |text, value| text.contains(value)))
-            }
+            Operator::Contains => any(row, &self.path, &|spelling| {
+                either(spelling, |text, value| text.contains(value))
+            }),
         })
     }
 }
@@ -110,7 +145,9 @@ impl Condition {
 /// Whether any value at `path` satisfies `test`. Both the JSON and the table spelling are tried.
 fn any(value: &Value, path: &[String], test: &dyn Fn(&str) -> bool) -> bool {
     match (value, path) {
-        (Value::Array(items), _) if !items.is_empty() => items.iter().any(|item| any(item, path, test)),
+        (Value::Array(items), _) if !items.is_empty() => {
+            items.iter().any(|item| any(item, path, test))
+        }
         (Value::Object(fields), [field, rest @ ..]) => {
             any(fields.get(field).unwrap_or(&Value::Null), rest, test)
         }
@@ -134,8 +171,15 @@ mod tests {
             json!({ "name": "a", "state": "ACTIVE", "live": true, "host": null, "shares": [{ "free": 4 }, { "free": 0 }] }),
             json!({ "name": "b", "state": "FREE", "live": false, "host": "x=y", "shares": [] }),
         ];
-        let conditions = conditions.iter().map(|text| Condition::parse(text).unwrap()).collect();
-        Ok(RowFilter { conditions }.apply(&rows)?.iter().filter_map(|row| row["name"].as_str()).collect())
+        let conditions = conditions
+            .iter()
+            .map(|text| Condition::parse(text).unwrap())
+            .collect();
+        Ok(RowFilter { conditions }
+            .apply(&rows)?
+            .iter()
+            .filter_map(|row| row["name"].as_str())
+            .collect())
     }
 
     #[test]
@@ -160,11 +204,15 @@ mod tests {
 
     #[test]
     fn duids_and_macs_match_in_any_notation() {
-        let row = json!({ "duid": "00030001525400123456", "mac": "52:54:00:12:34:56", "name": "abcd" });
+        let row =
+            json!({ "duid": "00030001525400123456", "mac": "52:54:00:12:34:56", "name": "abcd" });
         let matches = |text| Condition::parse(text).unwrap().matches(&row).unwrap();
-        for text in
-            ["duid~52:54:00:12:34:56", "duid=0:3:0:1:52:54:0:12:34:56", "mac=5254.0012.3456", "mac~34-56"]
-        {
+        for text in [
+            "duid~52:54:00:12:34:56",
+            "duid=0:3:0:1:52:54:0:12:34:56",
+            "mac=5254.0012.3456",
+            "mac~34-56",
+        ] {
             assert!(matches(text), "{text}");
         }
         assert!(!matches("mac!=525400123456") && !matches("name=ab-cd"));
@@ -175,7 +223,9 @@ mod tests {
         let failure = names(&["name=nobody", "stat=active"]).unwrap_err();
         assert_eq!(failure.kind, ExitKind::Usage);
         assert!(
-            failure.message.ends_with("`state`?\nAvailable fields: host, live, name, shares, state"),
+            failure
+                .message
+                .ends_with("`state`?\nAvailable fields: host, live, name, shares, state"),
             "{failure}"
         );
         for text in ["", "state", "=a", "state!a", "~a"] {

@@ -28,7 +28,11 @@ mod tests {
     #[test]
     fn detects_hardware_address() {
         let hint_for = |text: &str| duid_hint(Some(&parse_duid(text).unwrap()));
-        assert!(hint_for("52:54:00:12:34:56").unwrap().contains("often uses 00:03:00:01:52:54:00:12:34:56"));
+        assert!(
+            hint_for("52:54:00:12:34:56")
+                .unwrap()
+                .contains("often uses 00:03:00:01:52:54:00:12:34:56")
+        );
         assert_eq!(hint_for("00:03:00:01:52:54:00:12:34:56"), None);
     }
 }

@@ -74,7 +74,10 @@ impl GlobalOptions {
 pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = parse_duration(text)?;
     if interval < INTERVAL_MIN {
-        Err(format!("the interval must be at least {}", format_duration(INTERVAL_MIN)))
+        Err(format!(
+            "the interval must be at least {}",
+            format_duration(INTERVAL_MIN)
+        ))
     } else {
         Ok(interval)
     }

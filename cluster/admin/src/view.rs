@@ -29,7 +29,10 @@ pub(crate) fn difference(at: u64, now: u64) -> i64 {
 
 /// The name of a state in RFC 8156.
 pub(crate) fn state_name(raw: i32) -> String {
-    LeaseState::try_from(raw).map_or_else(|_| format!("UNKNOWN-{raw}"), |state| state.name().to_owned())
+    LeaseState::try_from(raw).map_or_else(
+        |_| format!("UNKNOWN-{raw}"),
+        |state| state.name().to_owned(),
+    )
 }
 
 pub(crate) fn ago(now: u64, at: u64) -> String {

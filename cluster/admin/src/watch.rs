@@ -22,20 +22,28 @@ pub(crate) async fn run(
     let access = access.sticky();
     let source = global.store.source()?;
     let is_table = global.output == Output::Table;
-    let newest_last =
-        matches!(action, Action::Events { .. } | Action::Conflicts { .. } | Action::Audit { .. });
+    let newest_last = matches!(
+        action,
+        Action::Events { .. } | Action::Conflicts { .. } | Action::Audit { .. }
+    );
     let mut result = Ok(execute(global, &access, action).await?);
     loop {
         match (output::terminal_size(), result) {
             (Some(size), result) if is_table => {
                 let now = jiff::Zoned::now().strftime("%H:%M:%S").to_string();
-                let title =
-                    format!("{now}, every {}, {source}. Press Ctrl-C to stop.", format_duration(interval));
+                let title = format!(
+                    "{now}, every {}, {source}. Press Ctrl-C to stop.",
+                    format_duration(interval)
+                );
                 let text = result.unwrap_or_else(|failure: Failure| failure.message);
                 output::redraw(&screen(&title, &text, size, newest_last))?;
             }
             (_, Ok(text)) => {
-                output::print(format_args!("{}{}", text.trim_end(), if is_table { "\n" } else { "" }))?;
+                output::print(format_args!(
+                    "{}{}",
+                    text.trim_end(),
+                    if is_table { "\n" } else { "" }
+                ))?;
             }
             (_, Err(failure)) => output::eprint(failure),
         }
@@ -54,9 +62,16 @@ pub(crate) async fn run(
 fn screen(title: &str, text: &str, (width, height): (u16, u16), newest_last: bool) -> Vec<String> {
     let mut lines: Vec<&str> = text.trim_end().lines().collect();
     let room = usize::from(height).saturating_sub(3).max(2);
-    let more = format!("… and {} more lines", (lines.len() + 1).saturating_sub(room));
+    let more = format!(
+        "… and {} more lines",
+        (lines.len() + 1).saturating_sub(room)
+    );
     if lines.len() > room {
-        let omitted = if newest_last { 1..lines.len() + 2 - room } else { room - 1..lines.len() };
+        let omitted = if newest_last {
+            1..lines.len() + 2 - room
+        } else {
+            room - 1..lines.len()
+        };
         lines.splice(omitted, [more.as_str()]);
     }
     let cut = |line: &str| truncate_str(&sanitize(line), width.into(), "…").into_owned();
@@ -70,7 +85,9 @@ mod tests {
 
     #[test]
     fn screen_truncates_rows_and_shows_omitted_count() {
-        let shown = |size, newest_last| screen("title", "head\n1\n2\n3\n4\n5\n", size, newest_last).join("|");
+        let shown = |size, newest_last| {
+            screen("title", "head\n1\n2\n3\n4\n5\n", size, newest_last).join("|")
+        };
         assert_eq!(shown((80, 9), false), "title||head|1|2|3|4|5");
         assert_eq!(shown((80, 7), false), "title||head|1|2|… and 3 more lines");
         assert_eq!(shown((80, 7), true), "title||head|… and 3 more lines|4|5");

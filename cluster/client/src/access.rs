@@ -82,7 +82,10 @@ impl StoreAccess {
     /// Enables retries during elections, for callers without their own retry loop.
     #[must_use]
     pub fn interactive(self) -> Self {
-        Self { waits_for_election: true, ..self }
+        Self {
+            waits_for_election: true,
+            ..self
+        }
     }
 
     /// Whether this client belongs to a command, which may print.
@@ -93,18 +96,27 @@ impl StoreAccess {
     /// Allows for a store that was started just before this command.
     #[must_use]
     pub fn wait_for_start(self) -> Self {
-        Self { start_deadline: Some(Instant::now() + START_TIMEOUT), ..self }
+        Self {
+            start_deadline: Some(Instant::now() + START_TIMEOUT),
+            ..self
+        }
     }
 
     /// Falls back to the store nodes that this client has learned of.
     #[must_use]
     pub fn with_learned_members(self) -> Self {
-        Self { uses_learned_members: true, ..self }
+        Self {
+            uses_learned_members: true,
+            ..self
+        }
     }
 
     /// Returns a client for a series of calls. It reuses the connection to the last node that responded.
     pub fn sticky(&self) -> Self {
-        Self { last: Some(Arc::default()), ..self.clone() }
+        Self {
+            last: Some(Arc::default()),
+            ..self.clone()
+        }
     }
 
     /// Returns a client for a process that serves HTTP requests, which from now on shows no spinners. Its clones
@@ -113,24 +125,39 @@ impl StoreAccess {
     pub fn shared(self) -> Self {
         progress::hide_spinners();
         let connections = || Some(Connections::new(&self.security));
-        Self { shared: connections(), shared_by_streams: connections(), ..self.interactive() }
+        Self {
+            shared: connections(),
+            shared_by_streams: connections(),
+            ..self.interactive()
+        }
     }
 
     /// Returns a client for long-lived calls, which would otherwise use up a shared connection's concurrent calls.
     #[must_use]
     pub fn for_streams(&self) -> Self {
-        Self { shared: self.shared_by_streams.clone(), last: None, ..self.clone() }
+        Self {
+            shared: self.shared_by_streams.clone(),
+            last: None,
+            ..self.clone()
+        }
     }
 
     /// Returns a client whose calls are authorised and audited as `client`'s. Requires a store node's certificate.
     #[must_use]
     pub fn on_behalf_of(&self, client: &Forwarded) -> Self {
-        Self { caller: client.into(), unreachable: Arc::default(), ..self.clone() }
+        Self {
+            caller: client.into(),
+            unreachable: Arc::default(),
+            ..self.clone()
+        }
     }
 
     /// Returns a `Leases` service client for the same nodes. Requires a tokio runtime.
     pub fn feed(&self) -> Result<Feed, TlsError> {
-        let connections = self.shared.clone().unwrap_or_else(|| Connections::new(&self.security));
+        let connections = self
+            .shared
+            .clone()
+            .unwrap_or_else(|| Connections::new(&self.security));
         Feed::over(&self.addresses, connections, self.caller.clone())
     }
 
@@ -149,7 +176,9 @@ impl StoreAccess {
 
     /// Whether the store renews this client's certificate.
     pub fn is_renewing(&self) -> bool {
-        self.security.material().is_some_and(|material| material.renew_at_unix_secs().is_some())
+        self.security
+            .material()
+            .is_some_and(|material| material.renew_at_unix_secs().is_some())
     }
 
     pub fn security(&self) -> &Security {
@@ -158,7 +187,11 @@ impl StoreAccess {
 
     /// The required server identity. Not checked without TLS.
     pub fn expected_server(&self) -> ExpectedServer {
-        let cluster = self.security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
+        let cluster = self
+            .security
+            .identity()
+            .map(|own| own.cluster().to_owned())
+            .unwrap_or_default();
         ExpectedServer::any_store(cluster)
     }
 
@@ -174,19 +207,32 @@ impl StoreAccess {
     #[must_use]
     pub fn with_nodes(&self, more: impl Iterator<Item = String>) -> Self {
         let more = more.filter(|address| !self.addresses.contains(address));
-        let access = Self::new(self.addresses.iter().cloned().chain(more).collect(), self.security.clone());
-        Self { shared: self.shared.clone(), caller: self.caller.clone(), ..access }
+        let access = Self::new(
+            self.addresses.iter().cloned().chain(more).collect(),
+            self.security.clone(),
+        );
+        Self {
+            shared: self.shared.clone(),
+            caller: self.caller.clone(),
+            ..access
+        }
     }
 
     /// The configured addresses found unreachable so far, with their errors.
     #[must_use]
     pub fn unreachable(&self) -> BTreeMap<String, String> {
-        self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.unreachable
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     fn record_unreachable(&self, address: &str, why: String) {
         if self.addresses.iter().any(|given| given == address) {
-            self.unreachable.lock().unwrap_or_else(PoisonError::into_inner).insert(address.to_owned(), why);
+            self.unreachable
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(address.to_owned(), why);
         }
     }
 
@@ -194,12 +240,17 @@ impl StoreAccess {
     pub async fn probe_all(&self) {
         let mut attempts = JoinSet::new();
         for address in &self.addresses {
-            let (address, connector) = (address.clone(), connector(&self.security, self.expected_server()));
+            let (address, connector) = (
+                address.clone(),
+                connector(&self.security, self.expected_server()),
+            );
             attempts.spawn(async move {
                 let failed = match endpoint(&address) {
-                    Ok(endpoint) => {
-                        endpoint.connect_with_connector(connector).await.err().map(|e| root_cause(&e))
-                    }
+                    Ok(endpoint) => endpoint
+                        .connect_with_connector(connector)
+                        .await
+                        .err()
+                        .map(|e| root_cause(&e)),
                     Err(error) => Some(error.to_string()),
                 };
                 (address, failed)
@@ -218,7 +269,8 @@ impl StoreAccess {
         rpc: impl AsyncFn(AdminClient<StoreChannel>) -> Result<Response<T>, Status>,
     ) -> Result<T, AdminError> {
         let admin = |channel| AdminClient::new(channel).max_decoding_message_size(RESPONSE_LEN_MAX);
-        self.call_on(async |channel| rpc(admin(channel)).await).await
+        self.call_on(async |channel| rpc(admin(channel)).await)
+            .await
     }
 
     /// Like [`StoreAccess::call`], for any of the store's services.
@@ -244,7 +296,10 @@ impl StoreAccess {
         let mut failover = Failover::new(self);
         loop {
             let target = failover.next_target().await?;
-            let call = rpc(StoreChannel::new(target.channel.clone(), self.caller.clone()));
+            let call = rpc(StoreChannel::new(
+                target.channel.clone(),
+                self.caller.clone(),
+            ));
             match tokio::time::timeout(CALL_TIMEOUT, call).await {
                 Ok(Ok(response)) => {
                     failover.record_success(target);
@@ -258,13 +313,19 @@ impl StoreAccess {
 
     /// Locks the connection to the last node that responded. `None` unless this client is sticky.
     fn lock_last(&self) -> Option<MutexGuard<'_, Option<Connection>>> {
-        self.last.as_ref().map(|last| last.lock().unwrap_or_else(PoisonError::into_inner))
+        self.last
+            .as_ref()
+            .map(|last| last.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn refusal(&self, address: &str, status: &Status) -> AdminError {
         let (code, why) = (status.code(), status.message());
         let message = match code {
-            Code::NotFound => return AdminError::NotFound { message: why.to_owned() },
+            Code::NotFound => {
+                return AdminError::NotFound {
+                    message: why.to_owned(),
+                };
+            }
             Code::Unimplemented => format!(
                 "refused by {address}: the node runs an older release that does not support this request; \
                  upgrade it first"
@@ -305,8 +366,15 @@ struct Round {
 
 impl Round {
     fn new(access: &StoreAccess) -> Self {
-        let next = access.known_addresses().into_iter().map(|address| (address, None)).collect();
-        let mut round = Self { next, ..Self::default() };
+        let next = access
+            .known_addresses()
+            .into_iter()
+            .map(|address| (address, None))
+            .collect();
+        let mut round = Self {
+            next,
+            ..Self::default()
+        };
         if let Some((address, channel)) = access.lock_last().and_then(|last| last.clone()) {
             round.next.push_front((address, None));
             round.connected = Some(channel);
@@ -318,11 +386,18 @@ impl Round {
         if let Some(refusal) = self.refusal.take() {
             return refusal;
         }
-        let (tried, is_outcome_unknown) = (std::mem::take(&mut self.tried), self.retry.must_not_retry);
+        let (tried, is_outcome_unknown) =
+            (std::mem::take(&mut self.tried), self.retry.must_not_retry);
         if self.any_reached {
-            AdminError::Unavailable { tried, is_outcome_unknown }
+            AdminError::Unavailable {
+                tried,
+                is_outcome_unknown,
+            }
         } else {
-            AdminError::Unreachable { tried, is_outcome_unknown }
+            AdminError::Unreachable {
+                tried,
+                is_outcome_unknown,
+            }
         }
     }
 }
@@ -336,7 +411,11 @@ struct Failover<'a> {
 
 impl<'a> Failover<'a> {
     fn new(access: &'a StoreAccess) -> Self {
-        Self { access, start: Instant::now(), round: Round::new(access) }
+        Self {
+            access,
+            start: Instant::now(),
+            round: Round::new(access),
+        }
     }
 
     /// Returns the next node to try, or the call's error if there is none.
@@ -348,7 +427,11 @@ impl<'a> Failover<'a> {
             if !self.should_wait() {
                 return Err(self.round.take_error());
             }
-            self.access.unreachable.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            self.access
+                .unreachable
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clear();
             tokio::time::sleep(ELECTION_PAUSE).await;
             self.round = Round::new(self.access);
         }
@@ -364,10 +447,20 @@ impl<'a> Failover<'a> {
                 None => self.access.client(&address),
             };
             match channel {
-                Ok(channel) => return Some(Target { address, redirected_by, channel }),
+                Ok(channel) => {
+                    return Some(Target {
+                        address,
+                        redirected_by,
+                        channel,
+                    });
+                }
                 Err(why) => {
                     self.access.record_unreachable(&address, why.clone());
-                    self.round.tried.push(FailedAttempt { node: address, redirected_by, why });
+                    self.round.tried.push(FailedAttempt {
+                        node: address,
+                        redirected_by,
+                        why,
+                    });
                 }
             }
         }
@@ -376,8 +469,12 @@ impl<'a> Failover<'a> {
 
     fn should_wait(&self) -> bool {
         let may_wait = self.access.waits_for_election && self.start.elapsed() < ELECTION_TIMEOUT;
-        let is_early = self.access.start_deadline.is_some_and(|deadline| Instant::now() < deadline);
-        may_wait && self.round.retry.should_retry() || is_early && self.round.retry.may_be_starting()
+        let is_early = self
+            .access
+            .start_deadline
+            .is_some_and(|deadline| Instant::now() < deadline);
+        may_wait && self.round.retry.should_retry()
+            || is_early && self.round.retry.may_be_starting()
     }
 
     fn record_success(&self, target: Target) {
@@ -387,12 +484,17 @@ impl<'a> Failover<'a> {
     }
 
     fn record_timeout(&mut self, target: Target) {
-        let status = Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()));
+        let status =
+            Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()));
         self.record_failure(target, &status);
     }
 
     fn record_failure(&mut self, target: Target, status: &Status) {
-        let Target { address, redirected_by, .. } = target;
+        let Target {
+            address,
+            redirected_by,
+            ..
+        } = target;
         let (access, round) = (self.access, &mut self.round);
         let leader = leader_of(status);
         let should_move_on = leader.is_some() || is_transient(status.code());
@@ -414,12 +516,17 @@ impl<'a> Failover<'a> {
             _ if should_move_on => {
                 let why = status.message().to_owned();
                 // Only locally generated statuses have a source.
-                let is_unreachable = status.source().is_some() || status.code() == Code::DeadlineExceeded;
+                let is_unreachable =
+                    status.source().is_some() || status.code() == Code::DeadlineExceeded;
                 if is_unreachable {
                     access.record_unreachable(&address, why.clone());
                 }
                 round.any_reached |= !is_unreachable;
-                round.tried.push(FailedAttempt { node: address, redirected_by, why });
+                round.tried.push(FailedAttempt {
+                    node: address,
+                    redirected_by,
+                    why,
+                });
             }
             _ => round.refusal = Some(access.refusal(&address, status)),
         }
@@ -428,7 +535,10 @@ impl<'a> Failover<'a> {
 
 /// Whether another node, or the same one a moment later, may succeed.
 fn is_transient(code: Code) -> bool {
-    matches!(code, Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown)
+    matches!(
+        code,
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown
+    )
 }
 
 fn root_cause(error: &dyn std::error::Error) -> String {

@@ -19,10 +19,13 @@ pub struct Contexts(PathBuf);
 impl Contexts {
     /// `$XDG_CONFIG_HOME/leasehold`, or `~/.config/leasehold`.
     pub fn for_user() -> Result<Self, Failure> {
-        let xdg = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+        let xdg = std::env::var_os("XDG_CONFIG_HOME")
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute());
         let dir = xdg.or_else(|| Some(std::env::home_dir()?.join(".config")));
-        let no_home =
-            || Failure::other("cannot locate the directory for contexts; set HOME or XDG_CONFIG_HOME");
+        let no_home = || {
+            Failure::other("cannot locate the directory for contexts; set HOME or XDG_CONFIG_HOME")
+        };
         Ok(Self(dir.ok_or_else(no_home)?.join("leasehold")))
     }
 
@@ -36,9 +39,12 @@ impl Contexts {
 
     /// All context names, sorted.
     pub fn names(&self) -> Vec<String> {
-        let files = std::fs::read_dir(self.0.join("contexts")).into_iter().flatten().flatten();
-        let names =
-            files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".toml")?.to_owned()));
+        let files = std::fs::read_dir(self.0.join("contexts"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let names = files
+            .filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".toml")?.to_owned()));
         let mut names: Vec<String> = names.filter(|name| self.file(name).is_ok()).collect();
         names.sort();
         names
@@ -50,13 +56,21 @@ impl Contexts {
         let file = self.file(name)?;
         if file.symlink_metadata().is_err() {
             let others = match self.names().join(", ") {
-                names if names.is_empty() => format!("add it with `leasehold context add {name} -c PROFILE`"),
+                names if names.is_empty() => {
+                    format!("add it with `leasehold context add {name} -c PROFILE`")
+                }
                 names => format!("available contexts: {names}"),
             };
-            let message = format!("there is no context `{name}` in {}; {others}", self.0.display());
+            let message = format!(
+                "there is no context `{name}` in {}; {others}",
+                self.0.display()
+            );
             return Err(Failure::usage(message));
         }
-        Ok(file.read_link().map(|target| file.with_file_name("").join(target)).unwrap_or(file))
+        Ok(file
+            .read_link()
+            .map(|target| file.with_file_name("").join(target))
+            .unwrap_or(file))
     }
 
     /// The context that `context use` chose.
@@ -66,8 +80,12 @@ impl Contexts {
         if !file.exists() {
             return Ok(None);
         }
-        let source = Source::read(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
-        Ok(Some(source.text.trim_start_matches('\u{feff}').trim().to_owned()).filter(|name| !name.is_empty()))
+        let source =
+            Source::read(&file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
+        Ok(
+            Some(source.text.trim_start_matches('\u{feff}').trim().to_owned())
+                .filter(|name| !name.is_empty()),
+        )
     }
 
     /// Replaces the file atomically, so that a concurrent command sees either the old or the new context.
@@ -84,7 +102,11 @@ impl Contexts {
     }
 
     /// Adds a context. `make` creates its file, and must fail if that exists.
-    pub fn add(&self, name: &str, make: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), Failure> {
+    pub fn add(
+        &self,
+        name: &str,
+        make: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> Result<(), Failure> {
         let file = self.file(name)?;
         std::fs::create_dir_all(self.0.join("contexts")).map_err(io_error("write", &file))?;
         make(&file).map_err(|error| match error.kind() {
@@ -97,14 +119,18 @@ impl Contexts {
 
     /// The directory for the profiles that `leasehold join` obtains from the cluster with this CA.
     pub fn profile_dir(&self, [a, b, c, d, ..]: &[u8; 32]) -> PathBuf {
-        self.0.join(format!("profiles/{a:02x}{b:02x}{c:02x}{d:02x}"))
+        self.0
+            .join(format!("profiles/{a:02x}{b:02x}{c:02x}{d:02x}"))
     }
 
     /// Returns the context that links to `profile`, adding it if necessary. A new one is selected unless that would
     /// redirect the user's commands from another profile.
     pub fn adopt(&self, cluster: &str, profile: &Path) -> Result<String, Failure> {
         let names = self.names();
-        if let Some(name) = names.iter().find(|name| self.profile(name).is_ok_and(|file| file == profile)) {
+        if let Some(name) = names
+            .iter()
+            .find(|name| self.profile(name).is_ok_and(|file| file == profile))
+        {
             return Ok(name.clone());
         }
         let numbered = (2..=names.len() + 1).map(|number| format!("{cluster}-{number}"));

@@ -61,10 +61,14 @@ mod tests {
 
     #[test]
     fn refused_connection_suggests_a_starting_store_but_missing_route_does_not() {
-        for (kind, waits) in
-            [(io::ErrorKind::ConnectionRefused, true), (io::ErrorKind::NetworkUnreachable, false)]
-        {
-            let error = tls::ConnectError::Tcp { address: "[::1]:1".parse().unwrap(), source: kind.into() };
+        for (kind, waits) in [
+            (io::ErrorKind::ConnectionRefused, true),
+            (io::ErrorKind::NetworkUnreachable, false),
+        ] {
+            let error = tls::ConnectError::Tcp {
+                address: "[::1]:1".parse().unwrap(),
+                source: kind.into(),
+            };
             let mut state = RetryState::default();
             state.record_error(&Status::from_error(Box::new(ConnectError(error.into()))));
             assert_eq!(state.may_be_starting(), waits);
@@ -81,9 +85,11 @@ mod tests {
             state.should_retry()
         };
         // These are the texts of 0.2.0, which sends no codes.
-        let election = Status::unavailable("no store node leads at the moment: try again in a second");
+        let election =
+            Status::unavailable("no store node leads at the moment: try again in a second");
         let dead = Status::from_error(Box::new(ConnectError("refused".into())));
-        let no_quorum = Status::unavailable("1 of 3 store nodes answers, 2 are needed; missing: a, b");
+        let no_quorum =
+            Status::unavailable("1 of 3 store nodes answers, 2 are needed; missing: a, b");
         assert!(retries(&[&dead, &election, &no_quorum]));
         assert!(!retries(&[&dead, &no_quorum]));
         for blocker in [

@@ -17,7 +17,11 @@ pub struct FailedAttempt {
 
 impl fmt::Display for FailedAttempt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { node, redirected_by, why } = self;
+        let Self {
+            node,
+            redirected_by,
+            why,
+        } = self;
         match redirected_by {
             Some(by) => write!(f, "  {node} (leader address reported by {by}): {why}"),
             None => write!(f, "  {node}: {why}"),
@@ -26,17 +30,27 @@ impl fmt::Display for FailedAttempt {
 }
 
 fn lines(tried: &[FailedAttempt]) -> String {
-    tried.iter().map(FailedAttempt::to_string).collect::<Vec<_>>().join("\n")
+    tried
+        .iter()
+        .map(FailedAttempt::to_string)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdminError {
     /// No node could be reached.
     #[error("cannot reach any store node:\n{}", lines(tried))]
-    Unreachable { tried: Vec<FailedAttempt>, is_outcome_unknown: bool },
+    Unreachable {
+        tried: Vec<FailedAttempt>,
+        is_outcome_unknown: bool,
+    },
     /// Some nodes responded, but none could handle the request.
     #[error("the store is unavailable:\n{}", lines(tried))]
-    Unavailable { tried: Vec<FailedAttempt>, is_outcome_unknown: bool },
+    Unavailable {
+        tried: Vec<FailedAttempt>,
+        is_outcome_unknown: bool,
+    },
     #[error("{message}")]
     Refused { message: String, code: Code },
     #[error("{message}")]
@@ -48,7 +62,12 @@ impl AdminError {
     #[must_use]
     pub fn code(&self) -> Code {
         match self {
-            Self::Unreachable { is_outcome_unknown, .. } | Self::Unavailable { is_outcome_unknown, .. } => {
+            Self::Unreachable {
+                is_outcome_unknown, ..
+            }
+            | Self::Unavailable {
+                is_outcome_unknown, ..
+            } => {
                 if *is_outcome_unknown {
                     Code::DeadlineExceeded
                 } else {
@@ -64,10 +83,15 @@ impl AdminError {
 impl From<AdminError> for Failure {
     fn from(error: AdminError) -> Self {
         let kind = match &error {
-            AdminError::Unreachable { .. } | AdminError::Unavailable { .. } => ExitKind::Unreachable,
+            AdminError::Unreachable { .. } | AdminError::Unavailable { .. } => {
+                ExitKind::Unreachable
+            }
             AdminError::Refused { .. } => ExitKind::Refused,
             AdminError::NotFound { .. } => ExitKind::Other,
         };
-        Self { code: Some(error.code().into()), ..Self::new(kind, error) }
+        Self {
+            code: Some(error.code().into()),
+            ..Self::new(kind, error)
+        }
     }
 }

@@ -24,7 +24,8 @@ const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const LIFETIME: SignedDuration = SignedDuration::from_hours(14 * 24);
 const VALID_UNTIL: &str = "Valid until ";
-const NOT_FORMED: &str = "the cluster has not formed yet; check that the store nodes can reach each other";
+const NOT_FORMED: &str =
+    "the cluster has not formed yet; check that the store nodes can reach each other";
 
 /// The marker file of an admin profile. It need not exist.
 #[derive(Debug)]
@@ -39,15 +40,23 @@ impl FirstStart {
     pub fn create(&self) -> io::Result<()> {
         let text = "The first admin command removes this file, and bootstraps the cluster if necessary.\n\
                     Do not keep a copy: it could create an empty cluster after data loss.";
-        fs::write(&self.0, format!("{text}\n{VALID_UNTIL}{:.0}\n", Timestamp::now() + LIFETIME))
+        fs::write(
+            &self.0,
+            format!("{text}\n{VALID_UNTIL}{:.0}\n", Timestamp::now() + LIFETIME),
+        )
     }
 
     /// The file stays behind if the site is only ever used through copies of its profile. Those of release 0.3.0 have no
     /// time limit, but no site started without using them.
     fn is_valid(&self) -> bool {
-        let Ok(text) = fs::read_to_string(&self.0) else { return self.0.exists() };
+        let Ok(text) = fs::read_to_string(&self.0) else {
+            return self.0.exists();
+        };
         let until = text.lines().find_map(|line| line.strip_prefix(VALID_UNTIL));
-        until.is_none_or(|time| time.parse::<Timestamp>().is_ok_and(|until| Timestamp::now() < until))
+        until.is_none_or(|time| {
+            time.parse::<Timestamp>()
+                .is_ok_and(|until| Timestamp::now() < until)
+        })
     }
 
     /// Durably removes the file. Returns whether it existed.
@@ -55,7 +64,9 @@ impl FirstStart {
         if !self.0.exists() {
             return Ok(false);
         }
-        match fs::remove_file(&self.0).and_then(|()| File::open(self.0.with_file_name("."))?.sync_all()) {
+        match fs::remove_file(&self.0)
+            .and_then(|()| File::open(self.0.with_file_name("."))?.sync_all())
+        {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(Failure::other(format!(
@@ -72,7 +83,8 @@ impl FirstStart {
             let _ = self.remove();
             return Ok(());
         }
-        let node = |address: &String| StoreAccess::new(vec![address.clone()], access.security().clone());
+        let node =
+            |address: &String| StoreAccess::new(vec![address.clone()], access.security().clone());
         let nodes: Vec<StoreAccess> = access.addresses().iter().map(node).collect();
         let bootstrap = progress::with_spinner("bootstrapping the cluster", self.bootstrap(&nodes));
         if runtime()?.block_on(bootstrap)? {
@@ -85,30 +97,41 @@ impl FirstStart {
 
     /// Returns whether this call created the cluster.
     async fn bootstrap(&self, nodes: &[StoreAccess]) -> Result<bool, Failure> {
-        let is_settled = |all: &[v1::InspectAnswer]| all.len() == nodes.len() || all.iter().any(is_in_use);
+        let is_settled =
+            |all: &[v1::InspectAnswer]| all.len() == nodes.len() || all.iter().any(is_in_use);
         let problem = "cannot bootstrap the cluster until all store nodes are running";
         let found = inspect_until(nodes, is_settled, START_TIMEOUT, problem).await?;
         if found.iter().any(is_in_use) || found.iter().all(|node| node.first_start) {
             // The nodes do not need the file, so its directory may be read-only.
             let _ = self.remove();
             let is_formed = |all: &[v1::InspectAnswer]| !all.iter().all(is_forming);
-            return inspect_until(nodes, is_formed, BOOTSTRAP_TIMEOUT, NOT_FORMED).await.map(|_| false);
+            return inspect_until(nodes, is_formed, BOOTSTRAP_TIMEOUT, NOT_FORMED)
+                .await
+                .map(|_| false);
         }
         if !self.remove()? {
             return Ok(false);
         }
-        let members =
-            found.iter().map(|n| v1::PlanMember { name: n.name.clone(), address: n.address.clone() });
+        let members = found.iter().map(|n| v1::PlanMember {
+            name: n.name.clone(),
+            address: n.address.clone(),
+        });
         let cluster_id = getrandom::u64().map_err(Failure::other)?.max(1);
-        let plan = v1::RecoveryPlan { cluster_id, incarnation: 1, members: members.collect(), restore: None };
+        let plan = v1::RecoveryPlan {
+            cluster_id,
+            incarnation: 1,
+            members: members.collect(),
+            restore: None,
+        };
         for (node, found) in nodes.iter().zip(&found) {
             let request = v1::StartPlanRequest {
                 plan: Some(plan.clone()),
                 inspected: found.state,
                 replace_running: false,
             };
-            let started =
-                node.call_on(async |to| RecoveryClient::new(to).start_plan(request.clone()).await).await;
+            let started = node
+                .call_on(async |to| RecoveryClient::new(to).start_plan(request.clone()).await)
+                .await;
             started.map_err(|error| {
                 Failure::other(format!(
                     "{error}\nTo finish bootstrapping, run `leasehold recover --new-cluster`."
@@ -116,11 +139,15 @@ impl FirstStart {
             })?;
         }
         let is_ready = |all: &[v1::InspectAnswer]| {
-            let mut joined =
-                all.iter().filter_map(|n| n.state).filter(|state| state.cluster_id == cluster_id);
+            let mut joined = all
+                .iter()
+                .filter_map(|n| n.state)
+                .filter(|state| state.cluster_id == cluster_id);
             joined.clone().count() == nodes.len() && joined.any(|state| state.is_leader)
         };
-        inspect_until(nodes, is_ready, BOOTSTRAP_TIMEOUT, NOT_FORMED).await.map(|_| true)
+        inspect_until(nodes, is_ready, BOOTSTRAP_TIMEOUT, NOT_FORMED)
+            .await
+            .map(|_| true)
     }
 }
 
@@ -128,7 +155,11 @@ impl FirstStart {
 fn is_in_use(node: &v1::InspectAnswer) -> bool {
     let mut hellos = node.hellos.iter().filter_map(|seen| seen.hello.as_ref());
     let has_served = hellos.any(|hello| hello.previous.is_some() || hello.resume_epoch != 0);
-    has_served || node.had_cluster || !node.members.is_empty() || node.plan.is_some() || node.bootstraps
+    has_served
+        || node.had_cluster
+        || !node.members.is_empty()
+        || node.plan.is_some()
+        || node.bootstraps
 }
 
 fn is_forming(node: &v1::InspectAnswer) -> bool {
@@ -146,10 +177,14 @@ async fn inspect_until(
     loop {
         let (mut found, mut lines) = (Vec::new(), vec![problem.to_owned()]);
         for node in nodes {
-            match node.call_on(async |to| RecoveryClient::new(to).inspect(v1::InspectRequest {}).await).await
+            match node
+                .call_on(async |to| RecoveryClient::new(to).inspect(v1::InspectRequest {}).await)
+                .await
             {
                 Ok(response) => found.push(response),
-                Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
+                Err(
+                    AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. },
+                ) => {
                     lines.extend(tried.iter().map(ToString::to_string));
                 }
                 Err(error) => return Err(error.into()),

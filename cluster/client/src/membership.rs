@@ -27,9 +27,14 @@ pub async fn add(
     }
     // A frontend stays drained when it is retired.
     let was_drained = set_draining(access, name, false).await?;
-    if !sessions(access).await?.iter().any(|session| session.name == name && session.current && session.live)
+    if !sessions(access)
+        .await?
+        .iter()
+        .any(|session| session.name == name && session.current && session.live)
     {
-        warn(format!("{name} is not up yet; it will start serving clients once it connects to the store"));
+        warn(format!(
+            "{name} is not up yet; it will start serving clients once it connects to the store"
+        ));
     }
     Ok(match (is_new, was_drained) {
         (true, _) => (true, "added"),
@@ -45,13 +50,21 @@ pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, 
     if new == old {
         return match all.iter().any(|session| session.name == name) {
             true => Ok(false),
-            false => Err(refused(format!("there is no frontend `{name}`; see `leasehold frontends`"))),
+            false => Err(refused(format!(
+                "there is no frontend `{name}`; see `leasehold frontends`"
+            ))),
         };
     }
     // The operator role may drain but not change the network, so check with a dry run before draining.
-    let dry_run = v1::ApplyNetworkRequest { network: Some(new), dry_run: true, ..Default::default() };
+    let dry_run = v1::ApplyNetworkRequest {
+        network: Some(new),
+        dry_run: true,
+        ..Default::default()
+    };
     retry_during_election(async || {
-        access.call(async |mut store| store.apply_network(dry_run.clone()).await).await
+        access
+            .call(async |mut store| store.apply_network(dry_run.clone()).await)
+            .await
     })
     .await?;
     Ok(true)
@@ -66,12 +79,16 @@ pub async fn remove_if_drained(
     warn: &mut impl FnMut(String),
 ) -> Result<Option<String>, Failure> {
     let all = sessions(access).await?;
-    if let Some(own) = all.iter().find(|session| session.name == name && session.current && !session.closed)
+    if let Some(own) = all
+        .iter()
+        .find(|session| session.name == name && session.current && !session.closed)
         && (own.ranges_granted > 0 || own.dirty_leases > 0)
     {
         if own.live || !allow_down {
             let (ranges, dirty) = (own.ranges_granted, own.dirty_leases);
-            return Ok(Some(format!("{name} still has {ranges} ranges and {dirty} unreported leases")));
+            return Ok(Some(format!(
+                "{name} still has {ranges} ranges and {dirty} unreported leases"
+            )));
         }
         warn(format!(
             "warning: {name} is down and has not returned its ranges. Make sure that it is stopped, \
@@ -81,7 +98,15 @@ pub async fn remove_if_drained(
     // A partner may have failed meanwhile.
     let (version, old) = fetch_active(access).await?;
     let new = without_frontend(old, name, &all).map_err(refused)?;
-    apply(access, version, new, format!("frontend {name} retired"), warn).await.map(|()| None)
+    apply(
+        access,
+        version,
+        new,
+        format!("frontend {name} retired"),
+        warn,
+    )
+    .await
+    .map(|()| None)
 }
 
 /// Adds the frontend as the secondary of `relationships`. If none are given, adds it to `[auto]`, or else to every
@@ -94,7 +119,9 @@ fn with_frontend(
     let is_partner = |r: &v1::Relationship| r.primary == name || r.secondary == name;
     for wanted in relationships {
         let Some(found) = network.relationships.iter_mut().find(|r| r.name == *wanted) else {
-            return Err(format!("there is no [[relationship]] `{wanted}`; see `leasehold network show`"));
+            return Err(format!(
+                "there is no [[relationship]] `{wanted}`; see `leasehold network show`"
+            ));
         };
         if is_partner(found) {
             continue;
@@ -123,13 +150,24 @@ fn without_frontend(
     sessions: &[v1::FrontendInfo],
 ) -> Result<v1::Network, String> {
     let links_of = |has_pool: &dyn Fn(&String) -> bool| -> Vec<&str> {
-        let own = network.pools.iter().filter(|pool| has_pool(&pool.name)).map(|pool| &pool.link);
+        let own = network
+            .pools
+            .iter()
+            .filter(|pool| has_pool(&pool.name))
+            .map(|pool| &pool.link);
         let with_pool: BTreeSet<&String> = network.pools.iter().map(|pool| &pool.link).collect();
-        let without_pool =
-            network.links.iter().map(|link| &link.name).filter(|link| !with_pool.contains(link));
+        let without_pool = network
+            .links
+            .iter()
+            .map(|link| &link.name)
+            .filter(|link| !with_pool.contains(link));
         own.chain(without_pool).map(String::as_str).collect()
     };
-    for r in network.relationships.iter().filter(|r| r.primary == name || r.secondary == name) {
+    for r in network
+        .relationships
+        .iter()
+        .filter(|r| r.primary == name || r.secondary == name)
+    {
         let subject = format!("relationship {}", r.name);
         require_server(
             &subject,
@@ -139,10 +177,24 @@ fn without_frontend(
             sessions,
         )?;
     }
-    if let Some(auto) = network.auto.as_ref().filter(|auto| auto.frontends.iter().any(|other| other == name))
+    if let Some(auto) = network
+        .auto
+        .as_ref()
+        .filter(|auto| auto.frontends.iter().any(|other| other == name))
     {
-        let links = links_of(&|pool| network.relationships.iter().all(|r| !r.pools.contains(pool)));
-        require_server("[auto]", name, &auto.frontends.iter().collect::<Vec<_>>(), &links, sessions)?;
+        let links = links_of(&|pool| {
+            network
+                .relationships
+                .iter()
+                .all(|r| !r.pools.contains(pool))
+        });
+        require_server(
+            "[auto]",
+            name,
+            &auto.frontends.iter().collect::<Vec<_>>(),
+            &links,
+            sessions,
+        )?;
     }
     for relationship in &mut network.relationships {
         if relationship.primary == name {
@@ -178,10 +230,16 @@ fn require_server(
     }
     let serves = |link: &str| {
         let down = format!("{link}: ");
-        sessions.iter().filter(|session| others.contains(&session.name.as_str())).any(|session| {
-            let is_down = session.links_down.iter().any(|entry| entry.starts_with(&down));
-            session.current && session.live && !session.draining && !is_down
-        })
+        sessions
+            .iter()
+            .filter(|session| others.contains(&session.name.as_str()))
+            .any(|session| {
+                let is_down = session
+                    .links_down
+                    .iter()
+                    .any(|entry| entry.starts_with(&down));
+                session.current && session.live && !session.draining && !is_down
+            })
     };
     match links.iter().find(|link| !serves(link)) {
         None => Ok(()),
@@ -200,15 +258,29 @@ async fn fetch_active(access: &StoreAccess) -> Result<(u64, v1::Network), Failur
 }
 
 async fn sessions(access: &StoreAccess) -> Result<Vec<v1::FrontendInfo>, Failure> {
-    let request = v1::ListFrontendsRequest { stale: false, latest: false };
-    let list = async || access.call(async |mut store| store.list_frontends(request).await).await;
+    let request = v1::ListFrontendsRequest {
+        stale: false,
+        latest: false,
+    };
+    let list = async || {
+        access
+            .call(async |mut store| store.list_frontends(request).await)
+            .await
+    };
     Ok(retry_during_election(list).await?.frontends)
 }
 
 /// Returns whether the state changed.
 pub async fn set_draining(access: &StoreAccess, name: &str, on: bool) -> Result<bool, Failure> {
-    let request = v1::DrainFrontendRequest { frontend: name.to_owned(), on };
-    let drain = async || access.call(async |mut store| store.drain_frontend(request.clone()).await).await;
+    let request = v1::DrainFrontendRequest {
+        frontend: name.to_owned(),
+        on,
+    };
+    let drain = async || {
+        access
+            .call(async |mut store| store.drain_frontend(request.clone()).await)
+            .await
+    };
     Ok(retry_during_election(drain).await?.changed)
 }
 
@@ -225,7 +297,11 @@ async fn apply(
         note,
         ..Default::default()
     };
-    let apply = async || access.call(async |mut store| store.apply_network(request.clone()).await).await;
+    let apply = async || {
+        access
+            .call(async |mut store| store.apply_network(request.clone()).await)
+            .await
+    };
     let response = retry_during_election(apply).await?;
     for warning in response.warnings {
         warn(warning);
@@ -252,16 +328,31 @@ mod tests {
         let text = "link = [{ name = 'lan', prefixes = ['2001:db8::/64'] }]\n\
                     pool = [{ name = 'p', link = 'lan', addresses = '2001:db8::/64' }]\n\
                     auto.frontends = ['fe-a', 'fe-b']";
-        let old = NetworkConfig::check_text("n", text).unwrap().config.to_wire();
+        let old = NetworkConfig::check_text("n", text)
+            .unwrap()
+            .config
+            .to_wire();
         let new = with_frontend(old.clone(), "fe-c", &[]).unwrap();
-        assert_eq!(new.auto.as_ref().unwrap().frontends, ["fe-a", "fe-b", "fe-c"]);
+        assert_eq!(
+            new.auto.as_ref().unwrap().frontends,
+            ["fe-a", "fe-b", "fe-c"]
+        );
         assert_eq!(with_frontend(new.clone(), "fe-c", &[]).unwrap(), new);
-        let mut other =
-            v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
-        assert_eq!(without_frontend(new.clone(), "fe-c", &[other.clone()]).unwrap(), old);
+        let mut other = v1::FrontendInfo {
+            name: "fe-b".into(),
+            current: true,
+            live: true,
+            ..Default::default()
+        };
+        assert_eq!(
+            without_frontend(new.clone(), "fe-c", &[other.clone()]).unwrap(),
+            old
+        );
         other.links_down.push("lan: no carrier".into());
         assert!(
-            without_frontend(new, "fe-c", &[other]).unwrap_err().starts_with("link lan would have no server")
+            without_frontend(new, "fe-c", &[other])
+                .unwrap_err()
+                .starts_with("link lan would have no server")
         );
     }
 }

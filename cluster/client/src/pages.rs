@@ -21,7 +21,9 @@ impl Pages {
     ///
     /// Fails like [`StoreAccess::call`]. A listing cannot resume on another node.
     pub async fn next(&mut self) -> Result<Option<v1::PageLeasesAnswer>, AdminError> {
-        let Some(request) = self.request.take() else { return Ok(None) };
+        let Some(request) = self.request.take() else {
+            return Ok(None);
+        };
         let selection = request.selection.clone().unwrap_or_default();
         let page = self.access.call(async |mut store| {
             // Use the streaming RPC for a single client, which has few leases and should not queue behind other
@@ -35,11 +37,19 @@ impl Pages {
             // Release 0.2.0 ignores `mac`, so it is checked here too, before the limit.
             let mac = (!selection.mac.is_empty()).then(|| Needle::only(Field::Mac, &selection.mac));
             let limit = if mac.is_some() { 0 } else { selection.limit };
-            let mut stream =
-                store.list_leases(v1::ListLeasesRequest { limit, ..selection.clone() }).await?.into_inner();
+            let mut stream = store
+                .list_leases(v1::ListLeasesRequest {
+                    limit,
+                    ..selection.clone()
+                })
+                .await?
+                .into_inner();
             let mut leases = Vec::new();
             while let Some(lease) = stream.message().await? {
-                if mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(&lease))) {
+                if mac
+                    .as_ref()
+                    .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(&lease)))
+                {
                     leases.push(lease);
                 }
             }
@@ -51,8 +61,10 @@ impl Pages {
         });
         let page = page.await?;
         if !page.next_page_token.is_empty() {
-            self.request =
-                Some(v1::PageLeasesRequest { page_token: page.next_page_token.clone(), ..request });
+            self.request = Some(v1::PageLeasesRequest {
+                page_token: page.next_page_token.clone(),
+                ..request
+            });
         }
         Ok(Some(page))
     }
@@ -67,11 +79,17 @@ impl StoreAccess {
             page_size: PAGE_SIZE,
             page_token: Vec::new(),
         };
-        Pages { access: self.sticky(), request: Some(request) }
+        Pages {
+            access: self.sticky(),
+            request: Some(request),
+        }
     }
 
     /// Returns all selected leases, restarting once if the listing is interrupted. Fails like [`StoreAccess::call`].
-    pub async fn leases(&self, selection: &v1::ListLeasesRequest) -> Result<Vec<v1::LeaseInfo>, AdminError> {
+    pub async fn leases(
+        &self,
+        selection: &v1::ListLeasesRequest,
+    ) -> Result<Vec<v1::LeaseInfo>, AdminError> {
         let (mut pages, mut leases, mut is_retry) = (self.pages(selection), Vec::new(), false);
         loop {
             match pages.next().await {

@@ -35,21 +35,25 @@ pub fn keep_profile_renewed(access: &StoreAccess) {
 
 /// Polls the store in a thread until the process exits. `report` receives each new reason for a failed renewal.
 pub fn keep_renewed(access: StoreAccess, report: fn(&str)) {
-    let spawned = std::thread::Builder::new().name("renewal".to_owned()).spawn(move || {
-        let mut reported = None;
-        while let Some(material) = access.security().material() {
-            std::thread::sleep(pause(&material));
-            let problem = refresh(&access, CALL_TIMEOUT).err();
-            if let Some(new) = &problem
-                && problem != reported
-            {
-                report(new);
+    let spawned = std::thread::Builder::new()
+        .name("renewal".to_owned())
+        .spawn(move || {
+            let mut reported = None;
+            while let Some(material) = access.security().material() {
+                std::thread::sleep(pause(&material));
+                let problem = refresh(&access, CALL_TIMEOUT).err();
+                if let Some(new) = &problem
+                    && problem != reported
+                {
+                    report(new);
+                }
+                reported = problem;
             }
-            reported = problem;
-        }
-    });
+        });
     if let Err(error) = spawned {
-        report(&format!("cannot start the thread that renews the certificate: {error}"));
+        report(&format!(
+            "cannot start the thread that renews the certificate: {error}"
+        ));
     }
 }
 
@@ -65,12 +69,17 @@ fn pause(material: &Material) -> Duration {
 
 /// Polls the store once. Fails only if a renewal is due.
 fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String> {
-    let Some((files, material)) = access.security().files().zip(access.security().material()) else {
+    let Some((files, material)) = access.security().files().zip(access.security().material())
+    else {
         return Ok(());
     };
     let renew_at = material.renew_at_unix_secs();
     let is_due = renew_at.is_some_and(|due| due <= jiff::Timestamp::now().as_second());
-    let timeout = if is_due { CALL_TIMEOUT } else { routine_timeout };
+    let timeout = if is_due {
+        CALL_TIMEOUT
+    } else {
+        routine_timeout
+    };
     let mut problems = Vec::new();
     for address in access.known_addresses() {
         match request(access, &address, timeout)
@@ -81,20 +90,33 @@ fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String
         }
     }
     if is_due {
-        Err(format!("cannot renew {}: {}", files.cert.display(), problems.join("; ")))
+        Err(format!(
+            "cannot renew {}: {}",
+            files.cert.display(),
+            problems.join("; ")
+        ))
     } else {
         Ok(())
     }
 }
 
-fn request(access: &StoreAccess, address: &str, timeout: Duration) -> Result<v1::RenewAnswer, String> {
+fn request(
+    access: &StoreAccess,
+    address: &str,
+    timeout: Duration,
+) -> Result<v1::RenewAnswer, String> {
     let runtime = runtime().map_err(|failure| failure.message)?;
     let result = runtime.block_on(async {
-        let node =
-            channel(address, access.security(), access.expected_server()).map_err(|e| e.to_string())?;
-        let response =
-            tokio::time::timeout(timeout, CredentialsClient::new(node).renew(v1::RenewRequest {})).await;
-        response.map_err(|_| "no response")?.map_err(|status| status.message().to_owned())
+        let node = channel(address, access.security(), access.expected_server())
+            .map_err(|e| e.to_string())?;
+        let response = tokio::time::timeout(
+            timeout,
+            CredentialsClient::new(node).renew(v1::RenewRequest {}),
+        )
+        .await;
+        response
+            .map_err(|_| "no response")?
+            .map_err(|status| status.message().to_owned())
     });
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
@@ -103,8 +125,15 @@ fn request(access: &StoreAccess, address: &str, timeout: Duration) -> Result<v1:
 
 /// The CAs of an offline certificate are left to the operator.
 fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Result<(), String> {
-    let v1::ClusterFiles { ca, crl, members: nodes } = response.cluster_files.unwrap_or_default();
-    members::save_addresses(&files.cert, nodes.into_iter().map(|node| node.address).collect());
+    let v1::ClusterFiles {
+        ca,
+        crl,
+        members: nodes,
+    } = response.cluster_files.unwrap_or_default();
+    members::save_addresses(
+        &files.cert,
+        nodes.into_iter().map(|node| node.address).collect(),
+    );
     // A node that is behind in a rotation sends CAs that do not cover this certificate. They are ignored.
     if is_renewing
         && install(files, &files.ca, &ca, |files, ca| files.ca = ca).is_ok()
@@ -113,8 +142,14 @@ fn save(files: &TlsFiles, is_renewing: bool, response: v1::RenewAnswer) -> Resul
     {
         let _ = install(files, path, &crl, |files, crl| files.crl = Some(crl));
     }
-    install(files, &files.cert, &response.certificate, |files, cert| files.cert = cert)?;
-    if response.refusal.is_empty() { Ok(()) } else { Err(response.refusal) }
+    install(files, &files.cert, &response.certificate, |files, cert| {
+        files.cert = cert
+    })?;
+    if response.refusal.is_empty() {
+        Ok(())
+    } else {
+        Err(response.refusal)
+    }
 }
 
 /// Replaces one of the files if the set remains usable, so that a restart at any point finds valid credentials.
@@ -128,7 +163,11 @@ fn install(
         return Ok(());
     }
     let failed = |error: std::io::Error| {
-        format!("cannot write to the directory of {}: {}", path.display(), error.kind())
+        format!(
+            "cannot write to the directory of {}: {}",
+            path.display(),
+            error.kind()
+        )
     };
     let trial = tempfile::NamedTempFile::new_in(path.with_file_name(".")).map_err(failed)?;
     fs::write(&trial, text).map_err(failed)?;
@@ -141,12 +180,17 @@ fn install(
 /// Whether any list in `offered` is older than the same CA's list in `current`.
 fn is_older(offered: &[u8], current: &[u8]) -> bool {
     let [offered, current] = [offered, current].map(|pem| {
-        let numbers =
-            CertificateRevocationListDer::pem_slice_iter(pem).map_while(Result::ok).filter_map(|der| {
+        let numbers = CertificateRevocationListDer::pem_slice_iter(pem)
+            .map_while(Result::ok)
+            .filter_map(|der| {
                 let (_, list) = CertificateRevocationList::from_der(&der).ok()?;
                 Some((list.issuer().to_string(), list.crl_number().cloned()))
             });
         numbers.collect::<Vec<_>>()
     });
-    offered.iter().any(|(ca, number)| current.iter().any(|(other, newest)| ca == other && number < newest))
+    offered.iter().any(|(ca, number)| {
+        current
+            .iter()
+            .any(|(other, newest)| ca == other && number < newest)
+    })
 }

@@ -21,7 +21,9 @@ pub async fn retry_during_election<T>(
     loop {
         match call().await {
             Err(AdminError::Unavailable { .. }) if !poller.election_timeout_elapsed() => {
-                poller.pause("waiting for the store to elect a leader").await;
+                poller
+                    .pause("waiting for the store to elect a leader")
+                    .await;
             }
             result => return result,
         }
@@ -36,15 +38,19 @@ pub struct Poller {
 
 impl Poller {
     pub fn start() -> Self {
-        Self { started: Instant::now(), spinner: Spinner::new() }
+        Self {
+            started: Instant::now(),
+            spinner: Spinner::new(),
+        }
     }
 
     /// Sleeps until the next poll. Fails after `WAIT_MAX`.
     pub async fn wait(&self, reason: &str) -> Result<(), Failure> {
         if self.started.elapsed() > WAIT_MAX {
             let minutes = WAIT_MAX.as_secs() / 60;
-            let message =
-                format!("timed out after {minutes} minutes: {reason}. Run the command again to continue");
+            let message = format!(
+                "timed out after {minutes} minutes: {reason}. Run the command again to continue"
+            );
             return Err(Failure::other(message));
         }
         self.pause(reason).await;

@@ -12,7 +12,10 @@ pub fn non_empty(text: &str) -> Option<String> {
 
 /// The words for a value of an enum, such as `link down`.
 pub fn label(variant: &impl Serialize) -> String {
-    serde_json::json!(variant).as_str().unwrap_or_default().replace('_', " ")
+    serde_json::json!(variant)
+        .as_str()
+        .unwrap_or_default()
+        .replace('_', " ")
 }
 
 pub fn address(bytes: &[u8]) -> Option<Ipv6Addr> {

@@ -70,7 +70,11 @@ impl<P: Chunk> Watcher<P> {
     /// Connects lazily. If `after` is `None`, only new changes are streamed.
     #[must_use]
     pub fn new(access: &StoreAccess, after: Option<P::Position>) -> Self {
-        Self { access: access.clone(), after, stream: None }
+        Self {
+            access: access.clone(),
+            after,
+            stream: None,
+        }
     }
 
     /// Returns the next chunk, which may be empty.
@@ -80,7 +84,11 @@ impl<P: Chunk> Watcher<P> {
     pub async fn next(&mut self) -> Result<P, AdminError> {
         let mut chunk = None;
         if let Some(stream) = &mut self.stream {
-            chunk = timeout(IDLE_TIMEOUT, stream.message()).await.ok().and_then(Result::ok).flatten();
+            chunk = timeout(IDLE_TIMEOUT, stream.message())
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .flatten();
         }
         let chunk = match chunk {
             Some(chunk) => chunk,
@@ -88,13 +96,16 @@ impl<P: Chunk> Watcher<P> {
                 self.stream = None;
                 let after = self.after;
                 let opened = self.access.call(async |store| {
-                    let timed_out = || Status::deadline_exceeded("timed out waiting for a response");
+                    let timed_out =
+                        || Status::deadline_exceeded("timed out waiting for a response");
                     let first = async {
                         let mut stream = P::watch(store, after).await?.into_inner();
                         let chunk = stream.message().await?.ok_or_else(timed_out)?;
                         Ok::<_, Status>(Response::new((chunk, stream)))
                     };
-                    timeout(IDLE_TIMEOUT, first).await.map_err(|_| timed_out())?
+                    timeout(IDLE_TIMEOUT, first)
+                        .await
+                        .map_err(|_| timed_out())?
                 });
                 let (chunk, stream) = opened.await?;
                 self.stream = Some(stream);

@@ -48,7 +48,11 @@ pub struct Failure {
 
 impl Failure {
     pub fn new(kind: ExitKind, message: impl Display) -> Self {
-        Self { kind, message: message.to_string(), code: None }
+        Self {
+            kind,
+            message: message.to_string(),
+            code: None,
+        }
     }
 
     pub fn other(message: impl Display) -> Self {

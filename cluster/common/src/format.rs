@@ -18,7 +18,11 @@ pub enum Output {
 
 impl Output {
     /// Renders a command's entire output.
-    pub fn render<V: Serialize>(self, view: &V, table: impl FnOnce(&V) -> String) -> Result<String, Failure> {
+    pub fn render<V: Serialize>(
+        self,
+        view: &V,
+        table: impl FnOnce(&V) -> String,
+    ) -> Result<String, Failure> {
         match self {
             Self::Table => Ok(table(view)),
             Self::Json => json(view),
@@ -34,7 +38,9 @@ impl Output {
     ) -> Result<String, Failure> {
         match self {
             Self::Table => Ok(table(view)),
-            Self::Json => serde_json::to_string(view).map_err(|error| serialize_error("JSON", &error)),
+            Self::Json => {
+                serde_json::to_string(view).map_err(|error| serialize_error("JSON", &error))
+            }
             Self::Yaml => Ok(format!("---\n{}", yaml(view)?)),
         }
     }
@@ -65,20 +71,38 @@ mod tests {
 
     #[test]
     fn text_that_yaml_1_1_would_read_as_something_else_is_quoted() {
-        for text in
-            ["no", "On", "y", "1:20", "0001", "00030001", "1e3", "0x1f", "2026-03-01", "~", "", "a: b"]
-        {
+        for text in [
+            "no",
+            "On",
+            "y",
+            "1:20",
+            "0001",
+            "00030001",
+            "1e3",
+            "0x1f",
+            "2026-03-01",
+            "~",
+            "",
+            "a: b",
+        ] {
             let written = yaml(&json!({ text: text })).unwrap().replace('\'', "\"");
             assert_eq!(written, format!("\"{text}\": \"{text}\""));
         }
-        assert_eq!(yaml(&json!(["fe-a", 7, null, true])).unwrap(), "- fe-a\n- 7\n- null\n- true");
+        assert_eq!(
+            yaml(&json!(["fe-a", 7, null, true])).unwrap(),
+            "- fe-a\n- 7\n- null\n- true"
+        );
         assert_eq!(yaml(&json!([])).unwrap(), "[]");
         assert_eq!(yaml(&json!(["a\n\u{1b}[2J"])).unwrap(), r#"- "a\n\e[2J""#);
     }
 
     #[test]
     fn stream_items_are_delimited() {
-        let written = |output: Output| output.render_item(&json!({ "a": [1] }), |_| "table".into()).unwrap();
+        let written = |output: Output| {
+            output
+                .render_item(&json!({ "a": [1] }), |_| "table".into())
+                .unwrap()
+        };
         assert_eq!(written(Output::Json), r#"{"a":[1]}"#);
         assert_eq!(written(Output::Yaml), "---\na:\n- 1");
         assert_eq!(Output::from_str("human", false), Ok(Output::Table));

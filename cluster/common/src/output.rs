@@ -24,7 +24,11 @@ const LINE_LEN_MAX: usize = 1500;
 /// Prints a line to standard output. Fails on a broken pipe or any other write error.
 pub fn print(text: impl Display) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
-    if out.is_terminal() { print_to(&mut out, sanitize_lines(text)) } else { print_to(&mut out, text) }
+    if out.is_terminal() {
+        print_to(&mut out, sanitize_lines(text))
+    } else {
+        print_to(&mut out, text)
+    }
 }
 
 /// Returns (columns, lines) if standard output is a terminal of known size.
@@ -50,15 +54,23 @@ pub fn redraw(lines: &[String]) -> Result<(), Failure> {
 
 /// Like [`sanitize`], but keeps newlines.
 pub fn sanitize_lines(text: impl Display) -> String {
-    text.to_string().split('\n').map(sanitize).collect::<Vec<_>>().join("\n")
+    text.to_string()
+        .split('\n')
+        .map(sanitize)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Like [`print`], to any writer.
 pub fn print_to(out: &mut impl Write, text: impl Display) -> Result<(), Failure> {
-    writeln!(out, "{text}").and_then(|()| out.flush()).map_err(|error| match error.kind() {
-        ErrorKind::BrokenPipe => Failure::new(ExitKind::BrokenPipe, "standard output was closed"),
-        _ => Failure::other(format!("cannot write to standard output: {error}")),
-    })
+    writeln!(out, "{text}")
+        .and_then(|()| out.flush())
+        .map_err(|error| match error.kind() {
+            ErrorKind::BrokenPipe => {
+                Failure::new(ExitKind::BrokenPipe, "standard output was closed")
+            }
+            _ => Failure::other(format!("cannot write to standard output: {error}")),
+        })
 }
 
 /// Prints a message to standard error, ignoring write errors. Each line passes through [`brief`].
@@ -80,15 +92,29 @@ pub fn rejected_rows(count: usize, printed: usize) -> String {
 
 /// Like [`brief`], but keeps newlines.
 pub fn brief_lines(text: impl Display) -> String {
-    text.to_string().split('\n').map(brief).collect::<Vec<_>>().join("\n")
+    text.to_string()
+        .split('\n')
+        .map(brief)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Makes a message that quotes input safe to show on one line: shortens long values in backticks, and applies
 /// [`sanitize`]. The whole line is limited too, since a value may be unquoted or contain backticks.
 pub fn brief(message: &str) -> String {
     let mut text = String::new();
-    for (part, max) in message.split_inclusive('`').zip([LINE_LEN_MAX, QUOTE_LEN_MAX].into_iter().cycle()) {
-        text.push_str(&shorten(part, if part.ends_with('`') { max } else { LINE_LEN_MAX }));
+    for (part, max) in message
+        .split_inclusive('`')
+        .zip([LINE_LEN_MAX, QUOTE_LEN_MAX].into_iter().cycle())
+    {
+        text.push_str(&shorten(
+            part,
+            if part.ends_with('`') {
+                max
+            } else {
+                LINE_LEN_MAX
+            },
+        ));
     }
     sanitize(&shorten(&text, LINE_LEN_MAX))
 }
@@ -98,7 +124,10 @@ fn shorten(text: &str, max: usize) -> Cow<'_, str> {
     if text.len() <= max {
         return text.into();
     }
-    let (head, tail) = (text.floor_char_boundary(max / 6), text.ceil_char_boundary(text.len() - max / 6));
+    let (head, tail) = (
+        text.floor_char_boundary(max / 6),
+        text.ceil_char_boundary(text.len() - max / 6),
+    );
     format!("{}…{}", &text[..head], &text[tail..]).into()
 }
 
@@ -109,8 +138,18 @@ pub fn sanitize(text: &str) -> String {
         c.is_control() && c != '\t'
             || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
     };
-    let escaped = |c: char| if needs_escape(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
-    if text.contains(needs_escape) { text.chars().map(escaped).collect() } else { text.to_owned() }
+    let escaped = |c: char| {
+        if needs_escape(c) {
+            format!("\\u{:04x}", u32::from(c))
+        } else {
+            c.to_string()
+        }
+    };
+    if text.contains(needs_escape) {
+        text.chars().map(escaped).collect()
+    } else {
+        text.to_owned()
+    }
 }
 
 /// Returns the terminal to prompt on, or `None` if the command is not interactive. Works even if one of the output
@@ -121,7 +160,9 @@ pub fn terminal() -> Option<Box<dyn Write>> {
     } else if io::stderr().is_terminal() {
         Some(Box::new(io::stderr()))
     } else {
-        io::stdout().is_terminal().then(|| Box::new(io::stdout()) as Box<dyn Write>)
+        io::stdout()
+            .is_terminal()
+            .then(|| Box::new(io::stdout()) as Box<dyn Write>)
     }
 }
 
@@ -165,7 +206,11 @@ mod tests {
 
     #[test]
     fn broken_pipe_is_distinguished_from_full_disk() {
-        let kind = |error| print_to(&mut FailingWriter(error), "text").unwrap_err().kind;
+        let kind = |error| {
+            print_to(&mut FailingWriter(error), "text")
+                .unwrap_err()
+                .kind
+        };
         assert_eq!(kind(ErrorKind::BrokenPipe), ExitKind::BrokenPipe);
         assert_eq!(kind(ErrorKind::StorageFull), ExitKind::Other);
         let mut out = Vec::new();
@@ -176,26 +221,51 @@ mod tests {
     #[test]
     fn only_control_characters_are_escaped() {
         assert_eq!(sanitize("für die Küche: 客人"), "für die Küche: 客人");
-        assert_eq!(sanitize("a\u{1b}[2J\u{9b}\n\u{202e}b"), "a\\u001b[2J\\u009b\\u000a\\u202eb");
+        assert_eq!(
+            sanitize("a\u{1b}[2J\u{9b}\n\u{202e}b"),
+            "a\\u001b[2J\\u009b\\u000a\\u202eb"
+        );
     }
 
     #[test]
     fn long_input_is_shortened_but_location_and_remedy_stay() {
-        for (unit, quote, max) in
-            [("客", "`", 150), ("a b", "", 600), ("`", "`", 600), ("a\n\u{1b}", "`", 450)]
-        {
-            let line = brief(&format!("f:2: {quote}{}{quote} is invalid; fix it", unit.repeat(9999)));
-            assert!(line.starts_with("f:2: ") && line.ends_with(" is invalid; fix it"), "{line}");
-            assert!(line.len() < max && !line.contains(char::is_control), "{line}");
+        for (unit, quote, max) in [
+            ("客", "`", 150),
+            ("a b", "", 600),
+            ("`", "`", 600),
+            ("a\n\u{1b}", "`", 450),
+        ] {
+            let line = brief(&format!(
+                "f:2: {quote}{}{quote} is invalid; fix it",
+                unit.repeat(9999)
+            ));
+            assert!(
+                line.starts_with("f:2: ") && line.ends_with(" is invalid; fix it"),
+                "{line}"
+            );
+            assert!(
+                line.len() < max && !line.contains(char::is_control),
+                "{line}"
+            );
         }
         assert_eq!(brief_lines("`a` or `b\nc"), "`a` or `b\nc");
     }
 
     #[test]
     fn confirm_defaults_to_no() {
-        for (answer, is_yes) in [("y\n", true), ("Yes\n", true), ("\n", false), ("", false), ("n\n", false)] {
+        for (answer, is_yes) in [
+            ("y\n", true),
+            ("Yes\n", true),
+            ("\n", false),
+            ("", false),
+            ("n\n", false),
+        ] {
             let mut prompt = Vec::new();
-            assert_eq!(confirm("Go on?", &mut prompt, &mut answer.as_bytes()), is_yes, "{answer:?}");
+            assert_eq!(
+                confirm("Go on?", &mut prompt, &mut answer.as_bytes()),
+                is_yes,
+                "{answer:?}"
+            );
             assert_eq!(prompt, b"Go on? [y/N] ");
         }
     }

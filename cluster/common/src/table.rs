@@ -25,21 +25,33 @@ pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
     }
     let cut = |row: &Row| row.cell_iter().take(count).cloned().collect::<Vec<_>>();
     let mut brief = Table::new();
-    brief.load_preset(presets::NOTHING).set_header(table.header().map(cut).unwrap_or_default());
+    brief
+        .load_preset(presets::NOTHING)
+        .set_header(table.header().map(cut).unwrap_or_default());
     text(brief.add_rows(table.row_iter().map(cut)))
 }
 
 /// Uses scientific notation for large counts, since a pool may have 2^64 addresses.
 pub fn short_count(count: u128) -> String {
-    if count < 100_000_000 { count.to_string() } else { format!("{count:.1e}") }
+    if count < 100_000_000 {
+        count.to_string()
+    } else {
+        format!("{count:.1e}")
+    }
 }
 
 /// Renders a table without trailing spaces, wrapped to the terminal if there is one.
 pub fn text(table: &Table) -> String {
-    if let Some(fitted) = output::terminal_size().and_then(|(width, _)| wrap_table(table, width.into())) {
+    if let Some(fitted) =
+        output::terminal_size().and_then(|(width, _)| wrap_table(table, width.into()))
+    {
         return fitted;
     }
-    table.lines().map(|line| line.trim_end().to_owned()).collect::<Vec<_>>().join("\n")
+    table
+        .lines()
+        .map(|line| line.trim_end().to_owned())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 pub fn yes_no(flag: bool) -> String {
@@ -58,18 +70,35 @@ pub fn dash_if_empty(text: &str) -> String {
 /// row, labelled with their heading.
 pub(crate) fn wrap_table(table: &Table, width: usize) -> Option<String> {
     // A column has a space on each side.
-    let widths: Vec<usize> = table.column_max_content_widths().iter().map(|w| usize::from(*w) + 2).collect();
-    let fitting = (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
+    let widths: Vec<usize> = table
+        .column_max_content_widths()
+        .iter()
+        .map(|w| usize::from(*w) + 2)
+        .collect();
+    let fitting =
+        (1..=widths.len()).take_while(|count| widths[..*count].iter().sum::<usize>() <= width + 1);
     let fitting = fitting.count().max(1);
     if fitting >= widths.len() {
         return None;
     }
-    let cells = |row: &Row| row.cell_iter().map(|cell| sanitize(&cell.content())).collect::<Vec<_>>();
+    let cells = |row: &Row| {
+        row.cell_iter()
+            .map(|cell| sanitize(&cell.content()))
+            .collect::<Vec<_>>()
+    };
     let columns = |cells: &[String]| -> String {
         let padded = |(cell, width): (&String, &usize)| {
-            format!(" {cell}{}", " ".repeat(width.saturating_sub(1 + measure_text_width(cell))))
+            format!(
+                " {cell}{}",
+                " ".repeat(width.saturating_sub(1 + measure_text_width(cell)))
+            )
         };
-        cells.iter().zip(&widths).take(fitting).map(padded).collect()
+        cells
+            .iter()
+            .zip(&widths)
+            .take(fitting)
+            .map(padded)
+            .collect()
     };
     let header = table.header().map(cells);
     let mut lines: Vec<String> = header.iter().map(|header| columns(header)).collect();
@@ -79,16 +108,31 @@ pub(crate) fn wrap_table(table: &Table, width: usize) -> Option<String> {
             // In a key-value table, the value wraps beside its key.
             let indent = " ".repeat(measure_text_width(&first) + 1);
             lines.push(first + " ");
-            fill(&mut lines, &row.get(fitting..).unwrap_or_default().join(" "), &indent, width);
+            fill(
+                &mut lines,
+                &row.get(fitting..).unwrap_or_default().join(" "),
+                &indent,
+                width,
+            );
             continue;
         };
         lines.push(first);
-        let rest =
-            header.iter().zip(&row).skip(fitting).filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
+        let rest = header
+            .iter()
+            .zip(&row)
+            .skip(fitting)
+            .filter(|(_, cell)| !matches!(cell.as_str(), "" | "-"));
         for (at, (heading, cell)) in rest.enumerate() {
-            let text = if heading.is_empty() { cell.clone() } else { format!("{heading}: {cell}") };
+            let text = if heading.is_empty() {
+                cell.clone()
+            } else {
+                format!("{heading}: {cell}")
+            };
             match lines.last_mut() {
-                Some(last) if at > 0 && measure_text_width(last) + 3 + measure_text_width(&text) <= width => {
+                Some(last)
+                    if at > 0
+                        && measure_text_width(last) + 3 + measure_text_width(&text) <= width =>
+                {
                     *last = format!("{last}   {text}");
                 }
                 _ => {
@@ -98,7 +142,13 @@ pub(crate) fn wrap_table(table: &Table, width: usize) -> Option<String> {
             }
         }
     }
-    Some(lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n"))
+    Some(
+        lines
+            .iter()
+            .map(|line| line.trim_end())
+            .collect::<Vec<_>>()
+            .join("\n"),
+    )
 }
 
 /// Appends `text` to the last line, with word wrapping.
@@ -123,7 +173,12 @@ mod tests {
     #[test]
     fn cells_that_do_not_fit_go_below_their_row() {
         let mut rows = table(["lease", "state", "duid", "reason"]);
-        rows.add_row(["2001:db8::1", "ACTIVE", "000300015254", "the partner is not heard on this link"]);
+        rows.add_row([
+            "2001:db8::1",
+            "ACTIVE",
+            "000300015254",
+            "the partner is not heard on this link",
+        ]);
         rows.add_row(["2001:db8::22", "FREE", "0001", "-"]);
         let widest = text(&rows).lines().map(str::len).max().unwrap();
         assert_eq!(wrap_table(&rows, widest), None);
@@ -140,13 +195,20 @@ mod tests {
                 "     duid: 0001",
             ]
         );
-        assert!(wrap_table(&rows, 1).unwrap().contains("\n     000300015254\n"), "a word stays whole");
+        assert!(
+            wrap_table(&rows, 1)
+                .unwrap()
+                .contains("\n     000300015254\n"),
+            "a word stays whole"
+        );
     }
 
     #[test]
     fn long_value_wraps_beside_its_key() {
         let mut facts = Table::new();
-        facts.add_row(["held", "for another hour, or less"]).add_row(["leader", "store-1"]);
+        facts
+            .add_row(["held", "for another hour, or less"])
+            .add_row(["leader", "store-1"]);
         assert_eq!(
             wrap_table(&facts, 24).unwrap(),
             " held    for another\n         hour, or less\n leader  store-1"

@@ -4,7 +4,8 @@ use std::net::{Ipv6Addr, SocketAddr};
 
 pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
     text.parse().map_err(|_| {
-        let why = diagnose_address(text).unwrap_or_else(|| "expected IPV4:PORT or [IPV6]:PORT".to_owned());
+        let why = diagnose_address(text)
+            .unwrap_or_else(|| "expected IPV4:PORT or [IPV6]:PORT".to_owned());
         format!("invalid listen address `{text}`: {why}")
     })
 }
@@ -12,17 +13,28 @@ pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
 /// An address to connect to: `HOST:PORT` or `[IPV6]:PORT`.
 pub fn peer_address(text: &str) -> Result<String, String> {
     let invalid = || {
-        let why = diagnose_address(text).unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
+        let why = diagnose_address(text)
+            .unwrap_or_else(|| "expected HOST:PORT or [IPV6]:PORT".to_owned());
         format!("invalid address `{text}`: {why}")
     };
     if let Ok(address) = text.parse::<SocketAddr>() {
-        return if address.port() == 0 { Err(invalid()) } else { Ok(text.to_owned()) };
+        return if address.port() == 0 {
+            Err(invalid())
+        } else {
+            Ok(text.to_owned())
+        };
     }
     let (host, port) = text.rsplit_once(':').ok_or_else(invalid)?;
     let is_valid_host = !host.is_empty()
-        && host.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'));
+        && host
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_'));
     let is_valid_port = port.parse::<u16>().is_ok_and(|port| port > 0);
-    if is_valid_host && is_valid_port { Ok(text.to_owned()) } else { Err(invalid()) }
+    if is_valid_host && is_valid_port {
+        Ok(text.to_owned())
+    } else {
+        Err(invalid())
+    }
 }
 
 /// Diagnoses an invalid port or bracketed IPv6 address in an otherwise well-formed address.
@@ -32,12 +44,16 @@ fn diagnose_address(text: &str) -> Option<String> {
     if !is_number || host.is_empty() {
         return None;
     }
-    let inside = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let inside = host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'));
     if let Some(address) = inside.filter(|address| address.parse::<Ipv6Addr>().is_err()) {
         let parts = address.split(':').count();
         let why = match parts {
             0..=7 if !address.contains("::") => {
-                format!("has only {parts} of 8 groups; add the rest, or use `::` for groups of zeros")
+                format!(
+                    "has only {parts} of 8 groups; add the rest, or use `::` for groups of zeros"
+                )
             }
             _ if parts > 8 => format!("has {parts} groups, but an IPv6 address has 8"),
             _ => "is not an IPv6 address".to_owned(),
@@ -59,6 +75,8 @@ fn diagnose_address(text: &str) -> Option<String> {
 pub fn is_loopback(address: &str) -> bool {
     match address.parse::<SocketAddr>() {
         Ok(address) => address.ip().is_loopback(),
-        Err(_) => address.rsplit_once(':').is_some_and(|(host, _)| host == "localhost"),
+        Err(_) => address
+            .rsplit_once(':')
+            .is_some_and(|(host, _)| host == "localhost"),
     }
 }

@@ -68,7 +68,11 @@ pub fn lines(errors: &[ConfigError]) -> String {
         }
     }
     if lines.len() < errors.len() {
-        let at_least = if counts[0] >= ERRORS_MAX { "at least " } else { "" };
+        let at_least = if counts[0] >= ERRORS_MAX {
+            "at least "
+        } else {
+            ""
+        };
         lines.push(format!("and {at_least}{} more", errors.len() - lines.len()));
     }
     lines.join("\n")

@@ -19,7 +19,9 @@ pub mod security;
 pub use duration::{format_duration, lifetime_text, parse_duration};
 pub use error::{ConfigError, ConfigErrors, lines};
 pub use network::diff::{Difference, compare, differences, resolve_against};
-pub use network::edit::{edit_like, edit_link, edit_options, without_file, written_link, written_options};
+pub use network::edit::{
+    edit_like, edit_link, edit_options, without_file, written_link, written_options,
+};
 pub use network::file::NetworkConfig;
 pub use network::host_cells::{HostNotation, host_cell};
 pub use network::hosts::IDENTIFIER_KEYS;

@@ -29,8 +29,9 @@ impl AdminProfile {
     pub fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
         let problems = Problems::new(source);
         let document = parse(&problems);
-        let profile =
-            document.as_ref().and_then(|document| read(Table::root(document, &problems), &problems));
+        let profile = document
+            .as_ref()
+            .and_then(|document| read(Table::root(document, &problems), &problems));
         problems.finish(profile)
     }
 
@@ -39,7 +40,10 @@ impl AdminProfile {
         let (insecure_loopback, tls) = security_text(&self.security);
         toml::to_string(&ProfileText {
             insecure_loopback,
-            admin: AdminText { store: &self.store, refuse_lease_loss: self.refuse_lease_loss },
+            admin: AdminText {
+                store: &self.store,
+                refuse_lease_loss: self.refuse_lease_loss,
+            },
             tls,
         })
     }
@@ -47,22 +51,42 @@ impl AdminProfile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<AdminProfile> {
     let Some(mut admin) = root.table("admin") else {
-        root.missing("admin", "add an [admin] table with store = [\"store-1:7547\", …]");
+        root.missing(
+            "admin",
+            "add an [admin] table with store = [\"store-1:7547\", …]",
+        );
         return None;
     };
     let (has_store, at) = (admin.has("store"), admin.offset("store"));
     let store = admin.list("store", peer_address);
     if store.is_empty() {
-        let what = if has_store { "no valid address" } else { "missing" };
-        admin.problem(at, "store", format!("{what}; list the store nodes, such as [\"store-1:7547\"]"));
+        let what = if has_store {
+            "no valid address"
+        } else {
+            "missing"
+        };
+        admin.problem(
+            at,
+            "store",
+            format!("{what}; list the store nodes, such as [\"store-1:7547\"]"),
+        );
     }
-    let refuse_lease_loss = admin.bool("refuse_lease_loss").is_some_and(|flag| flag.value);
+    let refuse_lease_loss = admin
+        .bool("refuse_lease_loss")
+        .is_some_and(|flag| flag.value);
     admin.finish();
-    let addresses: Vec<(String, Located<String>)> =
-        store.iter().map(|address| ("admin.store".to_owned(), address.clone())).collect();
-    let security = read_security(&mut root, problems.source, &addresses, |at, field, message| {
-        problems.add(at, field, message);
-    });
+    let addresses: Vec<(String, Located<String>)> = store
+        .iter()
+        .map(|address| ("admin.store".to_owned(), address.clone()))
+        .collect();
+    let security = read_security(
+        &mut root,
+        problems.source,
+        &addresses,
+        |at, field, message| {
+            problems.add(at, field, message);
+        },
+    );
     root.finish();
     Some(AdminProfile {
         store: store.into_iter().map(|address| address.value).collect(),

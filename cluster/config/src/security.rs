@@ -21,13 +21,20 @@ pub fn read_security(
     let tls = root.table("tls");
     match (insecure.filter(|flag| flag.value), tls) {
         (Some(flag), Some(tls)) => {
-            problem(flag.at, "insecure_loopback", "conflicts with [tls]; remove one of them".to_owned());
+            problem(
+                flag.at,
+                "insecure_loopback",
+                "conflicts with [tls]; remove one of them".to_owned(),
+            );
             read_tls(tls, source);
             None
         }
         (Some(_), None) => {
             let mut all_loopback = true;
-            for (field, address) in addresses.iter().filter(|(_, address)| !is_loopback(&address.value)) {
+            for (field, address) in addresses
+                .iter()
+                .filter(|(_, address)| !is_loopback(&address.value))
+            {
                 all_loopback = false;
                 let message = format!(
                     "`{}` is not a loopback address, which `insecure_loopback = true` requires; configure \
@@ -62,12 +69,21 @@ pub fn read_tls(mut table: Table<'_>, source: &Source) -> Option<TlsFiles> {
     let key = table.required("key", "specify this node's private key file", path);
     let crl = table.parsed("crl", path);
     table.finish();
-    Some(TlsFiles { ca: ca?.value, cert: cert?.value, key: key?.value, crl: crl.map(|crl| crl.value) })
+    Some(TlsFiles {
+        ca: ca?.value,
+        cert: cert?.value,
+        key: key?.value,
+        crl: crl.map(|crl| crl.value),
+    })
 }
 
 /// Returns a parser for a node or cluster name, as used in certificates.
 pub fn name(what: &'static str) -> impl Fn(&str) -> Result<String, String> {
-    move |text| check_name(what, text).map(|()| text.to_owned()).map_err(|error| error.to_string())
+    move |text| {
+        check_name(what, text)
+            .map(|()| text.to_owned())
+            .map_err(|error| error.to_string())
+    }
 }
 
 /// The values to serialize for `insecure_loopback` and `[tls]`.

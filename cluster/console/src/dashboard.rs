@@ -55,20 +55,46 @@ impl Snapshot {
     }
 
     /// `cursor` is the cluster and newest event number, from [`Dashboard::cursor`].
-    pub(crate) async fn fetch(access: &StoreAccess, cursor: (u64, u64)) -> Result<Self, AdminError> {
+    pub(crate) async fn fetch(
+        access: &StoreAccess,
+        cursor: (u64, u64),
+    ) -> Result<Self, AdminError> {
         let cluster = health::Snapshot::fetch(access, false).await?;
         let findings = health::assess(&cluster);
-        let health::Snapshot { status, frontends, pools, .. } = cluster;
-        let after = if Self::cluster(&status) == cursor.0 { cursor.1 } else { 0 };
-        let request = v1::ListEventsRequest { after, stale: false };
-        let events = access.call(async |mut store| store.list_events(request).await).await?;
-        Ok(Self { status, frontends, pools, findings, events: events.events })
+        let health::Snapshot {
+            status,
+            frontends,
+            pools,
+            ..
+        } = cluster;
+        let after = if Self::cluster(&status) == cursor.0 {
+            cursor.1
+        } else {
+            0
+        };
+        let request = v1::ListEventsRequest {
+            after,
+            stale: false,
+        };
+        let events = access
+            .call(async |mut store| store.list_events(request).await)
+            .await?;
+        Ok(Self {
+            status,
+            frontends,
+            pools,
+            findings,
+            events: events.events,
+        })
     }
 }
 
 impl Dashboard {
     pub(crate) fn cursor(&self) -> (u64, u64) {
-        (Snapshot::cluster(&self.snapshot.status), self.events.front().map_or(0, |event| event.number))
+        (
+            Snapshot::cluster(&self.snapshot.status),
+            self.events.front().map_or(0, |event| event.number),
+        )
     }
 
     pub(crate) fn add(&mut self, mut snapshot: Snapshot) {
@@ -79,10 +105,19 @@ impl Dashboard {
             self.events.push_front(event);
         }
         self.events.truncate(EVENTS_MAX);
-        snapshot.frontends.retain(|frontend| frontend.current || frontend.epoch == 0);
-        self.samples.retain(|epoch, _| snapshot.frontends.iter().any(|frontend| frontend.epoch == *epoch));
+        snapshot
+            .frontends
+            .retain(|frontend| frontend.current || frontend.epoch == 0);
+        self.samples.retain(|epoch, _| {
+            snapshot
+                .frontends
+                .iter()
+                .any(|frontend| frontend.epoch == *epoch)
+        });
         for frontend in &snapshot.frontends {
-            let Some(now) = &frontend.activity else { continue };
+            let Some(now) = &frontend.activity else {
+                continue;
+            };
             let samples = self.samples.entry(frontend.epoch).or_default();
             if samples.back().is_none_or(|last| last.at_ms < now.at_ms) {
                 samples.push_back(now.clone());
@@ -100,28 +135,41 @@ impl Dashboard {
 
     /// Total replies/s; `None` if no frontend has rates yet.
     pub(crate) fn reply_rate(&self) -> Option<u64> {
-        let rates = self.snapshot.frontends.iter().filter_map(|frontend| self.rates(frontend));
+        let rates = self
+            .snapshot
+            .frontends
+            .iter()
+            .filter_map(|frontend| self.rates(frontend));
         rates.map(|rates| rates.answers).reduce(u64::saturating_add)
     }
 
     /// Whether another poll would provide rates that are still missing.
     pub(crate) fn lacks_rates(&self) -> bool {
         let mut frontends = self.snapshot.frontends.iter();
-        frontends
-            .any(|frontend| frontend.live && frontend.activity.is_some() && self.rates(frontend).is_none())
+        frontends.any(|frontend| {
+            frontend.live && frontend.activity.is_some() && self.rates(frontend).is_none()
+        })
     }
 
     /// `None` unless the frontend is up and has reported two samples.
     pub(crate) fn rates(&self, frontend: &v1::FrontendInfo) -> Option<Rates> {
-        let samples =
-            self.samples.get(&frontend.epoch).filter(|samples| frontend.live && samples.len() > 1)?;
+        let samples = self
+            .samples
+            .get(&frontend.epoch)
+            .filter(|samples| frontend.live && samples.len() > 1)?;
         let (old, new) = (samples.front()?, samples.back()?);
         let elapsed_ms = new.at_ms - old.at_ms;
         let rate = |old: u64, new: u64| {
-            new.saturating_sub(old).saturating_mul(1000).saturating_add(elapsed_ms / 2) / elapsed_ms
+            new.saturating_sub(old)
+                .saturating_mul(1000)
+                .saturating_add(elapsed_ms / 2)
+                / elapsed_ms
         };
-        let counts =
-            old.answer_times.iter().zip(&new.answer_times).map(|(old, new)| new.saturating_sub(*old));
+        let counts = old
+            .answer_times
+            .iter()
+            .zip(&new.answer_times)
+            .map(|(old, new)| new.saturating_sub(*old));
         let counts: Vec<u128> = counts.map(u128::from).collect();
         Some(Rates {
             messages: rate(old.messages, new.messages),
@@ -153,8 +201,17 @@ mod tests {
             answer_times: vec![0, quick, 0, 0, slow],
             ..Default::default()
         });
-        let frontend = v1::FrontendInfo { epoch, current: true, live: true, activity, ..Default::default() };
-        Snapshot { frontends: vec![frontend], ..Snapshot::default() }
+        let frontend = v1::FrontendInfo {
+            epoch,
+            current: true,
+            live: true,
+            activity,
+            ..Default::default()
+        };
+        Snapshot {
+            frontends: vec![frontend],
+            ..Snapshot::default()
+        }
     }
 
     #[test]
@@ -165,10 +222,22 @@ mod tests {
             dashboard.rates(&dashboard.snapshot.frontends[0])
         };
         assert_eq!(after(snapshot(1, 10, 0, 9000)), None);
-        assert_eq!(after(snapshot(1, 10, 0, 9000)), None, "the same sample twice");
-        let busy = Rates { messages: 100, answers: 50, latency_us: [Some(100), Some(1000)] };
+        assert_eq!(
+            after(snapshot(1, 10, 0, 9000)),
+            None,
+            "the same sample twice"
+        );
+        let busy = Rates {
+            messages: 100,
+            answers: 50,
+            latency_us: [Some(100), Some(1000)],
+        };
         assert_eq!(after(snapshot(1, 12, 90, 9010)), Some(busy));
-        let idle = Rates { messages: 0, answers: 0, latency_us: [None, None] };
+        let idle = Rates {
+            messages: 0,
+            answers: 0,
+            latency_us: [None, None],
+        };
         assert_eq!(after(snapshot(1, 16, 90, 9010)), Some(idle));
         assert_eq!(after(snapshot(2, 17, 1, 0)), None, "the frontend restarted");
     }

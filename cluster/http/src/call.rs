@@ -34,19 +34,30 @@ impl Call {
     }
 
     pub(crate) fn query<T: DeserializeOwned>(&self) -> Result<T, Problem> {
-        Query::try_from_uri(&self.uri).map(|Query(query)| query).map_err(|error| {
-            let cause = std::error::Error::source(&error).unwrap_or(&error);
-            Problem::invalid(format!("invalid query: {cause}"))
-        })
+        Query::try_from_uri(&self.uri)
+            .map(|Query(query)| query)
+            .map_err(|error| {
+                let cause = std::error::Error::source(&error).unwrap_or(&error);
+                Problem::invalid(format!("invalid query: {cause}"))
+            })
     }
 
     /// Ignores `Content-Type`, which `curl -d` sets to a form's.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         if self.body.iter().take(4).any(|byte| *byte == 0) {
-            return Err(Problem::invalid("the body seems to be UTF-16; send JSON as UTF-8"));
+            return Err(Problem::invalid(
+                "the body seems to be UTF-16; send JSON as UTF-8",
+            ));
         }
-        let body = self.body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.body);
-        let parsed = parse_json(if body.trim_ascii().is_empty() { b"{}" } else { body });
+        let body = self
+            .body
+            .strip_prefix("\u{feff}".as_bytes())
+            .unwrap_or(&self.body);
+        let parsed = parse_json(if body.trim_ascii().is_empty() {
+            b"{}"
+        } else {
+            body
+        });
         parsed.map_err(|cause| Problem::invalid(format!("invalid JSON body: {cause}")))
     }
 }
@@ -55,7 +66,9 @@ impl Call {
 pub(crate) fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     match Json::from_bytes(bytes) {
         Ok(Json(value)) => Ok(value),
-        Err(error) => Err(std::error::Error::source(&error).unwrap_or(&error).to_string()),
+        Err(error) => Err(std::error::Error::source(&error)
+            .unwrap_or(&error)
+            .to_string()),
     }
 }
 
@@ -78,7 +91,9 @@ pub(crate) struct Page<T> {
 pub(crate) fn limit(given: Option<u32>) -> Result<usize, Problem> {
     match given.unwrap_or(LIMIT_DEFAULT) {
         limit @ 1..=LIMIT_MAX => Ok(limit as usize),
-        _ => Err(Problem::invalid(format!("`limit` must be from 1 to {LIMIT_MAX}"))),
+        _ => Err(Problem::invalid(format!(
+            "`limit` must be from 1 to {LIMIT_MAX}"
+        ))),
     }
 }
 
@@ -88,7 +103,9 @@ pub(crate) fn cursor(position: &impl Serialize) -> String {
 }
 
 pub(crate) fn position<T: DeserializeOwned>(cursor: &str) -> Result<T, Problem> {
-    let bytes = BASE64URL_NOPAD.decode(cursor.as_bytes()).map_err(|_| invalid_cursor())?;
+    let bytes = BASE64URL_NOPAD
+        .decode(cursor.as_bytes())
+        .map_err(|_| invalid_cursor())?;
     serde_json::from_slice(&bytes).map_err(|_| invalid_cursor())
 }
 

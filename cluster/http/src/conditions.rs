@@ -16,7 +16,12 @@ pub(crate) fn tags(headers: &HeaderMap, name: HeaderName) -> Vec<&str> {
     for list in headers.get_all(name) {
         for tag in list.to_str().unwrap_or_default().split(',').map(str::trim) {
             let tag = tag.strip_prefix("W/").unwrap_or(tag).trim_matches('"');
-            tags.push(["-gzip", "-br", "-zstd"].iter().find_map(|end| tag.strip_suffix(end)).unwrap_or(tag));
+            tags.push(
+                ["-gzip", "-br", "-zstd"]
+                    .iter()
+                    .find_map(|end| tag.strip_suffix(end))
+                    .unwrap_or(tag),
+            );
         }
     }
     tags
@@ -25,12 +30,20 @@ pub(crate) fn tags(headers: &HeaderMap, name: HeaderName) -> Vec<&str> {
 /// Whether a header matches an existing resource, which may have a tag.
 pub(crate) fn matches(headers: &HeaderMap, name: HeaderName, current: Option<&str>) -> bool {
     let current = current.map(|tag| tag.trim_matches('"'));
-    tags(headers, name).into_iter().any(|tag| tag == "*" || Some(tag) == current)
+    tags(headers, name)
+        .into_iter()
+        .any(|tag| tag == "*" || Some(tag) == current)
 }
 
 /// Applies the conditions of a GET request to its successful response.
-pub(crate) fn apply_to_read(request: &HeaderMap, mut response: Response) -> Result<Response, Problem> {
-    let current = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok());
+pub(crate) fn apply_to_read(
+    request: &HeaderMap,
+    mut response: Response,
+) -> Result<Response, Problem> {
+    let current = response
+        .headers()
+        .get(ETAG)
+        .and_then(|tag| tag.to_str().ok());
     // Routes without tags have always ignored these headers.
     if current.is_none() {
         return Ok(response);

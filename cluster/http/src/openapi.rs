@@ -18,8 +18,7 @@ pub(crate) fn document(routes: &[Route]) -> Value {
         paths[route.path][route.method.to_lowercase()] = operation(route, &mut generator);
     }
     let tags = BTreeSet::from_iter(routes.iter().map(|route| words(route)[0]));
-    let tag =
-        |name| json!({ "name": name, "description": format!("The routes that start with `/v1/{name}`.") });
+    let tag = |name| json!({ "name": name, "description": format!("The routes that start with `/v1/{name}`.") });
     let problem = json!({ problem::MEDIA_TYPE: { "schema": Problem::schema() } });
     json!({
         "openapi": "3.1.0",
@@ -46,15 +45,24 @@ pub(crate) fn document(routes: &[Route]) -> Value {
 }
 
 fn words(route: &Route) -> Vec<&'static str> {
-    let words = route.path.split(['/', '{', '}', '-', '.']).filter(|word| !word.is_empty());
+    let words = route
+        .path
+        .split(['/', '{', '}', '-', '.'])
+        .filter(|word| !word.is_empty());
     words.skip_while(|word| *word == "v1").collect()
 }
 
 fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let words = words(route);
-    let content =
-        route.responses.iter().map(|(media, schema)| (*media, json!({ "schema": schema(generator) })));
-    let success = if route.responses.is_empty() { "204" } else { "200" };
+    let content = route
+        .responses
+        .iter()
+        .map(|(media, schema)| (*media, json!({ "schema": schema(generator) })));
+    let success = if route.responses.is_empty() {
+        "204"
+    } else {
+        "200"
+    };
     let problem = json!({ "$ref": "#/components/responses/Problem" });
     let mut operation = json!({
         "operationId": format!("{}_{}", route.method.to_lowercase(), words.join("_")),
@@ -70,7 +78,10 @@ fn operation(route: &Route, generator: &mut SchemaGenerator) -> Value {
         },
     });
     if !route.requests.is_empty() {
-        let content = route.requests.iter().map(|(media, schema)| (*media, json!({ "schema": schema })));
+        let content = route
+            .requests
+            .iter()
+            .map(|(media, schema)| (*media, json!({ "schema": schema })));
         operation["requestBody"] =
             json!({ "required": route.method == "PUT", "content": Value::from_iter(content) });
     }

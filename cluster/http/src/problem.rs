@@ -50,14 +50,20 @@ impl Problem {
     }
 
     pub(crate) fn precondition_failed(detail: impl Display) -> Self {
-        Self::new(StatusCode::PRECONDITION_FAILED, "precondition_failed", detail)
+        Self::new(
+            StatusCode::PRECONDITION_FAILED,
+            "precondition_failed",
+            detail,
+        )
     }
 
     /// Takes the place of the command line's confirmation prompt.
     pub(crate) fn unconfirmed(risk: impl Display) -> Self {
         let risk = risk.to_string();
-        let detail =
-            format!("{}. To continue, repeat the request with confirm=true.", risk.trim_end_matches('.'));
+        let detail = format!(
+            "{}. To continue, repeat the request with confirm=true.",
+            risk.trim_end_matches('.')
+        );
         Self::new(StatusCode::CONFLICT, "confirmation_required", detail)
     }
 
@@ -77,7 +83,9 @@ impl Problem {
                 (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
             }
             Code::DeadlineExceeded => (StatusCode::GATEWAY_TIMEOUT, "outcome_unknown"),
-            Code::Ok | Code::Internal | Code::DataLoss => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
+            Code::Ok | Code::Internal | Code::DataLoss => {
+                (StatusCode::INTERNAL_SERVER_ERROR, "internal")
+            }
         };
         Self::new(status, code, detail)
     }
@@ -124,8 +132,13 @@ impl IntoResponse for Problem {
             _ => None,
         };
         let mut response = (self.status, format!("{}\n", self.into_json())).into_response();
-        for (name, value) in advice.into_iter().chain([(header::CONTENT_TYPE, MEDIA_TYPE)]) {
-            response.headers_mut().insert(name, HeaderValue::from_static(value));
+        for (name, value) in advice
+            .into_iter()
+            .chain([(header::CONTENT_TYPE, MEDIA_TYPE)])
+        {
+            response
+                .headers_mut()
+                .insert(name, HeaderValue::from_static(value));
         }
         response
     }

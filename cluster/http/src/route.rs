@@ -12,7 +12,8 @@ use crate::problem::Problem;
 
 pub(crate) const JSON: &str = "application/json";
 
-type Handler = Box<dyn Fn(Call) -> LocalBoxFuture<'static, Result<Response, Problem>> + Send + Sync>;
+type Handler =
+    Box<dyn Fn(Call) -> LocalBoxFuture<'static, Result<Response, Problem>> + Send + Sync>;
 /// Returns a schema, and adds the named schemas that it refers to.
 type Describe = Box<dyn Fn(&mut SchemaGenerator) -> Value + Send + Sync>;
 
@@ -49,8 +50,11 @@ impl Route {
         F: Future<Output = Result<R, Problem>> + 'static,
         R: IntoResponse + 'static,
     {
-        let handler: Handler = Box::new(move |call| handler(call).map_ok(R::into_response).boxed_local());
-        let (method, path) = line.split_once(' ').expect("a route has a method and a path");
+        let handler: Handler =
+            Box::new(move |call| handler(call).map_ok(R::into_response).boxed_local());
+        let (method, path) = line
+            .split_once(' ')
+            .expect("a route has a method and a path");
         Self {
             method,
             path,
@@ -67,7 +71,10 @@ impl Route {
 
     /// Names the RPCs behind the route, which determine the role that it needs.
     pub(crate) fn calls(self, rpcs: &[&'static str]) -> Self {
-        Self { rpcs: rpcs.to_vec(), ..self }
+        Self {
+            rpcs: rpcs.to_vec(),
+            ..self
+        }
     }
 
     pub(crate) fn query<T: JsonSchema>(self) -> Self {
@@ -77,8 +84,14 @@ impl Route {
     /// Adds a query parameter for each property of an object.
     pub(crate) fn query_schema(mut self, object: &Value) -> Self {
         for (name, schema) in object["properties"].as_object().into_iter().flatten() {
-            let is_required = object["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
-            self.query.push(QueryParameter { name: name.clone(), schema: schema.clone(), is_required });
+            let is_required = object["required"]
+                .as_array()
+                .is_some_and(|names| names.contains(&json!(name)));
+            self.query.push(QueryParameter {
+                name: name.clone(),
+                schema: schema.clone(),
+                is_required,
+            });
         }
         self
     }
@@ -89,16 +102,23 @@ impl Route {
     }
 
     pub(crate) fn accepts(mut self, media_type: &'static str) -> Self {
-        self.requests.push((media_type, json!({ "type": "string" })));
+        self.requests
+            .push((media_type, json!({ "type": "string" })));
         self
     }
 
     pub(crate) fn body_max(self, bytes: usize) -> Self {
-        Self { body_max: bytes, ..self }
+        Self {
+            body_max: bytes,
+            ..self
+        }
     }
 
     pub(crate) fn returns<T: JsonSchema>(mut self) -> Self {
-        self.responses.push((JSON, Box::new(|generator| generator.subschema_for::<T>().into())));
+        self.responses.push((
+            JSON,
+            Box::new(|generator| generator.subschema_for::<T>().into()),
+        ));
         self
     }
 
@@ -129,6 +149,7 @@ pub(crate) fn path_parameter(path: &str) -> Option<&str> {
 
 /// Inlined, because a type may have another schema in responses.
 fn input_schema<T: JsonSchema>() -> Value {
-    let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+    let settings =
+        SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
     settings.into_generator().subschema_for::<T>().into()
 }

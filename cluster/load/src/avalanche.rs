@@ -135,7 +135,11 @@ impl AvalancheTally {
 
     pub(crate) fn report(&self) -> AvalancheReport {
         let by_cohort = Cohort::ALL.into_iter().map(|cohort| {
-            let clients = self.cohorts.iter().filter(|other| **other == cohort).count();
+            let clients = self
+                .cohorts
+                .iter()
+                .filter(|other| **other == cohort)
+                .count();
             let clients = u64::try_from(clients).unwrap_or(u64::MAX);
             (
                 cohort.name(),
@@ -179,9 +183,14 @@ pub struct AvalancheReport {
 
 impl fmt::Display for AvalancheReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "avalanche: all clients started within {} ms", self.begun_within_ms)?;
+        writeln!(
+            f,
+            "avalanche: all clients started within {} ms",
+            self.begun_within_ms
+        )?;
         let mut line = |label: &str, bound: &Percentiles| {
-            let [p50, p90, p99, all] = [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
+            let [p50, p90, p99, all] =
+                [bound.p50_us, bound.p90_us, bound.p99_us, bound.max_us].map(seconds);
             writeln!(
                 f,
                 "{label:<22}{:>10} bound: p50 {p50:.3} s, p90 {p90:.3} s, p99 {p99:.3} s, max {all:.3} s",
@@ -209,12 +218,23 @@ mod tests {
 
     #[test]
     fn cohorts_have_the_configured_sizes() {
-        for (returning_percent, rebinding_percent, renew, rebind) in
-            [(0, 50, 0, 0), (100, 0, 100, 0), (100, 100, 0, 100), (50, 50, 25, 25), (60, 25, 45, 15)]
-        {
-            let avalanche =
-                Avalanche { window: Duration::from_secs(1), returning_percent, rebinding_percent };
-            let count = |cohort| (0..1_000).filter(|client| avalanche.cohort(*client) == cohort).count();
+        for (returning_percent, rebinding_percent, renew, rebind) in [
+            (0, 50, 0, 0),
+            (100, 0, 100, 0),
+            (100, 100, 0, 100),
+            (50, 50, 25, 25),
+            (60, 25, 45, 15),
+        ] {
+            let avalanche = Avalanche {
+                window: Duration::from_secs(1),
+                returning_percent,
+                rebinding_percent,
+            };
+            let count = |cohort| {
+                (0..1_000)
+                    .filter(|client| avalanche.cohort(*client) == cohort)
+                    .count()
+            };
             assert_eq!(
                 (count(Cohort::Renew), count(Cohort::Rebind)),
                 (renew * 10, rebind * 10),
@@ -244,12 +264,28 @@ mod tests {
         tally.record_bound(at(20), 0);
         assert!(!tally.is_complete());
         let report = tally.report();
-        assert_eq!((report.unbound, report.begun_within_ms, report.bound_after.count), (1, 9, 1));
-        assert!(report.to_string().contains("NOT BOUND: 1 clients"), "{report}");
+        assert_eq!(
+            (
+                report.unbound,
+                report.begun_within_ms,
+                report.bound_after.count
+            ),
+            (1, 9, 1)
+        );
+        assert!(
+            report.to_string().contains("NOT BOUND: 1 clients"),
+            "{report}"
+        );
         tally.record_bound(at(2_000), 1);
         let report = tally.report();
         assert!(tally.is_complete());
-        assert_eq!((report.by_part["renew"].clients, report.by_part["solicit"].bound_after.count), (1, 1));
+        assert_eq!(
+            (
+                report.by_part["renew"].clients,
+                report.by_part["solicit"].bound_after.count
+            ),
+            (1, 1)
+        );
         assert!((10_000..10_100).contains(&report.by_part["renew"].bound_after.max_us));
     }
 }

@@ -29,8 +29,12 @@ pub struct CpuTime {
 /// When there is no such process.
 pub fn cpu_time(pid: u32) -> Result<CpuTime, CpuError> {
     let read = || {
-        let name = std::fs::read_to_string(format!("/proc/{pid}/comm"))?.trim_end().to_owned();
-        let used = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed()))?.now()?.into();
+        let name = std::fs::read_to_string(format!("/proc/{pid}/comm"))?
+            .trim_end()
+            .to_owned();
+        let used = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed()))?
+            .now()?
+            .into();
         Ok(CpuTime { pid, name, used })
     };
     read().map_err(|source| CpuError { pid, source })

@@ -41,7 +41,9 @@ pub(crate) fn agrees(bytes: &[u8], message: &ServerMessage<'_>) -> bool {
         // dhcproto does not support this type.
         ServerMessageKind::AddrRegReply => return true,
     };
-    let Ok(other) = v6::Message::decode(&mut Decoder::new(bytes)) else { return false };
+    let Ok(other) = v6::Message::decode(&mut Decoder::new(bytes)) else {
+        return false;
+    };
     let options = other.opts();
     let duid = |code| match options.get(code) {
         Some(DhcpOption::ClientId(duid) | DhcpOption::ServerId(duid)) => Some(duid.as_slice()),
@@ -55,13 +57,22 @@ pub(crate) fn agrees(bytes: &[u8], message: &ServerMessage<'_>) -> bool {
         && options.get(OptionCode::RapidCommit).is_some() == message.rapid_commit
         && status(options) == message.status.map(|status| status.code)
         && options.iter().filter(is_ia).count() == message.ias.len()
-        && message.ias.iter().all(|ia| options.iter().any(|option| is_same_ia(option, ia)))
+        && message
+            .ias
+            .iter()
+            .all(|ia| options.iter().any(|option| is_same_ia(option, ia)))
 }
 
 fn is_comparable(message: &ServerMessage<'_>) -> bool {
-    let leases = |ia: &ServerIa<'_>| ia.leases().all(|lease| is_supported(lease.options, &[&IAS, &LEASES]));
+    let leases = |ia: &ServerIa<'_>| {
+        ia.leases()
+            .all(|lease| is_supported(lease.options, &[&IAS, &LEASES]))
+    };
     is_supported(message.options, &[&LEASES])
-        && message.ias.iter().all(|ia| is_supported(ia.options, &[&IAS]) && leases(ia))
+        && message
+            .ias
+            .iter()
+            .all(|ia| is_supported(ia.options, &[&IAS]) && leases(ia))
 }
 
 /// Whether dhcproto parses all these options correctly. `misplaced` lists the codes that are invalid at this level.
@@ -87,23 +98,41 @@ fn is_same_ia(option: &DhcpOption, ia: &ServerIa<'_>) -> bool {
         DhcpOption::IAPD(other) => (IaKind::Pd, other.id, other.t1, other.t2, &other.opts),
         _ => return false,
     };
-    let is_lease = |option: &&DhcpOption| matches!(option, DhcpOption::IAAddr(_) | DhcpOption::IAPrefix(_));
+    let is_lease =
+        |option: &&DhcpOption| matches!(option, DhcpOption::IAAddr(_) | DhcpOption::IAPrefix(_));
     (kind, iaid, t1, t2) == (ia.kind, ia.iaid, ia.timers.t1_secs, ia.timers.t2_secs)
         && status(options) == ia.status.map(|status| status.code)
         && options.iter().filter(is_lease).count() == ia.leases().count()
-        && ia.leases().all(|lease| options.iter().any(|option| is_same_lease(option, &lease)))
+        && ia
+            .leases()
+            .all(|lease| options.iter().any(|option| is_same_lease(option, &lease)))
 }
 
 fn is_same_lease(option: &DhcpOption, lease: &IaLease<'_>) -> bool {
     let (address, len_bits, preferred, valid, options) = match option {
-        DhcpOption::IAAddr(other) => (other.addr, 128, other.preferred_life, other.valid_life, &other.opts),
-        DhcpOption::IAPrefix(other) => {
-            (other.prefix_ip, other.prefix_len, other.preferred_lifetime, other.valid_lifetime, &other.opts)
-        }
+        DhcpOption::IAAddr(other) => (
+            other.addr,
+            128,
+            other.preferred_life,
+            other.valid_life,
+            &other.opts,
+        ),
+        DhcpOption::IAPrefix(other) => (
+            other.prefix_ip,
+            other.prefix_len,
+            other.preferred_lifetime,
+            other.valid_lifetime,
+            &other.opts,
+        ),
         _ => return false,
     };
     (address.to_bits(), len_bits, preferred, valid)
-        == (lease.bits, lease.len_bits, lease.preferred_secs, lease.valid_secs)
+        == (
+            lease.bits,
+            lease.len_bits,
+            lease.preferred_secs,
+            lease.valid_secs,
+        )
         && status(options) == lease.status().map(|status: Status<'_>| status.code)
 }
 
@@ -122,9 +151,31 @@ mod tests {
         out.message(msg::REPLY, TransactionId([1, 2, 3])).unwrap();
         out.option(opt::CLIENT_ID, &[0, 3, 0, 1]).unwrap();
         out.option(opt::SERVER_ID, &[0, 3, 0, 2]).unwrap();
-        out.begin_ia(IaKind::Na, 7, Timers { t1_secs: 10, t2_secs: 20 }).unwrap();
-        out.ia_address(1 << 64, LeaseTimes { preferred_secs: 30, valid_secs: 40 }).unwrap();
-        out.ia_address(2 << 64, LeaseTimes { preferred_secs: 0, valid_secs: 0 }).unwrap();
+        out.begin_ia(
+            IaKind::Na,
+            7,
+            Timers {
+                t1_secs: 10,
+                t2_secs: 20,
+            },
+        )
+        .unwrap();
+        out.ia_address(
+            1 << 64,
+            LeaseTimes {
+                preferred_secs: 30,
+                valid_secs: 40,
+            },
+        )
+        .unwrap();
+        out.ia_address(
+            2 << 64,
+            LeaseTimes {
+                preferred_secs: 0,
+                valid_secs: 0,
+            },
+        )
+        .unwrap();
         out.end_option().unwrap();
         out.begin_ia(IaKind::Pd, 7, Timers::default()).unwrap();
         out.status_code(6, "none").unwrap();

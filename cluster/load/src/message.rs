@@ -34,7 +34,10 @@ impl ClientDuid {
     /// Extracts the client number, if the DUID belongs to this run.
     #[must_use]
     pub fn client_of(run: u32, duid: &[u8]) -> Option<ClientNumber> {
-        let number = duid.get(10..).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes)?;
+        let number = duid
+            .get(10..)
+            .and_then(|bytes| bytes.try_into().ok())
+            .map(u32::from_be_bytes)?;
         (Self::new(run, number).0 == duid).then_some(number)
     }
 
@@ -72,9 +75,19 @@ pub(crate) fn write<L: IntoIterator<Item = Prefix>>(
     if let Some(server) = message.server {
         out.option(opt::SERVER_ID, server)?;
     }
-    let times = LeaseTimes { preferred_secs: 0, valid_secs: 0 };
+    let times = LeaseTimes {
+        preferred_secs: 0,
+        valid_secs: 0,
+    };
     for ia in ias {
-        out.begin_ia(ia.kind, ia.iaid, Timers { t1_secs: 0, t2_secs: 0 })?;
+        out.begin_ia(
+            ia.kind,
+            ia.iaid,
+            Timers {
+                t1_secs: 0,
+                t2_secs: 0,
+            },
+        )?;
         for lease in ia.leases {
             match ia.kind {
                 IaKind::Na => out.ia_address(lease.bits(), times)?,
@@ -84,7 +97,9 @@ pub(crate) fn write<L: IntoIterator<Item = Prefix>>(
         out.end_option()?;
     }
     let requested: &[u16] = match message.kind {
-        MessageKind::Solicit | MessageKind::Request => &[opt::DNS_SERVERS, opt::DOMAIN_LIST, opt::SOL_MAX_RT],
+        MessageKind::Solicit | MessageKind::Request => {
+            &[opt::DNS_SERVERS, opt::DOMAIN_LIST, opt::SOL_MAX_RT]
+        }
         MessageKind::Renew | MessageKind::Rebind => &[opt::DNS_SERVERS, opt::DOMAIN_LIST],
         _ => &[],
     };
@@ -107,7 +122,10 @@ mod tests {
     /// Our servers share the codec, so they would not notice its mistakes.
     #[test]
     fn another_implementation_reads_the_same_message() {
-        let (client, prefix) = (ClientDuid::new(1, 2), "2001:db8:f00::/56".parse::<Prefix>().unwrap());
+        let (client, prefix) = (
+            ClientDuid::new(1, 2),
+            "2001:db8:f00::/56".parse::<Prefix>().unwrap(),
+        );
         let message = Message {
             kind: MessageKind::Renew,
             transaction: TransactionId([1, 2, 3]),
@@ -117,12 +135,21 @@ mod tests {
             rapid_commit: true,
         };
         let ias = [(IaKind::Na, Prefix::address(7)), (IaKind::Pd, prefix)];
-        let ias = ias.map(|(kind, lease)| OutgoingIa { kind, iaid: 9, leases: [lease] });
+        let ias = ias.map(|(kind, lease)| OutgoingIa {
+            kind,
+            iaid: 9,
+            leases: [lease],
+        });
         let mut bytes = Vec::new();
         write(&mut Writer::new(&mut bytes, MESSAGE_LEN_MAX), &message, ias).unwrap();
 
         let (none, one) = (DhcpOptions::new, |option| DhcpOptions::from_iter([option]));
-        let address = IAAddr { addr: 7.into(), preferred_life: 0, valid_life: 0, opts: none() };
+        let address = IAAddr {
+            addr: 7.into(),
+            preferred_life: 0,
+            valid_life: 0,
+            opts: none(),
+        };
         let prefix = IAPrefix {
             preferred_lifetime: 0,
             valid_lifetime: 0,
@@ -134,9 +161,21 @@ mod tests {
         expected.set_opts(DhcpOptions::from_iter([
             DhcpOption::ClientId(client.as_bytes().to_vec()),
             DhcpOption::ServerId(b"server".to_vec()),
-            DhcpOption::IANA(IANA { id: 9, t1: 0, t2: 0, opts: one(DhcpOption::IAAddr(address)) }),
-            DhcpOption::IAPD(IAPD { id: 9, t1: 0, t2: 0, opts: one(DhcpOption::IAPrefix(prefix)) }),
-            DhcpOption::ORO(ORO { opts: vec![23.into(), 24.into()] }),
+            DhcpOption::IANA(IANA {
+                id: 9,
+                t1: 0,
+                t2: 0,
+                opts: one(DhcpOption::IAAddr(address)),
+            }),
+            DhcpOption::IAPD(IAPD {
+                id: 9,
+                t1: 0,
+                t2: 0,
+                opts: one(DhcpOption::IAPrefix(prefix)),
+            }),
+            DhcpOption::ORO(ORO {
+                opts: vec![23.into(), 24.into()],
+            }),
             DhcpOption::ElapsedTime(300),
             DhcpOption::RapidCommit,
         ]));

@@ -66,7 +66,9 @@ impl Oracle {
             self.record_release(client, prefix);
             return None;
         }
-        let until = valid.finite_secs().map_or(LocalTime::NEVER, |_| now + valid.as_duration());
+        let until = valid
+            .finite_secs()
+            .map_or(LocalTime::NEVER, |_| now + valid.as_duration());
         let replaced = self.held.insert(prefix, Assignment { client, until });
         let conflict = self.conflict(now, client, prefix, replaced);
         self.lengths.insert(prefix.len_bits());
@@ -76,7 +78,11 @@ impl Oracle {
 
     /// Records that a client has stopped using a lease, because it is about to release it or the server revoked it.
     pub fn record_release(&mut self, client: ClientNumber, prefix: Prefix) {
-        if self.held.get(&prefix).is_some_and(|assignment| assignment.client == client) {
+        if self
+            .held
+            .get(&prefix)
+            .is_some_and(|assignment| assignment.client == client)
+        {
             self.held.remove(&prefix);
         }
     }
@@ -84,7 +90,10 @@ impl Oracle {
     /// The number of unexpired promises.
     #[cfg(test)]
     pub(crate) fn active_count(&self, now: LocalTime) -> usize {
-        self.held.values().filter(|assignment| assignment.until > now).count()
+        self.held
+            .values()
+            .filter(|assignment| assignment.until > now)
+            .count()
     }
 
     fn conflict(
@@ -94,13 +103,26 @@ impl Oracle {
         prefix: Prefix,
         replaced: Option<Assignment>,
     ) -> Option<DuplicateAssignment> {
-        let containing = self.lengths.iter().take_while(|len| **len < prefix.len_bits()).filter_map(|len| {
-            let key = Prefix::containing(prefix.bits(), u32::from(*len)).ok()?;
-            self.held.get_key_value(&key)
-        });
-        let is_leaf = self.lengths.last().is_none_or(|longest| *longest <= prefix.len_bits());
-        let inside =
-            if is_leaf { None } else { Some(self.held.range(prefix..=Prefix::address(prefix.last_bits()))) };
+        let containing = self
+            .lengths
+            .iter()
+            .take_while(|len| **len < prefix.len_bits())
+            .filter_map(|len| {
+                let key = Prefix::containing(prefix.bits(), u32::from(*len)).ok()?;
+                self.held.get_key_value(&key)
+            });
+        let is_leaf = self
+            .lengths
+            .last()
+            .is_none_or(|longest| *longest <= prefix.len_bits());
+        let inside = if is_leaf {
+            None
+        } else {
+            Some(
+                self.held
+                    .range(prefix..=Prefix::address(prefix.last_bits())),
+            )
+        };
         // Keys sort by first address, so the range also includes shorter prefixes that start there. All of them
         // overlap.
         containing
@@ -147,10 +169,20 @@ mod tests {
         let mut oracle = Oracle::new();
         let address = lease("2001:db8::1");
         assert_eq!(oracle.record_promise(at(0), 1, address, hour()), None);
-        assert_eq!(oracle.record_promise(at(5), 1, address, hour()), None, "the same client renews");
+        assert_eq!(
+            oracle.record_promise(at(5), 1, address, hour()),
+            None,
+            "the same client renews"
+        );
         let found = oracle.record_promise(at(3604), 2, address, hour()).unwrap();
-        assert_eq!((found.owner, found.client, found.held_until), (1, 2, at(3605)));
-        assert_eq!(oracle.record_promise(at(3606), 3, lease("2001:db8::2"), hour()), None);
+        assert_eq!(
+            (found.owner, found.client, found.held_until),
+            (1, 2, at(3605))
+        );
+        assert_eq!(
+            oracle.record_promise(at(3606), 3, lease("2001:db8::2"), hour()),
+            None
+        );
     }
 
     #[test]
@@ -161,16 +193,26 @@ mod tests {
         assert_eq!(oracle.record_promise(at(3600), 2, address, hour()), None);
         oracle.record_release(1, address);
         assert!(
-            oracle.record_promise(at(3700), 3, address, hour()).is_some(),
+            oracle
+                .record_promise(at(3700), 3, address, hour())
+                .is_some(),
             "a release by another client has no effect"
         );
         oracle.record_release(3, address);
-        assert_eq!(oracle.record_promise(at(3800), 4, address, Lifetime::INFINITE), None);
+        assert_eq!(
+            oracle.record_promise(at(3800), 4, address, Lifetime::INFINITE),
+            None
+        );
         assert!(
-            oracle.record_promise(at(u32::MAX.into()), 5, address, hour()).is_some(),
+            oracle
+                .record_promise(at(u32::MAX.into()), 5, address, hour())
+                .is_some(),
             "an infinite lease never expires"
         );
-        assert_eq!(oracle.record_promise(at(u32::MAX.into()), 5, address, Lifetime::ZERO), None);
+        assert_eq!(
+            oracle.record_promise(at(u32::MAX.into()), 5, address, Lifetime::ZERO),
+            None
+        );
         assert_eq!(oracle.active_count(at(u32::MAX.into())), 0);
     }
 
@@ -178,20 +220,33 @@ mod tests {
     fn overlapping_prefixes_are_found_whichever_came_first() {
         let mut oracle = Oracle::new();
         oracle.record_promise(at(0), 1, lease("2001:db8:f00::/48"), hour());
-        let inner = oracle.record_promise(at(1), 2, lease("2001:db8:f00:100::/56"), hour()).unwrap();
+        let inner = oracle
+            .record_promise(at(1), 2, lease("2001:db8:f00:100::/56"), hour())
+            .unwrap();
         assert_eq!(inner.held, lease("2001:db8:f00::/48"));
-        assert!(oracle.record_promise(at(1), 3, lease("2001:db8:f00:ffff::1"), hour()).is_some());
         assert!(
-            oracle.record_promise(at(2), 4, lease("2001:db8::/32"), hour()).is_some(),
+            oracle
+                .record_promise(at(1), 3, lease("2001:db8:f00:ffff::1"), hour())
+                .is_some()
+        );
+        assert!(
+            oracle
+                .record_promise(at(2), 4, lease("2001:db8::/32"), hour())
+                .is_some(),
             "contains all the others"
         );
         let mut oracle = Oracle::new();
         oracle.record_promise(at(0), 1, lease("2001:db8:f00::/56"), hour());
         assert!(
-            oracle.record_promise(at(1), 2, lease("2001:db8:f00::/48"), hour()).is_some(),
+            oracle
+                .record_promise(at(1), 2, lease("2001:db8:f00::/48"), hour())
+                .is_some(),
             "same first address"
         );
-        assert_eq!(oracle.record_promise(at(1), 1, lease("2001:db8:e00::/48"), hour()), None);
+        assert_eq!(
+            oracle.record_promise(at(1), 1, lease("2001:db8:e00::/48"), hour()),
+            None
+        );
     }
 
     #[test]
@@ -199,7 +254,10 @@ mod tests {
         let mut oracle = Oracle::new();
         for i in 0..100_000u32 {
             let address = Prefix::address(u128::from(i));
-            assert_eq!(oracle.record_promise(at(i.into()), i, address, Lifetime::from_wire(10)), None);
+            assert_eq!(
+                oracle.record_promise(at(i.into()), i, address, Lifetime::from_wire(10)),
+                None
+            );
             assert!(oracle.held.len() <= SWEEP_MIN, "{}", oracle.held.len());
         }
     }

@@ -58,9 +58,18 @@ impl Plan {
     #[must_use]
     pub fn relayed(servers: Vec<SocketAddrV6>, link_address: Ipv6Addr, clients: u32) -> Self {
         Self {
-            target: Target::Relay { servers, link_address, has_lines: false },
+            target: Target::Relay {
+                servers,
+                link_address,
+                has_lines: false,
+            },
             clients,
-            behaviour: Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None },
+            behaviour: Behaviour {
+                addresses: true,
+                prefixes: false,
+                rapid_commit: false,
+                renew_after: None,
+            },
             rate_per_sec: None,
             renews_when_due: false,
             in_flight: Some(IN_FLIGHT_DEFAULT),
@@ -96,13 +105,23 @@ enum Ia {
 #[derive(Args, Debug)]
 pub struct LoadCommand {
     /// Act as a relay and forward each message to every --server.
-    #[arg(long, requires = "server", conflicts_with = "interface", required_unless_present = "interface")]
+    #[arg(
+        long,
+        requires = "server",
+        conflicts_with = "interface",
+        required_unless_present = "interface"
+    )]
     relay: bool,
     /// Server to relay to, such as [::1]:1547 (repeatable).
     #[arg(long, value_name = "[ADDR]:PORT")]
     server: Vec<SocketAddrV6>,
     /// The relay's address on the clients' link.
-    #[arg(long, value_name = "ADDR", requires = "relay", required_if_eq("relay", "true"))]
+    #[arg(
+        long,
+        value_name = "ADDR",
+        requires = "relay",
+        required_if_eq("relay", "true")
+    )]
     link_address: Option<Ipv6Addr>,
     /// Put each client on its own line, with the Interface-Id port-1, port-2 and so on.
     #[arg(long, requires = "relay")]
@@ -174,19 +193,26 @@ impl LoadCommand {
                 let index = nix::net::if_::if_nametoindex(name.as_str()).map_err(|errno| {
                     format!("interface {name}: {errno}; run `ip link` to list interfaces")
                 })?;
-                Target::Direct { interface_index: index }
+                Target::Direct {
+                    interface_index: index,
+                }
             }
-            (None, Some(link_address)) => {
-                Target::Relay { servers: self.server.clone(), link_address, has_lines: self.lines }
-            }
+            (None, Some(link_address)) => Target::Relay {
+                servers: self.server.clone(),
+                link_address,
+                has_lines: self.lines,
+            },
             (None, None) => {
-                return Err("specify --interface, or --relay with --server and --link-address".to_owned());
+                return Err(
+                    "specify --interface, or --relay with --server and --link-address".to_owned(),
+                );
             }
         };
         let seed = match self.seed {
             Some(seed) => seed,
-            None => getrandom::u64()
-                .map_err(|error| format!("cannot generate a random seed: {error}; specify --seed"))?,
+            None => getrandom::u64().map_err(|error| {
+                format!("cannot generate a random seed: {error}; specify --seed")
+            })?,
         };
         let in_flight = match (self.in_flight, self.rate) {
             (None, None) => Some(IN_FLIGHT_DEFAULT),
@@ -227,6 +253,8 @@ fn parse_rate(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
     match number.parse::<f64>() {
         Ok(rate) if (0.001..=10_000_000.0).contains(&rate) => Ok(rate),
-        _ => Err(format!("invalid rate `{text}`: expected 0.001/s to 10000000/s")),
+        _ => Err(format!(
+            "invalid rate `{text}`: expected 0.001/s to 10000000/s"
+        )),
     }
 }

@@ -104,17 +104,31 @@ pub struct Report {
 impl Report {
     pub(crate) fn new(generator: &Generator, bound: u64, dropped_here: u64) -> Self {
         let stats = &generator.stats;
-        let seconds = generator.ended.saturating_since(generator.started).as_secs_f64();
-        let per_second = |count: u64| if seconds > 0.0 { as_f64(count) / seconds } else { 0.0 };
+        let seconds = generator
+            .ended
+            .saturating_since(generator.started)
+            .as_secs_f64();
+        let per_second = |count: u64| {
+            if seconds > 0.0 {
+                as_f64(count) / seconds
+            } else {
+                0.0
+            }
+        };
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let latency = Exchange::ALL
             .into_iter()
             .map(|exchange| {
-                (exchange.name(), Percentiles::from_histogram(&stats.exchanges[exchange as usize]))
+                (
+                    exchange.name(),
+                    Percentiles::from_histogram(&stats.exchanges[exchange as usize]),
+                )
             })
             .filter(|(_, percentiles)| percentiles.count > 0);
-        let (new_lease, renewal) =
-            (Percentiles::from_histogram(&stats.new_lease), Percentiles::from_histogram(&stats.renewal));
+        let (new_lease, renewal) = (
+            Percentiles::from_histogram(&stats.new_lease),
+            Percentiles::from_histogram(&stats.renewal),
+        );
         let exchanges = stats.exchanges_done();
         Self {
             passed: stats.faults.is_empty() && stats.duplicates == 0 && exchanges > 0,
@@ -150,7 +164,11 @@ impl Report {
             refusals: stats.refused.clone(),
             leases_lost: stats.lost,
             leases_expired: stats.expired,
-            wrong_answers: stats.faults.iter().map(|(fault, count)| (fault.to_string(), *count)).collect(),
+            wrong_answers: stats
+                .faults
+                .iter()
+                .map(|(fault, count)| (fault.to_string(), *count))
+                .collect(),
             wrong_examples: stats.fault_examples.clone(),
             double_promises: stats.duplicates,
             double_examples: stats.duplicate_examples.clone(),
@@ -167,13 +185,20 @@ impl Report {
                 pid: after.pid,
                 name: after.name.clone(),
                 cpu_seconds: used,
-                us_per_exchange: if self.exchanges > 0 { used * 1e6 / as_f64(self.exchanges) } else { 0.0 },
+                us_per_exchange: if self.exchanges > 0 {
+                    used * 1e6 / as_f64(self.exchanges)
+                } else {
+                    0.0
+                },
             });
         }
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "only for display; exact up to 2^53")]
+#[expect(
+    clippy::cast_precision_loss,
+    reason = "only for display; exact up to 2^53"
+)]
 fn as_f64(count: u64) -> f64 {
     count as f64
 }
@@ -193,7 +218,8 @@ impl fmt::Display for Report {
             self.clients_bound,
             self.clients
         )?;
-        let mut rows: Vec<(&str, &Percentiles)> = self.latency.iter().map(|(name, p)| (*name, p)).collect();
+        let mut rows: Vec<(&str, &Percentiles)> =
+            self.latency.iter().map(|(name, p)| (*name, p)).collect();
         rows.push(("wait for a new lease", &self.new_lease));
         rows.push(("wait for a renewal", &self.renewal));
         writeln!(
@@ -216,7 +242,10 @@ impl fmt::Display for Report {
             f,
             "longest wait: new lease {} ms, renewal {} ms; still waiting at the end: new lease {} ms, \
              renewal {} ms",
-            waits.new_lease_ms, waits.renewal_ms, waits.unanswered_new_lease_ms, waits.unanswered_renewal_ms
+            waits.new_lease_ms,
+            waits.renewal_ms,
+            waits.unanswered_new_lease_ms,
+            waits.unanswered_renewal_ms
         )?;
         writeln!(
             f,
@@ -226,7 +255,10 @@ impl fmt::Display for Report {
         counts(f, "responses by server", &self.answers_by_server)?;
         counts(f, "retransmissions", &self.retransmissions)?;
         counts(f, "discarded", &self.discards)?;
-        let refusals = self.refusals.iter().map(|(code, count)| (status_name(*code), *count));
+        let refusals = self
+            .refusals
+            .iter()
+            .map(|(code, count)| (status_name(*code), *count));
         counts(f, "refusals by status", &refusals.collect())?;
         if self.late_answers + self.leases_lost + self.leases_expired > 0 {
             writeln!(
@@ -248,7 +280,11 @@ impl fmt::Display for Report {
         }
         let verdict = if self.passed { "PASSED" } else { "FAILED" };
         let invalid: u64 = self.wrong_answers.values().sum();
-        let reason = if self.exchanges == 0 { "no exchange completed; " } else { "" };
+        let reason = if self.exchanges == 0 {
+            "no exchange completed; "
+        } else {
+            ""
+        };
         write!(
             f,
             "{verdict}: {reason}{invalid} invalid responses, {} duplicate assignments",
@@ -270,6 +306,9 @@ fn counts<K: fmt::Display>(
     if counts.is_empty() {
         return Ok(());
     }
-    let list: Vec<String> = counts.iter().map(|(name, count)| format!("{name} {count}")).collect();
+    let list: Vec<String> = counts
+        .iter()
+        .map(|(name, count)| format!("{name} {count}"))
+        .collect();
     writeln!(f, "{label}: {}", list.join(", "))
 }

@@ -25,7 +25,11 @@ const fn schedule(initial_secs: u64, max_interval_secs: u64, max_count: u32) -> 
         } else {
             Some(Duration::from_secs(max_interval_secs))
         },
-        max_count: if max_count == 0 { None } else { Some(max_count) },
+        max_count: if max_count == 0 {
+            None
+        } else {
+            Some(max_count)
+        },
     }
 }
 
@@ -84,7 +88,13 @@ impl Retransmission {
     #[must_use]
     pub(crate) fn start(schedule: Schedule, now: LocalTime, rand: Rand) -> Self {
         let current = rand.scale(schedule.initial, 1);
-        Self { schedule, first_at: now, next_at: now + current, current, sent: 1 }
+        Self {
+            schedule,
+            first_at: now,
+            next_at: now + current,
+            current,
+            sent: 1,
+        }
     }
 
     /// Call on timeout. Returns `true` and counts the attempt if the message should be retransmitted, or `false` to
@@ -95,7 +105,9 @@ impl Retransmission {
         }
         self.sent += 1;
         self.current = match self.schedule.max_interval {
-            Some(max_interval) if rand.scale(self.current, 2) > max_interval => rand.scale(max_interval, 1),
+            Some(max_interval) if rand.scale(self.current, 2) > max_interval => {
+                rand.scale(max_interval, 1)
+            }
             _ => rand.scale(self.current, 2),
         };
         self.next_at = now + self.current;
@@ -147,14 +159,21 @@ mod tests {
     #[test]
     fn rfc_9915_15_each_interval_is_within_ten_percent() {
         for random in RANDOM {
-            for (schedule, max_interval) in
-                [(SOLICIT, 3600.0), (REQUEST, 30.0), (RENEW, 600.0), (RELEASE, f64::MAX)]
-            {
+            for (schedule, max_interval) in [
+                (SOLICIT, 3600.0),
+                (REQUEST, 30.0),
+                (RENEW, 600.0),
+                (RELEASE, f64::MAX),
+            ] {
                 let intervals = intervals(schedule, Rand::new(random), 20);
                 let initial = schedule.initial.as_secs_f64();
-                assert!((initial * 0.9..=initial * 1.1).contains(&intervals[0]), "{intervals:?}");
+                assert!(
+                    (initial * 0.9..=initial * 1.1).contains(&intervals[0]),
+                    "{intervals:?}"
+                );
                 for pair in intervals.windows(2) {
-                    let doubled = pair[1] >= pair[0] * 1.9 - 1e-6 && pair[1] <= pair[0] * 2.1 + 1e-6;
+                    let doubled =
+                        pair[1] >= pair[0] * 1.9 - 1e-6 && pair[1] <= pair[0] * 2.1 + 1e-6;
                     let capped = pair[1] >= max_interval * 0.9 && pair[1] <= max_interval * 1.1;
                     assert!(doubled || capped, "{pair:?} of {intervals:?}");
                     assert!(pair[1] <= max_interval * 1.1);
@@ -173,7 +192,8 @@ mod tests {
     #[test]
     fn rfc_9915_18_2_1_the_first_solicit_waits_longer_than_a_second() {
         for random in 0..1000 {
-            let first = Retransmission::start(SOLICIT, LocalTime::ZERO, Rand::above_zero(random)).next_at();
+            let first =
+                Retransmission::start(SOLICIT, LocalTime::ZERO, Rand::above_zero(random)).next_at();
             assert!(first > LocalTime::from_millis(1000) && first <= LocalTime::from_millis(1100));
         }
     }
@@ -183,6 +203,9 @@ mod tests {
         let retry = Retransmission::start(RENEW, LocalTime::from_millis(1000), Rand::new(0));
         assert_eq!(retry.elapsed_centisecs(LocalTime::from_millis(1000)), 0);
         assert_eq!(retry.elapsed_centisecs(LocalTime::from_millis(1529)), 52);
-        assert_eq!(retry.elapsed_centisecs(LocalTime::from_millis(2_000_000)), u16::MAX);
+        assert_eq!(
+            retry.elapsed_centisecs(LocalTime::from_millis(2_000_000)),
+            u16::MAX
+        );
     }
 }

@@ -9,7 +9,9 @@ use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_common::progress::Counter;
 use leasehold_frontend::io::packet_loop::{PacketLoop, PacketLoopError, PacketThread};
-use leasehold_frontend::io::{InterfaceTable, PacketStats, ServerSocket, SocketConfig, SocketError, Waker};
+use leasehold_frontend::io::{
+    InterfaceTable, PacketStats, ServerSocket, SocketConfig, SocketError, Waker,
+};
 use leasehold_frontend_core::codec::ia::IaKind;
 use leasehold_proto::types::Prefix;
 
@@ -67,11 +69,16 @@ impl Run {
     ///
     /// Fails if the socket or the thread cannot be created.
     pub fn start(plan: Plan) -> Result<Self, LoadError> {
-        let socket_config =
-            SocketConfig { local: plan.target.local(), receive_buffer_len: RECEIVE_BUFFER_LEN };
+        let socket_config = SocketConfig {
+            local: plan.target.local(),
+            receive_buffer_len: RECEIVE_BUFFER_LEN,
+        };
         let waker = Waker::new()?;
         let shares = ResponseCounts::new(plan.target.servers());
-        let progress = Arc::new(Progress { shares, ..Progress::default() });
+        let progress = Arc::new(Progress {
+            shares,
+            ..Progress::default()
+        });
         let packets = Arc::new(PacketStats::default());
         let packet_loop = PacketLoop {
             socket: Arc::new(ServerSocket::open(&socket_config)?),
@@ -83,7 +90,11 @@ impl Run {
             send_threads: 0,
         };
         let generator = Generator::new(plan, Arc::clone(&progress), waker);
-        Ok(Self { thread: packet_loop.spawn(generator)?, progress, packets })
+        Ok(Self {
+            thread: packet_loop.spawn(generator)?,
+            progress,
+            packets,
+        })
     }
 
     /// Returns the current counters. Cheap, and callable from any thread.
@@ -128,12 +139,15 @@ impl Run {
         let dropped = self.packets.counts().datagrams_dropped_by_kernel;
         let now = leasehold_frontend::io::clock::now();
         let held = generator.clients.iter().flat_map(|client| {
-            client.leases().filter(|(_, lease)| lease.valid_until > now).map(|(kind, lease)| FinalLease {
-                duid: client.duid().as_bytes().to_vec(),
-                kind,
-                iaid: client.iaid(),
-                prefix: lease.prefix,
-            })
+            client
+                .leases()
+                .filter(|(_, lease)| lease.valid_until > now)
+                .map(|(kind, lease)| FinalLease {
+                    duid: client.duid().as_bytes().to_vec(),
+                    kind,
+                    iaid: client.iaid(),
+                    prefix: lease.prefix,
+                })
         });
         Ok(Outcome {
             report: Report::new(&generator, self.progress.snapshot().clients_bound, dropped),
@@ -150,7 +164,11 @@ impl Run {
 pub fn run(command: LoadCommand) -> Result<(), Failure> {
     let plan = command.plan().map_err(Failure::usage)?;
     let cpu_times = || {
-        let times: Result<Vec<_>, _> = command.report_cpu.iter().map(|pid| cpu::cpu_time(*pid)).collect();
+        let times: Result<Vec<_>, _> = command
+            .report_cpu
+            .iter()
+            .map(|pid| cpu::cpu_time(*pid))
+            .collect();
         times.map_err(Failure::other)
     };
     let failed = |error: LoadError| Failure::other(error);

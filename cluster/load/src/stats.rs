@@ -32,8 +32,14 @@ pub enum Exchange {
 }
 
 impl Exchange {
-    pub const ALL: [Self; 6] =
-        [Self::Offer, Self::RapidCommit, Self::Request, Self::Renew, Self::Rebind, Self::Release];
+    pub const ALL: [Self; 6] = [
+        Self::Offer,
+        Self::RapidCommit,
+        Self::Request,
+        Self::Renew,
+        Self::Rebind,
+        Self::Release,
+    ];
 
     /// The stable name used in reports.
     #[must_use]
@@ -77,12 +83,16 @@ impl DurationHistogram {
     pub(crate) fn new() -> Self {
         let histogram = Histogram::new_with_bounds(1, DURATION_MAX_US, 3)
             .expect("the bounds are in order, the precision is 0 to 5");
-        Self { histogram, longest: Duration::ZERO }
+        Self {
+            histogram,
+            longest: Duration::ZERO,
+        }
     }
 
     pub(crate) fn record(&mut self, duration: Duration) {
         self.longest = self.longest.max(duration);
-        self.histogram.saturating_record(u64::try_from(duration.as_micros()).unwrap_or(DURATION_MAX_US));
+        self.histogram
+            .saturating_record(u64::try_from(duration.as_micros()).unwrap_or(DURATION_MAX_US));
     }
 }
 
@@ -136,7 +146,10 @@ impl Stats {
     }
 
     pub(crate) fn exchanges_done(&self) -> u64 {
-        self.exchanges.iter().map(|durations| durations.histogram.len()).sum()
+        self.exchanges
+            .iter()
+            .map(|durations| durations.histogram.len())
+            .sum()
     }
 }
 
@@ -147,12 +160,18 @@ pub(crate) struct ResponseCounts(BTreeMap<SocketAddrV6, AtomicU64>);
 
 impl ResponseCounts {
     pub(crate) fn new(servers: &[SocketAddrV6]) -> Self {
-        Self(servers.iter().map(|server| (*server, AtomicU64::new(0))).collect())
+        Self(
+            servers
+                .iter()
+                .map(|server| (*server, AtomicU64::new(0)))
+                .collect(),
+        )
     }
 
     pub(crate) fn count(&self, source: SocketAddrV6) {
         // Ignore the scope ID, which may be set on only one side.
-        let is_source = |server: &SocketAddrV6| (server.ip(), server.port()) == (source.ip(), source.port());
+        let is_source =
+            |server: &SocketAddrV6| (server.ip(), server.port()) == (source.ip(), source.port());
         if let Some((_, responses)) = self.0.iter().find(|(server, _)| is_source(server)) {
             responses.fetch_add(1, Ordering::Relaxed);
         }
@@ -165,7 +184,10 @@ impl ResponseCounts {
     }
 
     pub(crate) fn by_server(&self) -> BTreeMap<SocketAddrV6, u64> {
-        self.0.iter().map(|(server, responses)| (*server, responses.load(Ordering::Relaxed))).collect()
+        self.0
+            .iter()
+            .map(|(server, responses)| (*server, responses.load(Ordering::Relaxed)))
+            .collect()
     }
 }
 

@@ -34,7 +34,10 @@ pub enum Target {
 }
 
 /// Option 135, which directs responses to the relay's source port.
-const SOURCE_PORT: RawOption<'static> = RawOption { code: opt::RELAY_SOURCE_PORT, data: &[0, 0] };
+const SOURCE_PORT: RawOption<'static> = RawOption {
+    code: opt::RELAY_SOURCE_PORT,
+    data: &[0, 0],
+};
 
 /// The content of a datagram from a server.
 pub(crate) struct Unwrapped<'a> {
@@ -68,7 +71,12 @@ impl Target {
                 })
                 .collect(),
             Self::Direct { interface_index } => vec![ReplyPath {
-                destination: SocketAddrV6::new(ALL_RELAYS_AND_SERVERS, SERVER_PORT, 0, *interface_index),
+                destination: SocketAddrV6::new(
+                    ALL_RELAYS_AND_SERVERS,
+                    SERVER_PORT,
+                    0,
+                    *interface_index,
+                ),
                 interface_index: *interface_index,
                 source: None,
             }],
@@ -85,7 +93,11 @@ impl Target {
 
     fn header(client: ClientNumber, link_address: Ipv6Addr) -> RelayHeader {
         let peer_address = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(client));
-        RelayHeader { hop_count: 0, link_address, peer_address }
+        RelayHeader {
+            hop_count: 0,
+            link_address,
+            peer_address,
+        }
     }
 
     /// Writes a message with `inner`, wrapped in a Relay-forward in relay mode.
@@ -96,11 +108,29 @@ impl Target {
         inner: impl FnOnce(&mut Writer<'b>) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         match self {
-            Self::Relay { link_address, has_lines, .. } => {
+            Self::Relay {
+                link_address,
+                has_lines,
+                ..
+            } => {
                 let header = Self::header(client, *link_address);
-                let line = if *has_lines { format!("port-{}", client + 1) } else { String::new() };
-                let options = [SOURCE_PORT, RawOption { code: opt::INTERFACE_ID, data: line.as_bytes() }];
-                let options = if *has_lines { &options[..] } else { &options[..1] };
+                let line = if *has_lines {
+                    format!("port-{}", client + 1)
+                } else {
+                    String::new()
+                };
+                let options = [
+                    SOURCE_PORT,
+                    RawOption {
+                        code: opt::INTERFACE_ID,
+                        data: line.as_bytes(),
+                    },
+                ];
+                let options = if *has_lines {
+                    &options[..]
+                } else {
+                    &options[..1]
+                };
                 encode_relay_forward(&[ForwardLevel { header, options }], out, inner)
             }
             Self::Direct { .. } => inner(out),
@@ -110,7 +140,11 @@ impl Target {
     /// Unwraps a server's datagram. In relay mode, returns `None` unless it is a Relay-reply.
     pub(crate) fn unwrap<'a>(&self, bytes: &'a [u8]) -> Option<Unwrapped<'a>> {
         match self {
-            Self::Direct { .. } => Some(Unwrapped { payload: bytes, client: None, header_matches: true }),
+            Self::Direct { .. } => Some(Unwrapped {
+                payload: bytes,
+                client: None,
+                header_matches: true,
+            }),
             Self::Relay { link_address, .. } => {
                 let reply = unwrap_relay_reply(bytes).ok()?;
                 let level = reply.levels.first()?;
@@ -119,7 +153,11 @@ impl Target {
                 let header_matches = reply.levels.len() == 1
                     && level.header == Self::header(client, *link_address)
                     && level.options.first(opt::RELAY_SOURCE_PORT) == Some(&[0, 0]);
-                Some(Unwrapped { payload: reply.payload, client: Some(client), header_matches })
+                Some(Unwrapped {
+                    payload: reply.payload,
+                    client: Some(client),
+                    header_matches,
+                })
             }
         }
     }

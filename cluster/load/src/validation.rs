@@ -73,9 +73,16 @@ pub(crate) fn only_ia<'m, 'a>(
     kind: IaKind,
     iaid: u32,
 ) -> Result<&'m ServerIa<'a>, Fault> {
-    let mut matching = message.ias.iter().filter(|ia| ia.kind == kind && ia.iaid == iaid);
+    let mut matching = message
+        .ias
+        .iter()
+        .filter(|ia| ia.kind == kind && ia.iaid == iaid);
     let first = matching.next().ok_or(Fault::IaMissing)?;
-    if matching.next().is_some() { Err(Fault::IaDuplicate) } else { Ok(first) }
+    if matching.next().is_some() {
+        Err(Fault::IaDuplicate)
+    } else {
+        Ok(first)
+    }
 }
 
 /// Validates an IA and appends its leases to `promises`. `held` are the leases listed in the request, and `is_new` is
@@ -88,7 +95,10 @@ pub(crate) fn check_ia(
 ) -> Result<IaVerdict, Fault> {
     let first = promises.len();
     for lease in ia.leases() {
-        if lease.status().is_some_and(|status| status.code != status::SUCCESS) {
+        if lease
+            .status()
+            .is_some_and(|status| status.code != status::SUCCESS)
+        {
             continue;
         }
         if lease.preferred_secs > lease.valid_secs {
@@ -97,7 +107,8 @@ pub(crate) fn check_ia(
         if is_new && lease.valid_secs == 0 {
             return Err(Fault::ZeroLifetime);
         }
-        let prefix = Prefix::new(lease.bits, u32::from(lease.len_bits)).map_err(|_| Fault::BadLease)?;
+        let prefix =
+            Prefix::new(lease.bits, u32::from(lease.len_bits)).map_err(|_| Fault::BadLease)?;
         if !is_usable(ia.kind, prefix) {
             return Err(Fault::BadLease);
         }
@@ -112,17 +123,28 @@ pub(crate) fn check_ia(
     if timers.t1_secs != 0 && timers.t2_secs != 0 && timers.t1_secs > timers.t2_secs {
         return Err(Fault::T1AboveT2);
     }
-    let refused = ia.status.map(|status| status.code).filter(|code| *code != status::SUCCESS);
+    let refused = ia
+        .status
+        .map(|status| status.code)
+        .filter(|code| *code != status::SUCCESS);
     if refused.is_none() {
         let assigned = &promises[first..];
         if assigned.is_empty() {
             return Err(Fault::IaEmpty);
         }
-        if !is_new && held.iter().any(|lease| !assigned.iter().any(|promise| promise.prefix == *lease)) {
+        if !is_new
+            && held
+                .iter()
+                .any(|lease| !assigned.iter().any(|promise| promise.prefix == *lease))
+        {
             return Err(Fault::LeaseIgnored);
         }
     }
-    Ok(IaVerdict { refused, t1_secs: timers.t1_secs, t2_secs: timers.t2_secs })
+    Ok(IaVerdict {
+        refused,
+        t1_secs: timers.t1_secs,
+        t2_secs: timers.t2_secs,
+    })
 }
 
 fn is_usable(kind: IaKind, prefix: Prefix) -> bool {

@@ -176,7 +176,10 @@ pub fn main() -> ExitCode {
     logging::shutdown();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failure { kind: ExitKind::BrokenPipe, .. }) => output::exit_with_sigpipe(),
+        Err(Failure {
+            kind: ExitKind::BrokenPipe,
+            ..
+        }) => output::exit_with_sigpipe(),
         Err(failure) => {
             output::eprint(&failure);
             ExitCode::from(failure.kind as u8)
@@ -190,9 +193,14 @@ fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
     let words = Words::split(&root, arguments);
     // With `admin`, an option after the command overrides the same option before it.
     let is_old_spelling = arguments.first().is_some_and(|word| word == "admin");
-    let arguments = if is_old_spelling { arguments.to_vec() } else { words.command_first() };
-    let matches =
-        root.clone().try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
+    let arguments = if is_old_spelling {
+        arguments.to_vec()
+    } else {
+        words.command_first()
+    };
+    let matches = root
+        .clone()
+        .try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
     let command = matches.and_then(|matches| {
         let is_admin = matches.subcommand().is_some_and(|(name, inner)| {
             !Command::has_subcommand(name) || (name == "frontend" && inner.subcommand().is_some())
@@ -210,7 +218,9 @@ fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
         }
         // clap would echo an invalid argument unescaped and in full.
         Failure::usage(
-            words.suggestion(&root, &error).unwrap_or_else(|| error.to_string().trim_end().to_owned()),
+            words
+                .suggestion(&root, &error)
+                .unwrap_or_else(|| error.to_string().trim_end().to_owned()),
         )
     })
 }

@@ -40,23 +40,40 @@ impl<'a> Words<'a> {
                 rest = &rest[1..];
                 continue;
             }
-            let len = root.get_arguments().find_map(|option| option_len(option, &word.to_string_lossy()));
-            let Some((option, after)) = len.and_then(|len| rest.split_at_checked(len)) else { break };
+            let len = root
+                .get_arguments()
+                .find_map(|option| option_len(option, &word.to_string_lossy()));
+            let Some((option, after)) = len.and_then(|len| rest.split_at_checked(len)) else {
+                break;
+            };
             options.extend(option);
             rest = after;
         }
-        Self { path, options, rest }
+        Self {
+            path,
+            options,
+            rest,
+        }
     }
 
     /// Moves the options behind the command, which then either uses or rejects them.
     pub(super) fn command_first(&self) -> Vec<OsString> {
-        let names = self.path.iter().map(|command| OsString::from(command.get_name()));
-        names.chain(self.options.iter().copied().chain(self.rest).cloned()).collect()
+        let names = self
+            .path
+            .iter()
+            .map(|command| OsString::from(command.get_name()));
+        names
+            .chain(self.options.iter().copied().chain(self.rest).cloned())
+            .collect()
     }
 
     /// A better message for `error`, if it concerns a word that resembles a command elsewhere in the tree.
     pub(super) fn suggestion(&self, root: &Command, error: &clap::Error) -> Option<String> {
-        let word = self.rest.first()?.to_str().filter(|word| !word.starts_with('-'))?;
+        let word = self
+            .rest
+            .first()?
+            .to_str()
+            .filter(|word| !word.starts_with('-'))?;
         if let ([parent], "show" | "get") = (&self.path[..], word)
             && parent.get_name() == "lease"
         {
@@ -74,11 +91,19 @@ impl<'a> Words<'a> {
             [parent] if parent.get_name() == "admin" && root.find_subcommand(word).is_some() => {
                 (format!("admin {word}"), vec![word.to_owned()])
             }
-            [parent] if parent.get_name() == "admin" => (format!("admin {word}"), similar(root, word)),
-            [parent] => (format!("{parent} {word}"), vec![related(root, parent.get_name(), word)?]),
+            [parent] if parent.get_name() == "admin" => {
+                (format!("admin {word}"), similar(root, word))
+            }
+            [parent] => (
+                format!("{parent} {word}"),
+                vec![related(root, parent.get_name(), word)?],
+            ),
             _ => return None,
         };
-        let commands: Vec<String> = commands.iter().map(|command| format!("`leasehold {command}`")).collect();
+        let commands: Vec<String> = commands
+            .iter()
+            .map(|command| format!("`leasehold {command}`"))
+            .collect();
         let advice = if commands.is_empty() {
             "run `leasehold --help` to list the commands".to_owned()
         } else {
@@ -91,29 +116,39 @@ impl<'a> Words<'a> {
 /// If `word` starts this option, the number of words that the option and its value occupy.
 fn option_len(option: &Arg, word: &str) -> Option<usize> {
     let attached = match word.strip_prefix("--") {
-        Some(long) => {
-            long.strip_prefix(option.get_long()?).filter(|rest| rest.is_empty() || rest.starts_with('='))?
-        }
+        Some(long) => long
+            .strip_prefix(option.get_long()?)
+            .filter(|rest| rest.is_empty() || rest.starts_with('='))?,
         None => word.strip_prefix('-')?.strip_prefix(option.get_short()?)?,
     };
-    let needs_value =
-        attached.is_empty() && option.get_action().takes_values() && !option.is_require_equals_set();
+    let needs_value = attached.is_empty()
+        && option.get_action().takes_values()
+        && !option.is_require_equals_set();
     Some(1 + usize::from(needs_value))
 }
 
 /// The commands, subcommands and synonyms whose name is nearest to `word`.
 fn similar(root: &Command, word: &str) -> Vec<String> {
-    let commands = || root.get_subcommands().filter(|command| !command.is_hide_set());
-    let mut known: Vec<(&str, String)> =
-        commands().map(|command| (command.get_name(), command.to_string())).collect();
+    let commands = || {
+        root.get_subcommands()
+            .filter(|command| !command.is_hide_set())
+    };
+    let mut known: Vec<(&str, String)> = commands()
+        .map(|command| (command.get_name(), command.to_string()))
+        .collect();
     for parent in commands() {
-        let children =
-            parent.get_subcommands().filter(|child| root.find_subcommand(child.get_name()).is_none());
+        let children = parent
+            .get_subcommands()
+            .filter(|child| root.find_subcommand(child.get_name()).is_none());
         known.extend(children.map(|child| (child.get_name(), format!("{parent} {child}"))));
     }
     known.extend(SYNONYMS.map(|(name, command)| (name, command.to_owned())));
     let best = nearest(word, known.iter().map(|(name, _)| *name));
-    known.into_iter().filter(|(name, _)| Some(*name) == best).map(|(_, command)| command).collect()
+    known
+        .into_iter()
+        .filter(|(name, _)| Some(*name) == best)
+        .map(|(_, command)| command)
+        .collect()
 }
 
 /// Resolves mix-ups such as `frontends drain`, `lease list` and `frontend status`.
@@ -128,6 +163,8 @@ fn related(root: &Command, parent: &str, word: &str) -> Option<String> {
     }
     match root.find_subcommand(singular)?.find_subcommand(word) {
         Some(child) => Some(format!("{singular} {child}")),
-        None => (parent == "leases" && word.contains([':', '.', '-'])).then(|| format!("find {word}")),
+        None => {
+            (parent == "leases" && word.contains([':', '.', '-'])).then(|| format!("find {word}"))
+        }
     }
 }

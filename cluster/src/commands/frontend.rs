@@ -24,14 +24,17 @@ pub(crate) struct FrontendCommand {
 
 /// Serves until SIGTERM or SIGINT. It then stops making promises, reports all leases and returns its ranges.
 pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
-    let file = FrontendFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    let file = FrontendFile::load(&command.config)
+        .map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     logging::init(file.log);
     let runtime = runtime()?;
     let metrics = monitoring::listen(file.metrics.map(|metrics| metrics.listen))?;
     let process_config = process_config(file)?;
     let security = process_config.security.clone();
-    let access = StoreAccess::new(process_config.stores.clone(), security.clone()).with_learned_members();
-    let running = FrontendProcess::start(process_config).map_err(|e| Failure::new(exit_kind(&e), e))?;
+    let access =
+        StoreAccess::new(process_config.stores.clone(), security.clone()).with_learned_members();
+    let running =
+        FrontendProcess::start(process_config).map_err(|e| Failure::new(exit_kind(&e), e))?;
     keep_renewed(access, |problem| {
         // Log reference: The frontend's certificate is due for renewal, which failed for the reason in the message.
         // Clients are still served, and renewal is retried. If the certificate expires, see
@@ -57,7 +60,10 @@ pub(crate) fn run(command: &FrontendCommand) -> Result<(), Failure> {
 }
 
 fn process_config(file: FrontendFile) -> Result<FrontendConfig, Failure> {
-    let security = file.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    let security = file
+        .security
+        .open()
+        .map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     Ok(FrontendConfig {
         frontend: file.name,
         cluster: file.cluster,

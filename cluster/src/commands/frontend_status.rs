@@ -44,7 +44,10 @@ pub(crate) struct FrontendStatusCommand {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum QueryError {
     #[error("cannot reach the frontend at {}: {}", path.display(), why_unreachable(path, source))]
-    Unreachable { path: PathBuf, source: std::io::Error },
+    Unreachable {
+        path: PathBuf,
+        source: std::io::Error,
+    },
     #[error("the frontend at {} did not send a complete response within {} s", path.display(), TIMEOUT.as_secs())]
     Timeout { path: PathBuf },
     #[error("invalid response from {}: {what}; check that the socket belongs to a frontend of the same \
@@ -83,35 +86,63 @@ impl QueryError {
 
 pub(crate) fn run(command: &FrontendStatusCommand) -> Result<(), Failure> {
     let path = &command.socket;
-    let budget = runtime()?.block_on(query(path)).map_err(|error| Failure::new(error.kind(), error))?;
-    let format = if command.json { Output::Json } else { command.output };
+    let budget = runtime()?
+        .block_on(query(path))
+        .map_err(|error| Failure::new(error.kind(), error))?;
+    let format = if command.json {
+        Output::Json
+    } else {
+        command.output
+    };
     output::print(format.render(&budget, format_budget)?)
 }
 
 /// Fetches a frontend's survival budget.
 pub(crate) async fn query(path: &Path) -> Result<BudgetView, QueryError> {
-    let invalid = |what: String| QueryError::InvalidResponse { path: path.to_owned(), what };
+    let invalid = |what: String| QueryError::InvalidResponse {
+        path: path.to_owned(),
+        what,
+    };
     let response = match tokio::time::timeout(TIMEOUT, exchange(path)).await {
         Ok(Ok(response)) => response,
-        Ok(Err(source)) => return Err(QueryError::Unreachable { path: path.to_owned(), source }),
-        Err(_) => return Err(QueryError::Timeout { path: path.to_owned() }),
+        Ok(Err(source)) => {
+            return Err(QueryError::Unreachable {
+                path: path.to_owned(),
+                source,
+            });
+        }
+        Err(_) => {
+            return Err(QueryError::Timeout {
+                path: path.to_owned(),
+            });
+        }
     };
     let response: StatusResponse =
         serde_json::from_slice(&response).map_err(|error| invalid(error.to_string()))?;
     match response {
-        StatusResponse { version, .. } if version != VERSION => {
-            Err(invalid(format!("unsupported version {version} (expected {VERSION})")))
-        }
-        StatusResponse { budget: Some(budget), .. } => Ok(budget),
-        StatusResponse { error, .. } => Err(invalid(error.unwrap_or_else(|| "empty response".to_owned()))),
+        StatusResponse { version, .. } if version != VERSION => Err(invalid(format!(
+            "unsupported version {version} (expected {VERSION})"
+        ))),
+        StatusResponse {
+            budget: Some(budget),
+            ..
+        } => Ok(budget),
+        StatusResponse { error, .. } => Err(invalid(
+            error.unwrap_or_else(|| "empty response".to_owned()),
+        )),
     }
 }
 
 async fn exchange(path: &Path) -> std::io::Result<Vec<u8>> {
     let mut stream = UnixStream::connect(path).await?;
-    stream.write_all(format!("{BUDGET_REQUEST}\n").as_bytes()).await?;
+    stream
+        .write_all(format!("{BUDGET_REQUEST}\n").as_bytes())
+        .await?;
     let mut response = Vec::new();
-    stream.take(RESPONSE_LEN_MAX).read_to_end(&mut response).await?;
+    stream
+        .take(RESPONSE_LEN_MAX)
+        .read_to_end(&mut response)
+        .await?;
     Ok(response)
 }
 
@@ -147,16 +178,35 @@ fn format_budget(budget: &BudgetView) -> String {
             duration_text(pool.autonomy_left_ms),
             duration_text(pool.autonomy_ms),
             known.map_or_else(|| "-".to_owned(), |known| known.active.to_string()),
-            known.map_or_else(|| "-".to_owned(), |known| duration_text(known.acknowledged_left_ms)),
+            known.map_or_else(
+                || "-".to_owned(),
+                |known| duration_text(known.acknowledged_left_ms),
+            ),
         ]);
     }
-    let warnings = budget.warnings.iter().map(|warning| format!("\nwarning: {warning}"));
-    let head = format!("{}: {}{}", budget.frontend, budget.summary, warnings.collect::<String>());
-    if budget.pools.is_empty() { head } else { format!("{head}\n\n{}", text(&rows)) }
+    let warnings = budget
+        .warnings
+        .iter()
+        .map(|warning| format!("\nwarning: {warning}"));
+    let head = format!(
+        "{}: {}{}",
+        budget.frontend,
+        budget.summary,
+        warnings.collect::<String>()
+    );
+    if budget.pools.is_empty() {
+        head
+    } else {
+        format!("{head}\n\n{}", text(&rows))
+    }
 }
 
 fn recent_demand(pool: &PoolView) -> String {
-    format!("{} in {}", pool.new_leases_of_late, format_millis(pool.of_late_ms))
+    format!(
+        "{} in {}",
+        pool.new_leases_of_late,
+        format_millis(pool.of_late_ms)
+    )
 }
 
 fn duration_text(ms: Option<u64>) -> String {
@@ -183,7 +233,10 @@ mod tests {
             autonomy_ms: None,
             autonomy_left_ms: None,
             mclt_secs: Some(3600),
-            known: Some(KnownLeasesView { active: 47, acknowledged_left_ms: Some(7_200_000) }),
+            known: Some(KnownLeasesView {
+                active: 47,
+                acknowledged_left_ms: Some(7_200_000),
+            }),
         };
         let homes = PoolView {
             name: "homes".to_owned(),
@@ -216,8 +269,15 @@ mod tests {
     #[test]
     fn fo_904_text_output_has_summary_and_row_per_pool() {
         let text = format_budget(&view());
-        let lines: Vec<Vec<&str>> =
-            text.lines().map(|l| l.split("  ").filter(|w| !w.is_empty()).map(str::trim).collect()).collect();
+        let lines: Vec<Vec<&str>> = text
+            .lines()
+            .map(|l| {
+                l.split("  ")
+                    .filter(|w| !w.is_empty())
+                    .map(str::trim)
+                    .collect()
+            })
+            .collect();
         assert_eq!(lines[0], ["fe-a: The store is away."]);
         assert_eq!(
             lines[3],
@@ -237,11 +297,36 @@ mod tests {
         );
         assert_eq!(
             lines[4],
-            ["homes", "office", "/56 prefixes", "17", "64", "5 in 10m", "34m", "1m", "4h", "-", "-"]
+            [
+                "homes",
+                "office",
+                "/56 prefixes",
+                "17",
+                "64",
+                "5 in 10m",
+                "34m",
+                "1m",
+                "4h",
+                "-",
+                "-"
+            ]
         );
-        assert!(!format_budget(&BudgetView { pools: Vec::new(), ..view() }).contains('\n'));
-        let warned = BudgetView { pools: Vec::new(), warnings: vec!["eth0 is open".to_owned()], ..view() };
-        assert_eq!(format_budget(&warned), "fe-a: The store is away.\nwarning: eth0 is open");
+        assert!(
+            !format_budget(&BudgetView {
+                pools: Vec::new(),
+                ..view()
+            })
+            .contains('\n')
+        );
+        let warned = BudgetView {
+            pools: Vec::new(),
+            warnings: vec!["eth0 is open".to_owned()],
+            ..view()
+        };
+        assert_eq!(
+            format_budget(&warned),
+            "fe-a: The store is away.\nwarning: eth0 is open"
+        );
     }
 
     #[tokio::test]
@@ -254,10 +339,17 @@ mod tests {
         let file = dir.path().join("fe-a.toml");
         std::fs::write(&file, "").unwrap();
         let no_socket = query(&file).await.unwrap_err().to_string();
-        assert!(no_socket.contains("fe-a.toml: not a socket;"), "{no_socket}");
+        assert!(
+            no_socket.contains("fe-a.toml: not a socket;"),
+            "{no_socket}"
+        );
         let listener = tokio::net::UnixListener::bind(&path).unwrap();
         let other = tokio::spawn(async move {
-            for response in ["nonsense", r#"{"version":9}"#, r#"{"version":1,"error":"no"}"#] {
+            for response in [
+                "nonsense",
+                r#"{"version":9}"#,
+                r#"{"version":1,"error":"no"}"#,
+            ] {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut request = [0; 7];
                 stream.read_exact(&mut request).await.unwrap();
@@ -268,7 +360,8 @@ mod tests {
         for part in ["expected", "version 9", "fe.sock: no;"] {
             let error = query(&path).await.unwrap_err();
             assert!(
-                matches!(error, QueryError::InvalidResponse { .. }) && error.to_string().contains(part),
+                matches!(error, QueryError::InvalidResponse { .. })
+                    && error.to_string().contains(part),
                 "{error}"
             );
         }

@@ -9,7 +9,9 @@ use crate::monitoring::{self, Monitored};
 
 /// Returns on SIGTERM or SIGINT. systemd is notified of readiness only after the handlers are installed.
 pub(super) async fn serve_until_signal(process: Arc<dyn Monitored>, metrics: Option<TcpListener>) {
-    match signal(SignalKind::terminate()).and_then(|first| Ok((first, signal(SignalKind::interrupt())?))) {
+    match signal(SignalKind::terminate())
+        .and_then(|first| Ok((first, signal(SignalKind::interrupt())?)))
+    {
         Ok((mut terminate, mut interrupt)) => {
             let signal = tokio::select! {
                 _ = terminate.recv() => "SIGTERM",

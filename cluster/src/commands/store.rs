@@ -55,9 +55,16 @@ pub(crate) struct StoreCommand {
 
 /// Runs until SIGTERM, SIGINT or a fatal error. SIGHUP reloads hooks and lookups.
 pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
-    let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    if let Some(files) = file.http.as_ref().and_then(|http| http.certificate.as_ref()) {
-        files.check().map_err(|error| Failure::new(ExitKind::Configuration, format!("[http]: {error}")))?;
+    let file =
+        StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    if let Some(files) = file
+        .http
+        .as_ref()
+        .and_then(|http| http.certificate.as_ref())
+    {
+        files
+            .check()
+            .map_err(|error| Failure::new(ExitKind::Configuration, format!("[http]: {error}")))?;
     }
     logging::init(file.log);
     let mut process = file.process.clone();
@@ -78,8 +85,11 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     runtime.block_on(async {
         let hangups = signal(SignalKind::hangup())
             .map_err(|error| Failure::other(format!("cannot handle SIGHUP: {error}")))?;
-        let running =
-            Arc::new(StoreProcess::start(process).await.map_err(|e| Failure::new(exit_kind(&e), e))?);
+        let running = Arc::new(
+            StoreProcess::start(process)
+                .await
+                .map_err(|e| Failure::new(exit_kind(&e), e))?,
+        );
         let stopped = async {
             let reason = running.wait().await;
             if reason == StopReason::Restart {
@@ -90,11 +100,22 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             reason
         };
         // Bind only after startup, which waits for this node's previous process to exit.
-        let listening = monitoring::listen(file.metrics.map(|metrics| metrics.listen)).and_then(|metrics| {
-            let http =
-                file.http.clone().map(|config| serve_http(config, &running)).transpose()?.unwrap_or_default();
-            Ok((Arc::new(MonitoredStore { node: Arc::clone(&running), http }), metrics))
-        });
+        let listening =
+            monitoring::listen(file.metrics.map(|metrics| metrics.listen)).and_then(|metrics| {
+                let http = file
+                    .http
+                    .clone()
+                    .map(|config| serve_http(config, &running))
+                    .transpose()?
+                    .unwrap_or_default();
+                Ok((
+                    Arc::new(MonitoredStore {
+                        node: Arc::clone(&running),
+                        http,
+                    }),
+                    metrics,
+                ))
+            });
         let reason = match listening {
             Ok((monitored, metrics)) => tokio::select! {
                 () = signals::serve_until_signal(monitored, metrics) => StopReason::Requested,
@@ -108,8 +129,12 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
             StopReason::Requested => Ok(()),
             // Replacing the process releases all state and keeps the PID, so no supervisor is needed.
             StopReason::Restart => {
-                let error = Command::new(program).args(std::env::args_os().skip(1)).exec();
-                Err(Failure::other(format!("cannot restart: {error}; start this node again to continue")))
+                let error = Command::new(program)
+                    .args(std::env::args_os().skip(1))
+                    .exec();
+                Err(Failure::other(format!(
+                    "cannot restart: {error}; start this node again to continue"
+                )))
             }
             StopReason::Failed(message) => {
                 // Log reference: The store node has stopped because of the failure in the message. See
@@ -130,12 +155,17 @@ async fn reload_on_hangup(
 ) -> StopReason {
     while hangups.recv().await.is_some() {
         let file = StoreFile::load(path);
-        if let Err(error) =
-            running.reload(file.as_ref().map(|file| &file.process).map_err(ToString::to_string))
-        {
+        if let Err(error) = running.reload(
+            file.as_ref()
+                .map(|file| &file.process)
+                .map_err(ToString::to_string),
+        ) {
             // Log reference: The node file or a file that it names is invalid, so the previous hooks and lookups stay in
             // use. Correct it and reload again.
-            tracing::error!(event = "reload_failed", "cannot reload the node file: {error}");
+            tracing::error!(
+                event = "reload_failed",
+                "cannot reload the node file: {error}"
+            );
             continue;
         }
         tracing::info!(event = "reloaded", "reloaded hooks and lookups");

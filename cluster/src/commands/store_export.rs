@@ -24,7 +24,8 @@ pub(crate) struct StoreExportCommand {
 
 /// Writes the export and prints a summary.
 pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
-    let file = StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    let file =
+        StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let report = export::export(&file.process.data_dir, &DiskLimits::default(), &command.out)
         .map_err(Failure::other)?;
     output::print(format_args!(
@@ -37,7 +38,11 @@ pub(crate) fn run(command: &StoreExportCommand) -> Result<(), Failure> {
         report.leases
     ))?;
     if let Some(reason) = report.log_error {
-        output::print(format_args!("The end of the log could not be read: {reason}"))?;
+        output::print(format_args!(
+            "The end of the log could not be read: {reason}"
+        ))?;
     }
-    output::print("Pass all exports to `leasehold recover`, which uses the one with the highest log index.")
+    output::print(
+        "Pass all exports to `leasehold recover`, which uses the one with the highest log index.",
+    )
 }

@@ -22,7 +22,8 @@ impl PartialLine {
     /// and `=`, so `end` may be only a suffix of the word.
     pub(super) fn bash_replacement(&self, end: &str, whole: &str) -> Option<String> {
         let rest = whole.strip_prefix(self.words.last()?.as_str())?;
-        let is_open = self.quote != "'" && end.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
+        let is_open =
+            self.quote != "'" && end.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
         let quoted = |c: char| match (self.quote, c) {
             ("'", '\'') => r"'\''".to_owned(),
             ("\"", '!') => r#""\!""#.to_owned(),
@@ -44,7 +45,10 @@ mod tests {
     #[test]
     fn splits_words_like_a_shell() {
         let words = |line| PartialLine::parse(line).unwrap().words.join("|");
-        assert_eq!(words("leasehold --store [::1]:7547 --pool="), "leasehold|--store|[::1]:7547|--pool=");
+        assert_eq!(
+            words("leasehold --store [::1]:7547 --pool="),
+            "leasehold|--store|[::1]:7547|--pool="
+        );
         assert_eq!(words(r"leasehold -c 'a b' c\ d "), "leasehold|-c|a b|c d|");
         assert_eq!(words("leasehold \"it's o"), "leasehold|it's o");
         assert_eq!(words("leasehold 'a\"b"), "leasehold|a\"b");
@@ -53,19 +57,37 @@ mod tests {
     #[test]
     fn completion_is_escaped_in_every_quoting_style() {
         let name = "a b$(c)`d`'\"!*;";
-        for (typed, end, closing) in
-            [("", "", ""), ("a", "a", ""), (r"a\", r"a\", ""), ("'a ", "a ", "'"), ("\"a", "a", "\"")]
-        {
+        for (typed, end, closing) in [
+            ("", "", ""),
+            ("a", "a", ""),
+            (r"a\", r"a\", ""),
+            ("'a ", "a ", "'"),
+            ("\"a", "a", "\""),
+        ] {
             let reply = PartialLine::parse(&format!("leasehold {typed}"))
                 .unwrap()
                 .bash_replacement(end, name)
                 .unwrap();
-            let line = format!("printf '<%s>' {}{reply}{closing}", typed.strip_suffix(end).unwrap());
-            let printed = std::process::Command::new("bash").args(["-c", &line]).output().unwrap().stdout;
-            assert_eq!(String::from_utf8(printed).unwrap(), format!("<{name}>"), "{line}");
+            let line = format!(
+                "printf '<%s>' {}{reply}{closing}",
+                typed.strip_suffix(end).unwrap()
+            );
+            let printed = std::process::Command::new("bash")
+                .args(["-c", &line])
+                .output()
+                .unwrap()
+                .stdout;
+            assert_eq!(
+                String::from_utf8(printed).unwrap(),
+                format!("<{name}>"),
+                "{line}"
+            );
         }
         assert_eq!(
-            PartialLine::parse("leasehold --pool=l").unwrap().bash_replacement("l", "--pool=lan#0").unwrap(),
+            PartialLine::parse("leasehold --pool=l")
+                .unwrap()
+                .bash_replacement("l", "--pool=lan#0")
+                .unwrap(),
             "lan#0"
         );
     }

@@ -32,7 +32,13 @@ pub(crate) struct CompletionsCommand {
 
 pub(crate) fn run(command: &CompletionsCommand, mut cli: Command) -> Result<(), Failure> {
     if let [before, whole, end @ ..] = command.asked.as_slice() {
-        let lines = complete_line(cli, command.shell, before, whole, end.first().map_or("", String::as_str));
+        let lines = complete_line(
+            cli,
+            command.shell,
+            before,
+            whole,
+            end.first().map_or("", String::as_str),
+        );
         return output::print(lines.map_or_else(|| "words".to_owned(), |lines| lines.join("\n")));
     }
     let mut script = Vec::new();
@@ -45,14 +51,22 @@ pub(crate) fn run(command: &CompletionsCommand, mut cli: Command) -> Result<(), 
     output::print(String::from_utf8_lossy(&script).trim_end())
 }
 
-fn complete_line(cli: Command, shell: Shell, before: &str, whole: &str, end: &str) -> Option<Vec<String>> {
+fn complete_line(
+    cli: Command,
+    shell: Shell,
+    before: &str,
+    whole: &str,
+    end: &str,
+) -> Option<Vec<String>> {
     let typed = PartialLine::parse(before)?;
     let all_words = shlex::split(whole).unwrap_or_else(|| typed.words.clone());
     let mut command = with_completers(cli, "", false, &all_words);
     let words: Vec<OsString> = typed.words.iter().map(OsString::from).collect();
     let found = complete(&mut command, words, typed.words.len() - 1, None).ok()?;
-    let mut found: Vec<(&str, &CompletionCandidate)> =
-        found.iter().filter_map(|candidate| Some((candidate.get_value().to_str()?, candidate))).collect();
+    let mut found: Vec<(&str, &CompletionCandidate)> = found
+        .iter()
+        .filter_map(|candidate| Some((candidate.get_value().to_str()?, candidate)))
+        .collect();
     if found.iter().any(|(word, _)| word.ends_with(FILES)) {
         return Some(vec!["files".to_owned()]);
     }
@@ -61,25 +75,39 @@ fn complete_line(cli: Command, shell: Shell, before: &str, whole: &str, end: &st
         found.retain(|(word, _)| !word.starts_with('-'));
     }
     let line = |(word, candidate): (&str, &CompletionCandidate)| {
-        let help = candidate.get_help().map(ToString::to_string).unwrap_or_default();
+        let help = candidate
+            .get_help()
+            .map(ToString::to_string)
+            .unwrap_or_default();
         let help = help.lines().next().unwrap_or_default();
         match shell {
             _ if word.contains(char::is_control) => None,
             Shell::Bash => typed.bash_replacement(end, word),
             Shell::Zsh => {
                 let word = word.replace('\\', r"\\").replace(':', r"\:");
-                Some(if help.is_empty() { word } else { format!("{word}:{help}") })
+                Some(if help.is_empty() {
+                    word
+                } else {
+                    format!("{word}:{help}")
+                })
             }
             _ => Some(format!("{word}\t{help}")),
         }
     };
-    Some(["words".to_owned()].into_iter().chain(found.into_iter().filter_map(line)).collect())
+    Some(
+        ["words".to_owned()]
+            .into_iter()
+            .chain(found.into_iter().filter_map(line))
+            .collect(),
+    )
 }
 
 /// Recursively attaches value completers to a command's arguments.
 fn with_completers(command: Command, parent: &str, has_store: bool, words: &[String]) -> Command {
-    let has_store =
-        has_store || command.get_arguments().any(|argument| argument.get_id() == "insecure_loopback");
+    let has_store = has_store
+        || command
+            .get_arguments()
+            .any(|argument| argument.get_id() == "insecure_loopback");
     let name = command.get_name().to_owned();
     let takes_node_name = parent == "nodes" && name != "add";
     let command = command.mut_args(|argument| {
@@ -96,27 +124,44 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
         match kind {
             Some(kind) => {
                 let words = words.to_vec();
-                argument.add(ArgValueCandidates::new(move || -> Vec<CompletionCandidate> {
-                    names::find(kind, &words).into_iter().flatten().map(CompletionCandidate::new).collect()
+                argument.add(ArgValueCandidates::new(
+                    move || -> Vec<CompletionCandidate> {
+                        names::find(kind, &words)
+                            .into_iter()
+                            .flatten()
+                            .map(CompletionCandidate::new)
+                            .collect()
+                    },
+                ))
+            }
+            None if takes_file(&name, &argument) => {
+                argument.add(ArgValueCompleter::new(|prefix: &OsStr| {
+                    let is_option = prefix.as_encoded_bytes().starts_with(b"-");
+                    Vec::from_iter(
+                        (!is_option).then(|| CompletionCandidate::new(FILES.to_string())),
+                    )
                 }))
             }
-            None if takes_file(&name, &argument) => argument.add(ArgValueCompleter::new(|prefix: &OsStr| {
-                let is_option = prefix.as_encoded_bytes().starts_with(b"-");
-                Vec::from_iter((!is_option).then(|| CompletionCandidate::new(FILES.to_string())))
-            })),
             None => argument,
         }
     });
     // Top-level options are not inherited.
-    command.mut_subcommands(|inner| with_completers(inner, &name, has_store && !parent.is_empty(), words))
+    command.mut_subcommands(|inner| {
+        with_completers(inner, &name, has_store && !parent.is_empty(), words)
+    })
 }
 
 fn takes_file(command: &str, argument: &Arg) -> bool {
     // These accept a file or another value, so they are not typed as paths.
-    let is_either =
-        matches!((command, argument.get_id().as_str()), ("diff", "from" | "to") | (_, "server_duid"));
+    let is_either = matches!(
+        (command, argument.get_id().as_str()),
+        ("diff", "from" | "to") | (_, "server_duid")
+    );
     is_either
-        || matches!(argument.get_value_hint(), ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath)
+        || matches!(
+            argument.get_value_hint(),
+            ValueHint::AnyPath | ValueHint::FilePath | ValueHint::DirPath
+        )
 }
 
 #[cfg(test)]
@@ -144,7 +189,9 @@ mod tests {
             ("leasehold -c /no/such/file leases --pool ", "", "words"),
         ] {
             assert_eq!(
-                complete_line(Cli::command(), Shell::Bash, line, line, end).unwrap().join("|"),
+                complete_line(Cli::command(), Shell::Bash, line, line, end)
+                    .unwrap()
+                    .join("|"),
                 lines,
                 "{line}"
             );

@@ -10,8 +10,8 @@ use leasehold_proto_grpc::tls::SecurityConfig;
 
 use super::frontend::FrontendFile;
 use super::lints::{
-    check_certificates, check_duplicate_addresses, check_locations, check_node_count, check_reachable,
-    check_relays, check_secrets,
+    check_certificates, check_duplicate_addresses, check_locations, check_node_count,
+    check_reachable, check_relays, check_secrets,
 };
 use super::store::StoreFile;
 
@@ -44,7 +44,9 @@ impl AnyConfig {
             Kind::Store => StoreFile::from_source(source).map(Self::Store),
             Kind::Frontend => FrontendFile::from_source(source).map(Self::Frontend),
             Kind::Admin => AdminProfile::from_source(source).map(Self::Admin),
-            Kind::Network => NetworkConfig::from_source(source).map(Box::new).map(Self::Network),
+            Kind::Network => NetworkConfig::from_source(source)
+                .map(Box::new)
+                .map(Self::Network),
         }
     }
 
@@ -72,7 +74,17 @@ const KIND_KEYS: [(&[&str], Kind); 4] = [
     (&["store"], Kind::Store),
     (&["frontend"], Kind::Frontend),
     (&["admin"], Kind::Admin),
-    (&["link", "pool", "relationship", "auto", "frontends", "include"], Kind::Network),
+    (
+        &[
+            "link",
+            "pool",
+            "relationship",
+            "auto",
+            "frontends",
+            "include",
+        ],
+        Kind::Network,
+    ),
 ];
 
 fn kind(source: &Source) -> Result<Kind, ConfigErrors> {
@@ -135,12 +147,14 @@ fn lint(source: &Source, config: &AnyConfig) {
             }
         }
         let (security, expected) = match config {
-            AnyConfig::Store(StoreFile { process: c, .. }) => {
-                (&c.security, Some((c.cluster.as_str(), Role::Store, c.name.as_str())))
-            }
-            AnyConfig::Frontend(c) => {
-                (&c.security, Some((c.cluster.as_str(), Role::Frontend, c.name.as_str())))
-            }
+            AnyConfig::Store(StoreFile { process: c, .. }) => (
+                &c.security,
+                Some((c.cluster.as_str(), Role::Store, c.name.as_str())),
+            ),
+            AnyConfig::Frontend(c) => (
+                &c.security,
+                Some((c.cluster.as_str(), Role::Frontend, c.name.as_str())),
+            ),
             AnyConfig::Admin(profile) => (&profile.security, None),
             AnyConfig::Network(_) => return,
         };

@@ -67,7 +67,9 @@ impl FrontendFile {
     pub(super) fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
         let problems = Problems::new(source);
         let document = parse(&problems);
-        let config = document.as_ref().and_then(|document| read(Table::root(document, &problems), &problems));
+        let config = document
+            .as_ref()
+            .and_then(|document| read(Table::root(document, &problems), &problems));
         problems.finish(config)
     }
 
@@ -99,12 +101,17 @@ impl FrontendFile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendFile> {
     let Some(mut frontend) = root.table("frontend") else {
-        root.missing("frontend", "add a [frontend] table with name, cluster and store");
+        root.missing(
+            "frontend",
+            "add a [frontend] table with name, cluster and store",
+        );
         return None;
     };
-    let own_name = frontend.required("name", "specify the frontend name used in its certificate", |text| {
-        FrontendId::new(text).map_err(|error| error.to_string())
-    });
+    let own_name = frontend.required(
+        "name",
+        "specify the frontend name used in its certificate",
+        |text| FrontendId::new(text).map_err(|error| error.to_string()),
+    );
     let cluster = frontend.required(
         "cluster",
         "specify the cluster name used in the certificates",
@@ -118,7 +125,11 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             "list the store nodes, such as [\"store-1:7547\", \"store-2:7547\", \"store-3:7547\"]",
         );
     } else if store.is_empty() {
-        frontend.problem(store_at, "store", "no valid address; list at least one store node");
+        frontend.problem(
+            store_at,
+            "store",
+            "no valid address; list at least one store node",
+        );
     }
     let port = frontend.number("listen_port", 1, u64::from(u16::MAX));
     let address = frontend.parsed("listen_address", |text| {
@@ -129,7 +140,9 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             Ok(address) if address.to_ipv4_mapped().is_none() => return Ok(address),
             _ => "is not an IPv6 address",
         };
-        Err(format!("`{text}` {reason}; omit the key to listen on all addresses"))
+        Err(format!(
+            "`{text}` {reason}; omit the key to listen on all addresses"
+        ))
     });
     let lock_file = frontend.parsed("lock_file", |text| match text {
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
@@ -141,7 +154,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
     frontend.finish();
 
     let interfaces = read_interfaces(&mut root);
-    if let Some(address) = address.as_ref().filter(|a| !a.value.is_unspecified() && !interfaces.is_empty()) {
+    if let Some(address) = address
+        .as_ref()
+        .filter(|a| !a.value.is_unspecified() && !interfaces.is_empty())
+    {
         problems.add(
             address.at,
             "frontend.listen_address",
@@ -152,22 +168,36 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<FrontendF
             ),
         );
     }
-    let addresses: Vec<(String, Located<String>)> =
-        store.iter().map(|address| ("frontend.store".to_owned(), address.clone())).collect();
-    let security = read_security(&mut root, problems.source, &addresses, |at, field, message| {
-        problems.add(at, field, message);
-    });
+    let addresses: Vec<(String, Located<String>)> = store
+        .iter()
+        .map(|address| ("frontend.store".to_owned(), address.clone()))
+        .collect();
+    let security = read_security(
+        &mut root,
+        problems.source,
+        &addresses,
+        |at, field, message| {
+            problems.add(at, field, message);
+        },
+    );
     let overload = read_overload(&mut root);
     let leasequery = leasequery::read(&mut root, problems.source);
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
     root.finish();
-    let port = port.and_then(|port| u16::try_from(port.value).ok()).unwrap_or(SERVER_PORT);
+    let port = port
+        .and_then(|port| u16::try_from(port.value).ok())
+        .unwrap_or(SERVER_PORT);
     Some(FrontendFile {
         name: own_name?.value,
         cluster: cluster?.value,
         store: store.into_iter().map(|address| address.value).collect(),
-        listen: SocketAddrV6::new(address.map_or(Ipv6Addr::UNSPECIFIED, |a| a.value), port, 0, 0),
+        listen: SocketAddrV6::new(
+            address.map_or(Ipv6Addr::UNSPECIFIED, |a| a.value),
+            port,
+            0,
+            0,
+        ),
         status_socket: status_socket.map(|path| path.value),
         lock_file: lock_file.map(|path| path.value),
         journal,
@@ -198,11 +228,17 @@ fn socket_path(source: &Source, text: &str) -> Result<PathBuf, String> {
 
 fn read_overload(root: &mut Table<'_>) -> Overload {
     let mut config = Overload::default();
-    let Some(mut table) = root.table("overload") else { return config };
+    let Some(mut table) = root.table("overload") else {
+        return config;
+    };
     if let Some(priorities) = table.bool("priorities") {
         config.priorities = priorities.value;
     }
-    let buffer = table.number("receive_buffer_bytes", RECEIVE_BUFFER_LEN_MIN, RECEIVE_BUFFER_LEN_MAX);
+    let buffer = table.number(
+        "receive_buffer_bytes",
+        RECEIVE_BUFFER_LEN_MIN,
+        RECEIVE_BUFFER_LEN_MAX,
+    );
     if let Some(len) = buffer.and_then(|len| usize::try_from(len.value).ok()) {
         config.receive_buffer_len = len;
     }
@@ -215,28 +251,44 @@ fn read_overload(root: &mut Table<'_>) -> Overload {
 fn read_interfaces(root: &mut Table<'_>) -> Vec<FrontendInterface> {
     let mut out: Vec<FrontendInterface> = Vec::new();
     for mut table in root.tables("interface") {
-        let interface = table.required("name", "specify the interface name shown by `ip link`", |text| {
-            text.parse::<InterfaceName>().map(|_| text.to_owned())
-        });
+        let interface = table.required(
+            "name",
+            "specify the interface name shown by `ip link`",
+            |text| text.parse::<InterfaceName>().map(|_| text.to_owned()),
+        );
         let has_link = table.has("link");
         let link = table.parsed("link", |text| {
             if text == Interface::ANY_LINK {
                 return Ok(text.to_owned());
             }
-            FrontendId::new(text).map(|name| name.as_str().to_owned()).map_err(|error| error.to_string())
+            FrontendId::new(text)
+                .map(|name| name.as_str().to_owned())
+                .map_err(|error| error.to_string())
         });
         let relays = table.bool("relays").is_some_and(|relays| relays.value);
         if !has_link && !relays {
-            table.missing("link", "specify the link for clients on this interface, or set `relays = true`");
+            table.missing(
+                "link",
+                "specify the link for clients on this interface, or set `relays = true`",
+            );
         }
-        if let Some(interface) = interface.as_ref().filter(|i| out.iter().any(|other| other.name == i.value))
+        if let Some(interface) = interface
+            .as_ref()
+            .filter(|i| out.iter().any(|other| other.name == i.value))
         {
-            let message = format!("`{}` is listed twice; merge the two entries", interface.value);
+            let message = format!(
+                "`{}` is listed twice; merge the two entries",
+                interface.value
+            );
             table.problem(interface.at, "name", message);
         }
         table.finish();
         if let Some(interface) = interface {
-            out.push(FrontendInterface { name: interface.value, link: link.map(|link| link.value), relays });
+            out.push(FrontendInterface {
+                name: interface.value,
+                link: link.map(|link| link.value),
+                relays,
+            });
         }
     }
     out

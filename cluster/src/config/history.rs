@@ -26,11 +26,20 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
         "" => Err("must not be empty; specify a path or omit the key".to_owned()),
         text => Ok(source.resolve(text)),
     };
-    let dir = table.parsed("folder", path).map_or_else(|| data.join("history"), |dir| dir.value);
-    let (file, syslog, hash_key) =
-        (table.parsed("file", path), table.parsed("syslog", path), table.parsed("hash_key", path));
+    let dir = table
+        .parsed("folder", path)
+        .map_or_else(|| data.join("history"), |dir| dir.value);
+    let (file, syslog, hash_key) = (
+        table.parsed("file", path),
+        table.parsed("syslog", path),
+        table.parsed("hash_key", path),
+    );
     if let (Some(_), Some(syslog)) = (&file, &syslog) {
-        table.problem(syslog.at, "syslog", "conflicts with `file`; set only one of them");
+        table.problem(
+            syslog.at,
+            "syslog",
+            "conflicts with `file`; set only one of them",
+        );
     }
     let to = file
         .map(|file| LinesTarget::File(file.value))
@@ -39,8 +48,15 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source, data: &Path) -> Option
         table.problem(key.at, "hash_key", "requires `file` or `syslog`");
     }
     table.finish();
-    let lines = to.map(|to| LinesConfig { to, hash_key: hash_key.map(|key| key.value) });
-    Some(HistoryConfig { dir, keep: keep?.value, lines })
+    let lines = to.map(|to| LinesConfig {
+        to,
+        hash_key: hash_key.map(|key| key.value),
+    });
+    Some(HistoryConfig {
+        dir,
+        keep: keep?.value,
+        lines,
+    })
 }
 
 /// The serialized form. TOML omits `None` fields.
@@ -62,6 +78,12 @@ impl<'c> HistoryText<'c> {
             None => (None, None),
         };
         let hash_key = lines.and_then(|lines| lines.hash_key.as_deref());
-        Self { keep: format_duration(config.keep), folder: &config.dir, file, syslog, hash_key }
+        Self {
+            keep: format_duration(config.keep),
+            folder: &config.dir,
+            file,
+            syslog,
+            hash_key,
+        }
     }
 }

@@ -8,7 +8,9 @@ use leasehold_config::parser::{Located, Source, Table};
 use leasehold_config::security::{name, security_text};
 use leasehold_store::StoreConfig;
 use leasehold_store::history::LinesTarget;
-use leasehold_store_hooks::{EventType, HookConfig, LookupTarget, ProgramConfig, Target, WebhookConfig};
+use leasehold_store_hooks::{
+    EventType, HookConfig, LookupTarget, ProgramConfig, Target, WebhookConfig,
+};
 use serde::Serialize;
 
 use super::radius::{self, RadiusText};
@@ -29,11 +31,19 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Vec<HookConfig> {
     for mut table in root.tables("hook") {
         match read_hook(&mut table, source) {
             Some(_) if hooks.len() == HOOKS_MAX => {
-                root.problem(table.at, "hook", format!("a node can have at most {HOOKS_MAX} hooks"));
+                root.problem(
+                    table.at,
+                    "hook",
+                    format!("a node can have at most {HOOKS_MAX} hooks"),
+                );
                 break;
             }
             Some(hook) if hooks.iter().any(|other| other.name == hook.name) => {
-                table.problem(table.at, "name", format!("`{}` is used twice; rename one hook", hook.name));
+                table.problem(
+                    table.at,
+                    "name",
+                    format!("`{}` is used twice; rename one hook", hook.name),
+                );
             }
             hook => hooks.extend(hook),
         }
@@ -43,9 +53,20 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Vec<HookConfig> {
 }
 
 fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
-    let name = table.required("name", "name the hook, such as \"billing\"", name("hook name"));
-    for key in ["events", "links", "pools", "program"].into_iter().filter(|key| table.is_empty_list(key)) {
-        table.problem(table.offset(key), key, "must not be empty; add a value or omit the key");
+    let name = table.required(
+        "name",
+        "name the hook, such as \"billing\"",
+        name("hook name"),
+    );
+    for key in ["events", "links", "pools", "program"]
+        .into_iter()
+        .filter(|key| table.is_empty_list(key))
+    {
+        table.problem(
+            table.offset(key),
+            key,
+            "must not be empty; add a value or omit the key",
+        );
     }
     let (is_accounting, events_at) = (table.has("radius"), table.offset("events"));
     let listed = values(table.list("events", |text| {
@@ -58,7 +79,9 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
         listed.contains(kind) || listed.is_empty() && (is_accounting || *kind != EventType::Renewed)
     });
     if is_accounting
-        && EventType::ALL.iter().any(|kind| *kind != EventType::Renewed && !events.contains(kind))
+        && EventType::ALL
+            .iter()
+            .any(|kind| *kind != EventType::Renewed && !events.contains(kind))
     {
         table.problem(
             events_at,
@@ -68,9 +91,17 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
     }
     let [links, pools] = ["links", "pools"].map(|key| values(table.list(key, non_empty)));
     let timeout = read_timeout(table);
-    let concurrency = table.number("concurrency", 1, 64).and_then(|it| it.value.try_into().ok());
-    let default_bytes = if is_accounting { ACCOUNTING_QUEUE_BYTES } else { QUEUE_BYTES };
-    let queue_bytes = table.parsed("queue_size", parse_queue_size).map_or(default_bytes, |it| it.value);
+    let concurrency = table
+        .number("concurrency", 1, 64)
+        .and_then(|it| it.value.try_into().ok());
+    let default_bytes = if is_accounting {
+        ACCOUNTING_QUEUE_BYTES
+    } else {
+        QUEUE_BYTES
+    };
+    let queue_bytes = table
+        .parsed("queue_size", parse_queue_size)
+        .map_or(default_bytes, |it| it.value);
     let target = read_target(table, source)?;
     Some(HookConfig {
         name: name?.value,
@@ -79,7 +110,11 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
         pools,
         timeout: timeout.unwrap_or(TIMEOUT),
         // Few scripts are safe to run in parallel.
-        concurrency: concurrency.unwrap_or(if matches!(target, Target::Program(_)) { 1 } else { 16 }),
+        concurrency: concurrency.unwrap_or(if matches!(target, Target::Program(_)) {
+            1
+        } else {
+            16
+        }),
         queue_bytes,
         target,
     })
@@ -87,7 +122,14 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
 
 fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
     let radius_keys = ["radius", "secret_file", "user_name", "attributes"];
-    check_kind(table, &[&["url", "secret_file", "ca"], &["program", "read", "write", "kea"], &radius_keys]);
+    check_kind(
+        table,
+        &[
+            &["url", "secret_file", "ca"],
+            &["program", "read", "write", "kea"],
+            &radius_keys,
+        ],
+    );
     let secret_file = read_path(table, "secret_file", source);
     let webhook = read_http(table, source, secret_file.clone()).map(Target::Webhook);
     let radius = radius::read(table, RADIUS_PORT, secret_file).map(Target::Radius);
@@ -95,16 +137,31 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
     let command = values(table.list("program", non_empty));
     let [read, write] = ["read", "write"].map(|key| values(table.list(key, path)));
     let kea = table.bool("kea").is_some_and(|it| it.value);
-    let Some((program, args)) = command.split_first() else { return webhook.or(radius) };
+    let Some((program, args)) = command.split_first() else {
+        return webhook.or(radius);
+    };
     let (path, args) = (source.resolve(program), args.to_vec());
-    Some(Target::Program(ProgramConfig { path, args, read, write, kea, protected: Vec::new() }))
+    Some(Target::Program(ProgramConfig {
+        path,
+        args,
+        read,
+        write,
+        kea,
+        protected: Vec::new(),
+    }))
 }
 
 fn parse_queue_size(text: &str) -> Result<u64, String> {
-    let in_unit =
-        |(unit, bytes): (&str, u64)| bytes.checked_mul(text.strip_suffix(unit)?.trim().parse().ok()?);
-    let bytes = UNITS.into_iter().find_map(in_unit).filter(|bytes| (64 << 10..=1 << 30).contains(bytes));
-    bytes.ok_or_else(|| format!("must be from \"64KiB\" to \"1GiB\", such as \"256MiB\", not `{text}`"))
+    let in_unit = |(unit, bytes): (&str, u64)| {
+        bytes.checked_mul(text.strip_suffix(unit)?.trim().parse().ok()?)
+    };
+    let bytes = UNITS
+        .into_iter()
+        .find_map(in_unit)
+        .filter(|bytes| (64 << 10..=1 << 30).contains(bytes));
+    bytes.ok_or_else(|| {
+        format!("must be from \"64KiB\" to \"1GiB\", such as \"256MiB\", not `{text}`")
+    })
 }
 
 fn values<T>(list: Vec<Located<T>>) -> Vec<T> {
@@ -113,13 +170,21 @@ fn values<T>(list: Vec<Located<T>>) -> Vec<T> {
 
 /// Tells each program's sandbox which paths it must never allow.
 pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<&Path>) {
-    let mut paths = vec![source.path.clone(), node.data_dir.clone(), PathBuf::from("/proc/self")];
+    let mut paths = vec![
+        source.path.clone(),
+        node.data_dir.clone(),
+        PathBuf::from("/proc/self"),
+    ];
     paths.extend(OTHER_KEYS.map(|dir| source.resolve(dir)));
     paths.extend(security_text(&node.security).1.map(|tls| tls.key.clone()));
     paths.extend(http_key.map(Path::to_owned));
     paths.extend(node.dns_keys.clone());
     paths.extend(node.history.as_ref().map(|history| history.dir.clone()));
-    if let Some(lines) = node.history.as_ref().and_then(|history| history.lines.as_ref()) {
+    if let Some(lines) = node
+        .history
+        .as_ref()
+        .and_then(|history| history.lines.as_ref())
+    {
         paths.extend(lines.hash_key.clone());
         if let LinesTarget::File(file) = &lines.to {
             paths.push(file.clone());
@@ -161,24 +226,56 @@ pub(super) struct HookText<'c> {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum TargetText<'c> {
-    Webhook { url: String, secret_file: &'c Path, ca: Option<&'c Path> },
-    Program { program: Vec<&'c Path>, read: &'c [PathBuf], write: &'c [PathBuf], kea: bool },
+    Webhook {
+        url: String,
+        secret_file: &'c Path,
+        ca: Option<&'c Path>,
+    },
+    Program {
+        program: Vec<&'c Path>,
+        read: &'c [PathBuf],
+        write: &'c [PathBuf],
+        kea: bool,
+    },
     Radius(RadiusText<'c>),
 }
 
 impl<'c> HookText<'c> {
     pub(super) fn new(hook: &'c HookConfig) -> Self {
         let target = match &hook.target {
-            Target::Webhook(WebhookConfig { url, secret_file, ca }) => {
-                TargetText::Webhook { url: url.expose(), secret_file, ca: ca.as_deref() }
-            }
+            Target::Webhook(WebhookConfig {
+                url,
+                secret_file,
+                ca,
+            }) => TargetText::Webhook {
+                url: url.expose(),
+                secret_file,
+                ca: ca.as_deref(),
+            },
             Target::Radius(config) => TargetText::Radius(RadiusText::new(config)),
-            Target::Program(ProgramConfig { path, args, read, write, kea, .. }) => {
-                let program = [path.as_path()].into_iter().chain(args.iter().map(Path::new)).collect();
-                TargetText::Program { program, read, write, kea: *kea }
+            Target::Program(ProgramConfig {
+                path,
+                args,
+                read,
+                write,
+                kea,
+                ..
+            }) => {
+                let program = [path.as_path()]
+                    .into_iter()
+                    .chain(args.iter().map(Path::new))
+                    .collect();
+                TargetText::Program {
+                    program,
+                    read,
+                    write,
+                    kea: *kea,
+                }
             }
         };
-        let unit = UNITS.into_iter().find(|(_, bytes)| hook.queue_bytes.is_multiple_of(*bytes));
+        let unit = UNITS
+            .into_iter()
+            .find(|(_, bytes)| hook.queue_bytes.is_multiple_of(*bytes));
         Self {
             name: &hook.name,
             target,

@@ -15,13 +15,21 @@ const CONNECTIONS_MAX: u64 = 64;
 pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryConfig> {
     let mut table = root.table("leasequery")?;
     if !table.has("allow") || table.is_empty_list("allow") {
-        table.missing("allow", "list the allowed requestors, such as [\"2001:db8:ff::/64\"]");
+        table.missing(
+            "allow",
+            "list the allowed requestors, such as [\"2001:db8:ff::/64\"]",
+        );
     }
-    let allow = table.list("allow", parse_prefix_or_address).into_iter().map(|prefix| prefix.value).collect();
+    let allow = table
+        .list("allow", parse_prefix_or_address)
+        .into_iter()
+        .map(|prefix| prefix.value)
+        .collect();
     let [bulk, active, insecure] =
         ["bulk", "active", "insecure"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
-    let connections =
-        table.number("connections", 1, CONNECTIONS_MAX).and_then(|number| number.value.try_into().ok());
+    let connections = table
+        .number("connections", 1, CONNECTIONS_MAX)
+        .and_then(|number| number.value.try_into().ok());
     let withheld = table
         .numbers("withheld", 1, u16::MAX.into())
         .iter()
@@ -40,7 +48,11 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LeasequeryCo
             active && !has_tls && !insecure,
             "requires [leasequery.tls], or `insecure = true` to run without TLS",
         ),
-        ("tls", has_tls && !bulk, "requires `bulk = true`, because TLS applies only to TCP"),
+        (
+            "tls",
+            has_tls && !bulk,
+            "requires `bulk = true`, because TLS applies only to TCP",
+        ),
     ] {
         if is_wrong {
             table.problem(table.offset(key), key, message);
@@ -72,7 +84,13 @@ pub(super) struct LeasequeryText<'c> {
 
 impl<'c> LeasequeryText<'c> {
     pub(super) fn new(config: &'c LeasequeryConfig) -> Self {
-        let LeasequeryConfig { bulk, active, insecure, connections, .. } = *config;
+        let LeasequeryConfig {
+            bulk,
+            active,
+            insecure,
+            connections,
+            ..
+        } = *config;
         let allow = config.allow.iter().map(ToString::to_string).collect();
         Self {
             allow,

@@ -56,14 +56,23 @@ pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
         table.warning(table.offset("data"), "data", message);
     }
     let (listen, own) = (store.process.listen, &store.process.advertise);
-    if listen.ip().is_loopback() && !is_loopback(own) || !own.ends_with(&format!(":{}", listen.port())) {
-        let message =
-            format!("{listen} does not accept connections to this node's address {own}; correct one of them");
+    if listen.ip().is_loopback() && !is_loopback(own)
+        || !own.ends_with(&format!(":{}", listen.port()))
+    {
+        let message = format!(
+            "{listen} does not accept connections to this node's address {own}; correct one of them"
+        );
         table.warning(table.offset("listen"), "listen", message);
     }
     for node in &store.process.nodes {
-        let host = node.address.rsplit_once(':').map_or("", |(host, _)| host.trim_matches(['[', ']']));
-        if host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
+        let host = node
+            .address
+            .rsplit_once(':')
+            .map_or("", |(host, _)| host.trim_matches(['[', ']']));
+        if host
+            .parse::<IpAddr>()
+            .is_ok_and(|address| address.is_unspecified())
+        {
             let message = format!(
                 "{} is unreachable at the wildcard address {}; use the address of its machine",
                 node.name, node.address
@@ -75,14 +84,22 @@ pub(super) fn check_locations(table: &Table<'_>, store: &StoreFile) {
 
 /// Warns about a history hash key or DNS keys that would prevent startup.
 pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
-    let lines = store.process.history.as_ref().and_then(|history| history.lines.as_ref());
-    if let (Some(Err(error)), Some(table)) = (lines.map(LinesConfig::check), root.table("history")) {
+    let lines = store
+        .process
+        .history
+        .as_ref()
+        .and_then(|history| history.lines.as_ref());
+    if let (Some(Err(error)), Some(table)) = (lines.map(LinesConfig::check), root.table("history"))
+    {
         table.warning(table.offset("hash_key"), "hash_key", error.to_string());
     }
     if let (Err(error), Some(table)) = (store.process.check_dns_keys(), root.table("dns")) {
         table.warning(table.offset("keys"), "keys", error.to_string());
     }
-    let https = store.http.as_ref().and_then(|http| Some(http.certificate.as_ref()?.check()));
+    let https = store
+        .http
+        .as_ref()
+        .and_then(|http| Some(http.certificate.as_ref()?.check()));
     if let (Some(Err(error)), Some(table)) = (https, root.table("http")) {
         table.warning(table.offset("cert"), "cert", error.to_string());
     }
@@ -91,8 +108,10 @@ pub(super) fn check_secrets(root: &mut Table<'_>, store: &StoreFile) {
             table.warning(table.offset("name"), "name", error.to_string());
         }
     }
-    for (table, lookup) in
-        root.tables("lookup").iter().zip(store.process.lookups.iter().flat_map(|all| &all.lookups))
+    for (table, lookup) in root
+        .tables("lookup")
+        .iter()
+        .zip(store.process.lookups.iter().flat_map(|all| &all.lookups))
     {
         if let Err(error) = leasehold_store_hooks::Lookup::open(lookup) {
             table.warning(table.offset("name"), "name", error.to_string());
@@ -105,7 +124,10 @@ pub(super) fn check_duplicate_addresses(table: &mut Table<'_>) {
     let mut listed = BTreeSet::new();
     for address in table.list("store", |text| Ok(text.to_owned())) {
         if !listed.insert(address.value.clone()) {
-            let message = format!("`{}` is listed twice; did you mean a different node?", address.value);
+            let message = format!(
+                "`{}` is listed twice; did you mean a different node?",
+                address.value
+            );
             table.warning(address.at, "store", message);
         }
     }
@@ -113,26 +135,46 @@ pub(super) fn check_duplicate_addresses(table: &mut Table<'_>) {
 
 /// Warns about a listen address or interfaces on which no message can arrive.
 pub(super) fn check_reachable(root: &mut Table<'_>, frontend: &FrontendFile) {
-    let is_test = frontend.security == SecurityConfig::InsecureLoopback && frontend.listen.ip().is_loopback();
+    let is_test =
+        frontend.security == SecurityConfig::InsecureLoopback && frontend.listen.ip().is_loopback();
     if let Some(table) = root.table("frontend")
         && !is_test
     {
         for (key, is_wrong, reason) in [
-            ("listen_port", frontend.listen.port() != SERVER_PORT, "clients and relays send to port 547"),
-            ("listen_address", frontend.listen.ip().is_loopback(), "other machines cannot reach ::1"),
+            (
+                "listen_port",
+                frontend.listen.port() != SERVER_PORT,
+                "clients and relays send to port 547",
+            ),
+            (
+                "listen_address",
+                frontend.listen.ip().is_loopback(),
+                "other machines cannot reach ::1",
+            ),
         ] {
             if is_wrong {
-                table.warning(table.offset(key), key, format!("{reason}; omit this key except in tests"));
+                table.warning(
+                    table.offset(key),
+                    key,
+                    format!("{reason}; omit this key except in tests"),
+                );
             }
         }
     }
-    let existing: BTreeSet<_> =
-        nix::ifaddrs::getifaddrs().into_iter().flatten().map(|found| found.interface_name).collect();
+    let existing: BTreeSet<_> = nix::ifaddrs::getifaddrs()
+        .into_iter()
+        .flatten()
+        .map(|found| found.interface_name)
+        .collect();
     for (table, interface) in root.tables("interface").iter().zip(&frontend.interfaces) {
-        let Ok(name) = interface.name.parse::<InterfaceName>() else { continue };
+        let Ok(name) = interface.name.parse::<InterfaceName>() else {
+            continue;
+        };
         if !existing.iter().any(|found| name.matches(found)) {
-            let message =
-                format!("`{}` matches no interface on this machine yet; see `ip link`", interface.name);
+            let message = format!(
+                "`{}` matches no interface on this machine yet; see `ip link`",
+                interface.name
+            );
             table.warning(table.offset("name"), "name", message);
         } else if interface.name == "lo" && !interface.relays {
             table.warning(
@@ -173,7 +215,11 @@ fn key_of(error: &TlsError) -> &'static str {
     }
 }
 
-pub(super) fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: Option<(&str, Role, &str)>) {
+pub(super) fn check_certificates(
+    table: &Table<'_>,
+    files: &TlsFiles,
+    expected: Option<(&str, Role, &str)>,
+) {
     let each = [
         ("ca", Some(&files.ca)),
         ("cert", Some(&files.cert)),
@@ -181,7 +227,10 @@ pub(super) fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: 
         ("crl", files.crl.as_ref()),
     ];
     let mut all_readable = true;
-    for (key, path) in each.into_iter().filter_map(|(key, path)| Some((key, path?))) {
+    for (key, path) in each
+        .into_iter()
+        .filter_map(|(key, path)| Some((key, path?)))
+    {
         if let Err(error) = std::fs::File::open(path) {
             all_readable = false;
             let why = match error.kind() {
@@ -228,14 +277,23 @@ pub(super) fn check_certificates(table: &Table<'_>, files: &TlsFiles, expected: 
         );
         table.warning(table.offset("cert"), "cert", message);
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let left = material.not_after_unix_secs().saturating_sub(i64::try_from(now).unwrap_or(i64::MAX));
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs();
+    let left = material
+        .not_after_unix_secs()
+        .saturating_sub(i64::try_from(now).unwrap_or(i64::MAX));
     match left.div_euclid(DAY_SECS) {
         DAYS_LEFT_MIN.. => {}
         days @ 0.. => {
             let message = format!("expires in {days} days; renew it with `leasehold certs renew`");
             table.warning(table.offset("cert"), "cert", message);
         }
-        _ => table.warning(table.offset("cert"), "cert", "expired; renew it with `leasehold certs renew`"),
+        _ => table.warning(
+            table.offset("cert"),
+            "cert",
+            "expired; renew it with `leasehold certs renew`",
+        ),
     }
 }

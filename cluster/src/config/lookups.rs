@@ -27,7 +27,11 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LookupsConfi
     for mut table in root.tables("lookup") {
         match read_lookup(&mut table, source) {
             Some(_) if lookups.len() == LOOKUPS_MAX => {
-                root.problem(table.at, "lookup", format!("a node can have at most {LOOKUPS_MAX} lookups"));
+                root.problem(
+                    table.at,
+                    "lookup",
+                    format!("a node can have at most {LOOKUPS_MAX} lookups"),
+                );
                 break;
             }
             Some(lookup) if lookups.iter().any(|other| other.name == lookup.name) => {
@@ -41,28 +45,51 @@ pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LookupsConfi
         }
         table.finish();
     }
-    (!lookups.is_empty()).then_some(LookupsConfig { lookups, read_host: leasehold_http::read_host })
+    (!lookups.is_empty()).then_some(LookupsConfig {
+        lookups,
+        read_host: leasehold_http::read_host,
+    })
 }
 
 fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
-    let name = table.required("name", "name the lookup, such as \"crm\"", name("lookup name"));
+    let name = table.required(
+        "name",
+        "name the lookup, such as \"crm\"",
+        name("lookup name"),
+    );
     let timeout = read_timeout(table).unwrap_or(TIMEOUT);
-    let concurrency = table.number("concurrency", 1, 512).map_or(CONCURRENCY, |it| it.value);
-    let answers_max = table.number("answers_limit", 1, 4_000_000).map_or(ANSWERS_MAX, |it| it.value);
+    let concurrency = table
+        .number("concurrency", 1, 512)
+        .map_or(CONCURRENCY, |it| it.value);
+    let answers_max = table
+        .number("answers_limit", 1, 4_000_000)
+        .map_or(ANSWERS_MAX, |it| it.value);
     table.declare("refresh", Shape::Duration(None), false);
     let refresh = table.parsed("refresh", |text| {
         Some(parse_duration(text)?)
             .filter(|it| it.as_secs() >= 1)
             .ok_or_else(|| "must be at least 1s".to_owned())
     });
-    let radius_keys = ["radius", "secret_file", "user_name", "attributes", "require_message_authenticator"];
+    let radius_keys = [
+        "radius",
+        "secret_file",
+        "user_name",
+        "attributes",
+        "require_message_authenticator",
+    ];
     check_kind(table, &[&["url", "secret_file", "ca"], &radius_keys]);
     let secret_file = read_path(table, "secret_file", source);
     let http = read_http(table, source, secret_file.clone()).map(LookupTarget::Http);
-    let require_message_authenticator = table.bool("require_message_authenticator").is_none_or(|it| it.value);
+    let require_message_authenticator = table
+        .bool("require_message_authenticator")
+        .is_none_or(|it| it.value);
     let radius = radius::read(table, RADIUS_PORT, secret_file);
-    let radius =
-        radius.map(|config| LookupTarget::Radius(RadiusConfig { require_message_authenticator, ..config }));
+    let radius = radius.map(|config| {
+        LookupTarget::Radius(RadiusConfig {
+            require_message_authenticator,
+            ..config
+        })
+    });
     Some(LookupConfig {
         name: name?.value,
         timeout,
@@ -89,19 +116,33 @@ pub(super) struct LookupText<'c> {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum TargetText<'c> {
-    Http { url: String, secret_file: &'c Path, ca: Option<&'c Path> },
+    Http {
+        url: String,
+        secret_file: &'c Path,
+        ca: Option<&'c Path>,
+    },
     Radius(RadiusText<'c>),
 }
 
 impl<'c> LookupText<'c> {
     pub(super) fn new(lookup: &'c LookupConfig) -> Self {
         let (target, require_message_authenticator) = match &lookup.target {
-            LookupTarget::Http(WebhookConfig { url, secret_file, ca }) => {
-                (TargetText::Http { url: url.expose(), secret_file, ca: ca.as_deref() }, None)
-            }
-            LookupTarget::Radius(config) => {
-                (TargetText::Radius(RadiusText::new(config)), Some(config.require_message_authenticator))
-            }
+            LookupTarget::Http(WebhookConfig {
+                url,
+                secret_file,
+                ca,
+            }) => (
+                TargetText::Http {
+                    url: url.expose(),
+                    secret_file,
+                    ca: ca.as_deref(),
+                },
+                None,
+            ),
+            LookupTarget::Radius(config) => (
+                TargetText::Radius(RadiusText::new(config)),
+                Some(config.require_message_authenticator),
+            ),
         };
         Self {
             name: &lookup.name,

@@ -57,17 +57,20 @@ pub(crate) fn run(command: &ConfigCommand) -> Result<(), Failure> {
         ConfigAction::Check { file } => file,
         ConfigAction::Schema => return output::print(format_args!("{:#}", schema())),
     };
-    let Checked { config, warnings, .. } =
-        AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
+    let Checked {
+        config, warnings, ..
+    } = AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
     // Reload by absolute path, so that the printed paths stay valid wherever the output is saved.
     let absolute = std::path::absolute(file)
         .ok()
         .filter(|path| path.is_file() && !matches!(config, AnyConfig::Network(_)))
         .and_then(|path| AnyConfig::load(&path).ok());
-    let effective = absolute
-        .unwrap_or(config)
-        .to_toml()
-        .map_err(|error| Failure::new(ExitKind::Configuration, format!("{}: {error}", file.display())))?;
+    let effective = absolute.unwrap_or(config).to_toml().map_err(|error| {
+        Failure::new(
+            ExitKind::Configuration,
+            format!("{}: {error}", file.display()),
+        )
+    })?;
     if !warnings.is_empty() {
         output::eprint(lines(&warnings));
     }

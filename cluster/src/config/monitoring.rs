@@ -56,18 +56,30 @@ pub(crate) struct LogConfig {
 }
 
 pub(super) fn read_log(root: &mut Table<'_>) -> LogConfig {
-    let Some(mut table) = root.table("log") else { return LogConfig::default() };
+    let Some(mut table) = root.table("log") else {
+        return LogConfig::default();
+    };
     let level = table.parsed("level", |text| {
-        [LogLevel::Error, LogLevel::Warn, LogLevel::Info, LogLevel::Debug, LogLevel::Trace]
-            .into_iter()
-            .find(|level| level.as_str() == text)
-            .ok_or_else(|| format!("invalid log level `{text}`: expected error, warn, info, debug or trace"))
+        [
+            LogLevel::Error,
+            LogLevel::Warn,
+            LogLevel::Info,
+            LogLevel::Debug,
+            LogLevel::Trace,
+        ]
+        .into_iter()
+        .find(|level| level.as_str() == text)
+        .ok_or_else(|| {
+            format!("invalid log level `{text}`: expected error, warn, info, debug or trace")
+        })
     });
     let format = table.parsed("format", |text| match text {
         "text" => Ok(LogFormat::Text),
         "json" => Ok(LogFormat::Json),
         "journald" => Ok(LogFormat::Journald),
-        _ => Err(format!("invalid log format `{text}`: expected text, json or journald")),
+        _ => Err(format!(
+            "invalid log format `{text}`: expected text, json or journald"
+        )),
     });
     table.finish();
     LogConfig {
@@ -91,7 +103,9 @@ pub(super) fn read_metrics(root: &mut Table<'_>) -> Option<MetricsConfig> {
         listen_address,
     );
     table.finish();
-    Some(MetricsConfig { listen: listen?.value })
+    Some(MetricsConfig {
+        listen: listen?.value,
+    })
 }
 
 #[cfg(test)]
@@ -104,12 +118,25 @@ mod tests {
         for good in ["127.0.0.1:7000", "[::1]:7000", "store-1.example:7000"] {
             assert!(peer_address(good).is_ok(), "{good}");
         }
-        for bad in ["", "host", "host:", ":7000", "host:0", "::1:7000", "a b:1", "[::1]:0", "host:70000"] {
+        for bad in [
+            "",
+            "host",
+            "host:",
+            ":7000",
+            "host:0",
+            "::1:7000",
+            "a b:1",
+            "[::1]:0",
+            "host:70000",
+        ] {
             assert!(peer_address(bad).is_err(), "{bad}");
         }
         for (bad, why) in [
             ("store-1:75480", "`: port 75480 is out of range"),
-            ("[2001:db8:ff:1]:7548", "`: 2001:db8:ff:1 has only 4 of 8 groups; add the rest, or use `::`"),
+            (
+                "[2001:db8:ff:1]:7548",
+                "`: 2001:db8:ff:1 has only 4 of 8 groups; add the rest, or use `::`",
+            ),
             ("[::1]:0", "`: port 0 is out of range"),
             ("2001:db8::1:7548", "`: expected HOST:PORT or [IPV6]:PORT"),
         ] {

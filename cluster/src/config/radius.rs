@@ -18,7 +18,11 @@ pub(super) fn read(
     secret_file: Option<PathBuf>,
 ) -> Option<RadiusConfig> {
     if table.is_empty_list("radius") {
-        table.problem(table.offset("radius"), "radius", "must not be empty; list the servers");
+        table.problem(
+            table.offset("radius"),
+            "radius",
+            "must not be empty; list the servers",
+        );
     }
     let servers = table.list("radius", |text| {
         let server = text.parse().or_else(|_| text.parse().map(|ip: IpAddr| SocketAddr::new(ip, default_port)));
@@ -27,9 +31,15 @@ pub(super) fn read(
         })
     });
     if let Some(excess) = servers.get(SERVERS_MAX) {
-        table.problem(excess.at, "radius", format!("can list at most {SERVERS_MAX} servers"));
+        table.problem(
+            excess.at,
+            "radius",
+            format!("can list at most {SERVERS_MAX} servers"),
+        );
     }
-    let user_name = table.parsed("user_name", UserName::parse).map(|name| name.value);
+    let user_name = table
+        .parsed("user_name", UserName::parse)
+        .map(|name| name.value);
     let mut attributes = Vec::new();
     if let Some(mut listed) = table.table("attributes") {
         for (name, at, value) in listed.rest() {
@@ -54,7 +64,14 @@ fn attribute_value(value: &DeValue<'_>) -> Result<AttributeValue, String> {
     let expression = value
         .as_table()
         .filter(|table| table.len() == 1)
-        .and_then(|table| table.iter().find(|(key, _)| key.get_ref() == "expression")?.1.get_ref().as_str());
+        .and_then(|table| {
+            table
+                .iter()
+                .find(|(key, _)| key.get_ref() == "expression")?
+                .1
+                .get_ref()
+                .as_str()
+        });
     match (value, expression) {
         (_, Some(expression)) => Ok(AttributeValue::Expression(expression.to_owned())),
         (DeValue::String(text), _) => Ok(AttributeValue::Text(text.to_string())),
@@ -81,9 +98,10 @@ impl<'c> RadiusText<'c> {
         let text = |Attribute { name, value, .. }: &'c Attribute| match value {
             AttributeValue::Text(text) => (name.as_str(), text.as_str().into()),
             AttributeValue::Integer(number) => (name.as_str(), (*number).into()),
-            AttributeValue::Expression(text) => {
-                (name.as_str(), BTreeMap::from([("expression", text.as_str())]).into())
-            }
+            AttributeValue::Expression(text) => (
+                name.as_str(),
+                BTreeMap::from([("expression", text.as_str())]).into(),
+            ),
         };
         Self {
             radius: &config.servers,

@@ -42,7 +42,9 @@ impl StoreFile {
     pub(super) fn from_source(source: &Source) -> Result<Self, ConfigErrors> {
         let problems = Problems::new(source);
         let document = parse(&problems);
-        let config = document.as_ref().and_then(|document| read(Table::root(document, &problems), &problems));
+        let config = document
+            .as_ref()
+            .and_then(|document| read(Table::root(document, &problems), &problems));
         problems.finish(config)
     }
 
@@ -72,7 +74,12 @@ impl StoreFile {
             dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
             http: self.http.as_ref(),
             hook: process.hooks.iter().map(HookText::new).collect(),
-            lookup: process.lookups.iter().flat_map(|all| &all.lookups).map(LookupText::new).collect(),
+            lookup: process
+                .lookups
+                .iter()
+                .flat_map(|all| &all.lookups)
+                .map(LookupText::new)
+                .collect(),
             log: self.log,
             metrics: self.metrics,
             tls,
@@ -82,12 +89,22 @@ impl StoreFile {
 
 fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile> {
     let Some(mut store) = root.table("store") else {
-        root.missing("store", "add a [store] table with name, cluster, data and listen");
+        root.missing(
+            "store",
+            "add a [store] table with name, cluster, data and listen",
+        );
         return None;
     };
-    let own_name = store.required("name", "specify the node name used in its certificate", name("node name"));
-    let cluster =
-        store.required("cluster", "specify the cluster name used in the certificates", name("cluster name"));
+    let own_name = store.required(
+        "name",
+        "specify the node name used in its certificate",
+        name("node name"),
+    );
+    let cluster = store.required(
+        "cluster",
+        "specify the cluster name used in the certificates",
+        name("cluster name"),
+    );
     let data = store.required("data", "specify this node's data directory", |text| {
         if text.is_empty() {
             Err("must not be empty; specify a directory".to_owned())
@@ -102,28 +119,41 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     );
     let bootstrap = store.bool("bootstrap").is_none_or(|allowed| allowed.value);
     let bootstrap_until = store.parsed("bootstrap_until", |text| {
-        text.parse::<Timestamp>().map_err(|_| "expected a time such as \"2030-01-31T12:00:00Z\"".to_owned())
+        text.parse::<Timestamp>()
+            .map_err(|_| "expected a time such as \"2030-01-31T12:00:00Z\"".to_owned())
     });
     let (nodes, mut addresses) = read_nodes(&mut store, own_name.as_ref());
     store.finish();
 
     if let Some(listen) = &listen {
-        let address = Located { value: listen.value.to_string(), at: listen.at };
+        let address = Located {
+            value: listen.value.to_string(),
+            at: listen.at,
+        };
         addresses.push(("store.listen".to_owned(), address));
     }
-    let security = read_security(&mut root, problems.source, &addresses, |at, field, message| {
-        problems.add(at, field, message);
-    });
+    let security = read_security(
+        &mut root,
+        problems.source,
+        &addresses,
+        |at, field, message| {
+            problems.add(at, field, message);
+        },
+    );
     let log = read_log(&mut root);
     let metrics = read_metrics(&mut root);
-    let history =
-        history::read(&mut root, problems.source, data.as_ref().map_or(Path::new(""), |data| &data.value));
+    let history = history::read(
+        &mut root,
+        problems.source,
+        data.as_ref().map_or(Path::new(""), |data| &data.value),
+    );
     let timing = read_raft(&mut root);
     let dns_keys = root.table("dns").and_then(|mut table| {
-        let keys =
-            table.required("keys", "specify the file that contains the TSIG keys for DNS updates", |text| {
-                Ok(problems.source.resolve(text))
-            });
+        let keys = table.required(
+            "keys",
+            "specify the file that contains the TSIG keys for DNS updates",
+            |text| Ok(problems.source.resolve(text)),
+        );
         table.finish();
         Some(keys?.value)
     });
@@ -132,7 +162,10 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
     let lookups = lookups::read(&mut root, problems.source);
     root.finish();
     let (name, listen) = (own_name?.value, listen?.value);
-    let advertise = nodes.iter().find(|node| node.name == name).map(|node| node.address.clone());
+    let advertise = nodes
+        .iter()
+        .find(|node| node.name == name)
+        .map(|node| node.address.clone());
     let mut process = StoreConfig {
         name,
         cluster: cluster?.value,
@@ -152,9 +185,16 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         lookups,
         restore: None,
     };
-    let http_key = http.as_ref().and_then(|http| Some(http.certificate.as_ref()?.key.as_path()));
+    let http_key = http
+        .as_ref()
+        .and_then(|http| Some(http.certificate.as_ref()?.key.as_path()));
     hooks::protect(&mut process, problems.source, http_key);
-    Some(StoreFile { process, http, log, metrics })
+    Some(StoreFile {
+        process,
+        http,
+        log,
+        metrics,
+    })
 }
 
 /// Returns the valid nodes, and their addresses with the key path of each.
@@ -164,14 +204,21 @@ fn read_nodes(
 ) -> (Vec<NodeAddress>, Vec<(String, Located<String>)>) {
     let tables = store.tables("node");
     if tables.is_empty() {
-        store.missing("node", "add a [[store.node]] table for each initial store node, including this one");
+        store.missing(
+            "node",
+            "add a [[store.node]] table for each initial store node, including this one",
+        );
     }
     let listed = !tables.is_empty();
     let mut nodes: Vec<NodeAddress> = Vec::new();
     let mut addresses = Vec::new();
     let mut complete = true;
     for (number, mut table) in (1..).zip(tables) {
-        let node = table.required("name", "specify the node name used in its certificate", name("node name"));
+        let node = table.required(
+            "name",
+            "specify the node name used in its certificate",
+            name("node name"),
+        );
         let address = table.required(
             "address",
             "specify the node's address and port, such as \"store-1:7547\"",
@@ -182,17 +229,30 @@ fn read_nodes(
                 table.problem(
                     node.at,
                     "name",
-                    format!("`{}` is listed twice; node names must be unique", node.value),
+                    format!(
+                        "`{}` is listed twice; node names must be unique",
+                        node.value
+                    ),
                 );
             }
-            if let Some(address) = address.as_ref().filter(|address| address.value == other.address) {
-                table.problem(address.at, "address", format!("`{}` is listed twice", address.value));
+            if let Some(address) = address
+                .as_ref()
+                .filter(|address| address.value == other.address)
+            {
+                table.problem(
+                    address.at,
+                    "address",
+                    format!("`{}` is listed twice", address.value),
+                );
             }
         }
         table.finish();
         match (node, address) {
             (Some(node), Some(address)) => {
-                nodes.push(NodeAddress { name: node.value, address: address.value.clone() });
+                nodes.push(NodeAddress {
+                    name: node.value,
+                    address: address.value.clone(),
+                });
                 addresses.push((format!("store.node[{number}].address"), address));
             }
             _ => complete = false,
@@ -203,8 +263,10 @@ fn read_nodes(
         && complete
         && !nodes.iter().any(|node| node.name == own_name.value)
     {
-        let message =
-            format!("`{}` has no [[store.node]] entry; add one or correct the name", own_name.value);
+        let message = format!(
+            "`{}` has no [[store.node]] entry; add one or correct the name",
+            own_name.value
+        );
         store.problem(own_name.at, "name", message);
     }
     (nodes, addresses)
@@ -212,21 +274,34 @@ fn read_nodes(
 
 fn read_raft(root: &mut Table<'_>) -> Timing {
     let default = Timing::default();
-    let Some(mut table) = root.table("raft") else { return default };
+    let Some(mut table) = root.table("raft") else {
+        return default;
+    };
     table.declare("heartbeat", Shape::Duration(None), false);
     table.declare("silence", Shape::Duration(None), false);
     let heartbeat = table.parsed("heartbeat", parse_duration);
     let silence = table.parsed("silence", parse_duration);
-    let at = |field: &Option<Located<Duration>>, table: &Table<'_>| field.as_ref().map_or(table.at, |f| f.at);
-    let value = |field: &Option<Located<Duration>>, default| field.as_ref().map_or(default, |f| f.value);
-    let timing =
-        Timing { heartbeat: value(&heartbeat, default.heartbeat), silence: value(&silence, default.silence) };
+    let at = |field: &Option<Located<Duration>>, table: &Table<'_>| {
+        field.as_ref().map_or(table.at, |f| f.at)
+    };
+    let value =
+        |field: &Option<Located<Duration>>, default| field.as_ref().map_or(default, |f| f.value);
+    let timing = Timing {
+        heartbeat: value(&heartbeat, default.heartbeat),
+        silence: value(&silence, default.silence),
+    };
     if timing.heartbeat.is_zero() {
-        table.problem(at(&heartbeat, &table), "heartbeat", "must be greater than 0");
+        table.problem(
+            at(&heartbeat, &table),
+            "heartbeat",
+            "must be greater than 0",
+        );
     }
     if timing.silence <= timing.heartbeat * 4 {
-        let message =
-            format!("must be more than four times the heartbeat ({})", format_duration(timing.heartbeat));
+        let message = format!(
+            "must be more than four times the heartbeat ({})",
+            format_duration(timing.heartbeat)
+        );
         table.problem(at(&silence, &table), "silence", message);
     }
     table.finish();

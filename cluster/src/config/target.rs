@@ -10,14 +10,23 @@ use leasehold_store_hooks::{Url, WebhookConfig};
 const TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
 pub(super) fn non_empty(text: &str) -> Result<String, String> {
-    if text.is_empty() { Err("must not be empty".to_owned()) } else { Ok(text.to_owned()) }
+    if text.is_empty() {
+        Err("must not be empty".to_owned())
+    } else {
+        Ok(text.to_owned())
+    }
 }
 
 pub(super) fn read_timeout(table: &mut Table<'_>) -> Option<Duration> {
     table.declare("timeout", Shape::Duration(None), false);
     let timeout = table.parsed("timeout", |text| {
         let timeout = Some(parse_duration(text)?).filter(|it| !it.is_zero() && *it <= TIMEOUT_MAX);
-        timeout.ok_or_else(|| format!("must be greater than 0 and at most {}", format_duration(TIMEOUT_MAX)))
+        timeout.ok_or_else(|| {
+            format!(
+                "must be greater than 0 and at most {}",
+                format_duration(TIMEOUT_MAX)
+            )
+        })
     });
     Some(timeout?.value)
 }
@@ -30,16 +39,27 @@ pub(super) fn check_kind(table: &Table<'_>, kinds: &[&[&str]]) {
         return table.missing("url", &format!("set either {}", names.join(" or ")));
     };
     if own.contains(&"secret_file") && !table.has("secret_file") {
-        table.missing("secret_file", "specify the file with the secret that signs the requests");
+        table.missing(
+            "secret_file",
+            "specify the file with the secret that signs the requests",
+        );
     }
     for (key, at) in table.keys() {
         if !own.contains(&key) && kinds.iter().any(|keys| keys.contains(&key)) {
-            table.problem(at, key, format!("cannot be combined with `{}`; remove one of them", own[0]));
+            table.problem(
+                at,
+                key,
+                format!("cannot be combined with `{}`; remove one of them", own[0]),
+            );
         }
     }
 }
 
-pub(super) fn read_path(table: &mut Table<'_>, key: &'static str, source: &Source) -> Option<PathBuf> {
+pub(super) fn read_path(
+    table: &mut Table<'_>,
+    key: &'static str,
+    source: &Source,
+) -> Option<PathBuf> {
     Some(source.resolve(&table.parsed(key, non_empty)?.value))
 }
 
@@ -54,5 +74,9 @@ pub(super) fn read_http(
     if ca.is_some() && !url.is_https() {
         table.problem(at, "ca", "requires a `url` that starts with https://");
     }
-    Some(WebhookConfig { url, secret_file: secret_file?, ca })
+    Some(WebhookConfig {
+        url,
+        secret_file: secret_file?,
+        ca,
+    })
 }

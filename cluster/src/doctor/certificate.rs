@@ -45,16 +45,26 @@ pub(super) fn gather(security: &Security, files: Option<&TlsFiles>) -> Option<Ce
 /// `expected` is the identity that the node file requires.
 pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
     let duration = |secs: i64| format_millis(secs.unsigned_abs().saturating_mul(1000));
-    let file = cert.file.as_ref().map_or_else(|| "CERT".to_owned(), |file| file.display().to_string());
+    let file = cert
+        .file
+        .as_ref()
+        .map_or_else(|| "CERT".to_owned(), |file| file.display().to_string());
     let issue = |identity: &str| {
         let mut parts = identity.rsplit('/');
-        let (name, role) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let (name, role) = (
+            parts.next().unwrap_or_default(),
+            parts.next().unwrap_or_default(),
+        );
         format!(
             "run `leasehold certs issue --dir CA_DIR --role {role} --name {name}` and install the new \
              files as `cert` and `key`"
         )
     };
-    let renewal = if cert.renews { " and renews automatically" } else { "" };
+    let renewal = if cert.renews {
+        " and renews automatically"
+    } else {
+        ""
+    };
     let mut verdicts = vec![Verdict::Pass(format!(
         "{} expires in {}{renewal}",
         cert.identity,
@@ -62,15 +72,26 @@ pub(super) fn check(cert: &CertInfo, expected: Option<&str>) -> Vec<Verdict> {
     ))];
     if let Some(expected) = expected.filter(|expected| *expected != cert.identity) {
         verdicts.push(finding(
-            format!("{file} is the certificate of {}, but this node is {expected}", cert.identity),
-            format!("correct `name` or `cert` in the node's file; or {}", issue(expected)),
+            format!(
+                "{file} is the certificate of {}, but this node is {expected}",
+                cert.identity
+            ),
+            format!(
+                "correct `name` or `cert` in the node's file; or {}",
+                issue(expected)
+            ),
         ));
     } else if let Some(why) = &cert.refused {
-        verdicts
-            .push(finding(format!("other nodes will reject the certificate: {why}"), issue(&cert.identity)));
+        verdicts.push(finding(
+            format!("other nodes will reject the certificate: {why}"),
+            issue(&cert.identity),
+        ));
     } else {
         verdicts.extend(cert.warnings.iter().map(|warning| {
-            finding(&warning.text, Code::from(warning.code()).remedy().replace("CERT", &file))
+            finding(
+                &warning.text,
+                Code::from(warning.code()).remedy().replace("CERT", &file),
+            )
         }));
     }
     if cert.valid_in_secs > 0 {
@@ -103,8 +124,12 @@ pub(super) fn unusable(error: &TlsError) -> Verdict {
         TlsError::KeyMismatch { .. } => {
             "install a matching certificate and key as `cert` and `key`".to_owned()
         }
-        TlsError::Chain { .. } => "install the CA's ca.pem and crl.pem as `ca` and `crl`".to_owned(),
-        _ => "correct the path under [tls], or copy the file again from the CA's machine".to_owned(),
+        TlsError::Chain { .. } => {
+            "install the CA's ca.pem and crl.pem as `ca` and `crl`".to_owned()
+        }
+        _ => {
+            "correct the path under [tls], or copy the file again from the CA's machine".to_owned()
+        }
     };
     finding(error.to_string(), remedy)
 }
@@ -124,20 +149,49 @@ mod tests {
             ..CertInfo::default()
         };
         assert!(render(check(&good, Some("leasehold://c/store/s"))).starts_with("ok"));
-        assert!(render(check(&good, Some("leasehold://c/store/t"))).contains("--role store --name t`"));
+        assert!(
+            render(check(&good, Some("leasehold://c/store/t"))).contains("--role store --name t`")
+        );
         let warn = |code| vec![Warning::new(code, String::new())];
         for (cert, expected) in [
-            (CertInfo { warnings: warn(WarningCode::CertificateExpiring), ..good.clone() }, "certs renew"),
-            (CertInfo { valid_in_secs: 3600, ..good.clone() }, "not valid for another 1h"),
-            (CertInfo { warnings: warn(WarningCode::CaExpiring), ..good.clone() }, "certs rotate trust"),
-            (CertInfo { missing_crl: true, ..good.clone() }, "has no `crl`"),
+            (
+                CertInfo {
+                    warnings: warn(WarningCode::CertificateExpiring),
+                    ..good.clone()
+                },
+                "certs renew",
+            ),
+            (
+                CertInfo {
+                    valid_in_secs: 3600,
+                    ..good.clone()
+                },
+                "not valid for another 1h",
+            ),
+            (
+                CertInfo {
+                    warnings: warn(WarningCode::CaExpiring),
+                    ..good.clone()
+                },
+                "certs rotate trust",
+            ),
+            (
+                CertInfo {
+                    missing_crl: true,
+                    ..good.clone()
+                },
+                "has no `crl`",
+            ),
         ] {
             let text = render(check(&cert, None));
             assert!(text.contains(expected) && text.contains("remedy"), "{text}");
         }
         let source = ErrorKind::PermissionDenied.into();
-        let closed =
-            TlsError::Read { what: leasehold_proto_grpc::tls::FileKind::Key, path: "key.pem".into(), source };
+        let closed = TlsError::Read {
+            what: leasehold_proto_grpc::tls::FileKind::Key,
+            path: "key.pem".into(),
+            source,
+        };
         assert!(matches!(unusable(&closed), Verdict::Unchecked(_)));
     }
 }

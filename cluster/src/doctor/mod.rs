@@ -46,7 +46,9 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
     }
     let mut files = command.files.clone();
     if files.is_empty() {
-        files = ["store.toml", "frontend.toml"].map(|name| Path::new(PACKAGE_DIR).join(name)).into();
+        files = ["store.toml", "frontend.toml"]
+            .map(|name| Path::new(PACKAGE_DIR).join(name))
+            .into();
         files.retain(|file| file.exists());
     }
     let (runtime, mut report) = (runtime()?, Report::default());
@@ -54,29 +56,37 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
         runtime.block_on(node::check(file, &mut report));
     }
     let cluster_error = match command.store.access() {
-        Ok(access) => runtime.block_on(cluster::examine(&access, &mut report)).err(),
+        Ok(access) => runtime
+            .block_on(cluster::examine(&access, &mut report))
+            .err(),
         Err(failure) if files.is_empty() => return Err(failure),
         Err(failure) => {
             let why = format!("the cluster checks need a profile: {failure}");
             report.add("cluster", Check::Reach, vec![Verdict::Unchecked(why)]);
             // Most node machines have no profile, so fail only if one was specified.
-            let is_specified =
-                !matches!(command.store.source(), Ok(ProfileSource::Options(store)) if store.is_empty());
+            let is_specified = !matches!(command.store.source(), Ok(ProfileSource::Options(store)) if store.is_empty());
             is_specified.then_some(failure)
         }
     };
     output::print(command.output.render(&report, Report::text)?)?;
-    if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) = command.store.source() {
+    if let Ok(source @ (ProfileSource::File(_) | ProfileSource::Context(_))) =
+        command.store.source()
+    {
         let advice = if report.findings.is_empty() {
             ""
         } else {
             " Run the suggested commands against the same cluster."
         };
-        output::eprint(format_args!("Checked the cluster selected by {source}.{advice}"));
+        output::eprint(format_args!(
+            "Checked the cluster selected by {source}.{advice}"
+        ));
     }
     match (cluster_error, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),
-        (None, count) => Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {count}"))),
+        (None, count) => Err(Failure::new(
+            ExitKind::NeedsAttention,
+            format!("problems found: {count}"),
+        )),
     }
 }

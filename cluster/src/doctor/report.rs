@@ -24,7 +24,10 @@ pub(super) enum Verdict {
 }
 
 pub(super) fn finding(problem: impl Into<String>, remedy: impl Into<String>) -> Verdict {
-    Verdict::Finding { problem: problem.into(), remedy: remedy.into() }
+    Verdict::Finding {
+        problem: problem.into(),
+        remedy: remedy.into(),
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -46,13 +49,18 @@ pub(super) enum Finding {
 impl Finding {
     fn heading(&self) -> String {
         let (Self::Local { subject, check, .. }
-        | Self::Health { subject, found: health::Finding { check, .. } }) = self;
+        | Self::Health {
+            subject,
+            found: health::Finding { check, .. },
+        }) = self;
         format!("{subject}, {}", name(*check))
     }
 
     fn text(&self) -> String {
         let body = match self {
-            Self::Local { problem, remedy, .. } => {
+            Self::Local {
+                problem, remedy, ..
+            } => {
                 format!("{}\n  remedy: {}", indented(problem), indented(remedy))
             }
             Self::Health { found, .. } => found.text(),
@@ -82,16 +90,29 @@ pub(super) struct Report {
 impl Report {
     /// Adds all verdicts of one check. The subject is a node's name, `profile` or `cluster`.
     pub(super) fn add(&mut self, subject: &str, check: Check, verdicts: Vec<Verdict>) {
-        let all_passed = verdicts.iter().all(|verdict| matches!(verdict, Verdict::Pass(_)));
+        let all_passed = verdicts
+            .iter()
+            .all(|verdict| matches!(verdict, Verdict::Pass(_)));
         for verdict in verdicts {
             let subject = subject.to_owned();
             match verdict {
-                Verdict::Pass(detail) if all_passed => self.ok.push(Note { subject, check, detail }),
+                Verdict::Pass(detail) if all_passed => self.ok.push(Note {
+                    subject,
+                    check,
+                    detail,
+                }),
                 Verdict::Pass(_) => {}
-                Verdict::Unchecked(detail) => self.unchecked.push(Note { subject, check, detail }),
-                Verdict::Finding { problem, remedy } => {
-                    self.findings.push(Finding::Local { subject, check, problem, remedy })
-                }
+                Verdict::Unchecked(detail) => self.unchecked.push(Note {
+                    subject,
+                    check,
+                    detail,
+                }),
+                Verdict::Finding { problem, remedy } => self.findings.push(Finding::Local {
+                    subject,
+                    check,
+                    problem,
+                    remedy,
+                }),
                 Verdict::Health(found) if found.needs_action() => {
                     self.findings.push(Finding::Health { subject, found })
                 }
@@ -102,8 +123,13 @@ impl Report {
 
     /// A line for each check, followed by the findings.
     pub(super) fn text(&self) -> String {
-        let width =
-            self.ok.iter().chain(&self.unchecked).map(|note| note.subject.chars().count()).max().unwrap_or(0);
+        let width = self
+            .ok
+            .iter()
+            .chain(&self.unchecked)
+            .map(|note| note.subject.chars().count())
+            .max()
+            .unwrap_or(0);
         let mut lines = Vec::new();
         for (label, notes) in [("ok", &self.ok), ("not checked", &self.unchecked)] {
             for notes in notes.chunk_by(|a, b| (&a.subject, a.check) == (&b.subject, b.check)) {
@@ -116,16 +142,24 @@ impl Report {
             }
         }
         let texts = |findings: &[Finding]| {
-            let alike =
-                findings.chunk_by(|a, b| matches!(a, Finding::Local { .. }) && a.heading() == b.heading());
+            let alike = findings
+                .chunk_by(|a, b| matches!(a, Finding::Local { .. }) && a.heading() == b.heading());
             Vec::from_iter(alike.map(|findings| abridged(findings, Finding::text).join("\n")))
         };
         let all_clear = match self.unchecked.len() {
             0 => "no problems found".to_owned(),
-            count => format!("incomplete: the checks that ran passed, but {count} could not be run"),
+            count => {
+                format!("incomplete: the checks that ran passed, but {count} could not be run")
+            }
         };
-        let findings = health::sections(&texts(&self.information), &texts(&self.findings), &all_clear);
-        format!("{}\n\n{findings}", lines.join("\n")).trim_start().to_owned()
+        let findings = health::sections(
+            &texts(&self.information),
+            &texts(&self.findings),
+            &all_clear,
+        );
+        format!("{}\n\n{findings}", lines.join("\n"))
+            .trim_start()
+            .to_owned()
     }
 }
 
@@ -134,8 +168,14 @@ fn name(check: Check) -> String {
 }
 
 fn abridged<T>(results: &[T], text: impl Fn(&T) -> String) -> Vec<String> {
-    let more = (results.len() > RESULTS_SHOWN).then(|| format!("and {} more", results.len() - RESULTS_SHOWN));
-    results.iter().take(RESULTS_SHOWN).map(text).chain(more).collect()
+    let more = (results.len() > RESULTS_SHOWN)
+        .then(|| format!("and {} more", results.len() - RESULTS_SHOWN));
+    results
+        .iter()
+        .take(RESULTS_SHOWN)
+        .map(text)
+        .chain(more)
+        .collect()
 }
 
 /// Escapes and indents text from other processes, so that it cannot forge a line of the report.
@@ -157,14 +197,19 @@ mod tests {
 
     #[test]
     fn hundreds_of_results_of_one_check_are_abridged() {
-        assert!(render(vec![Verdict::Pass("up".to_owned()); 200]).contains("up; up; and 196 more\n"));
+        assert!(
+            render(vec![Verdict::Pass("up".to_owned()); 200]).contains("up; up; and 196 more\n")
+        );
         assert!(render(vec![finding("down", "b"); 200]).ends_with("remedy: b\nand 196 more"));
     }
 
     #[test]
     fn check_is_ok_only_if_every_part_passed() {
         let pass = || Verdict::Pass("fine".to_owned());
-        assert_eq!(render(vec![pass()]), "ok           x  file          fine\n\nno problems found");
+        assert_eq!(
+            render(vec![pass()]),
+            "ok           x  file          fine\n\nno problems found"
+        );
         assert_eq!(
             render(vec![pass(), Verdict::Unchecked("why".to_owned())]),
             "not checked  x  file          why\n\nincomplete: the checks that ran passed, but 1 could not be run"

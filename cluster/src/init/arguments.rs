@@ -75,6 +75,7 @@ pub(crate) struct InitCommand {
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     let (address, length) = text.trim().split_once('/').unwrap_or_default();
     let prefix = address.parse::<Ipv6Addr>().ok().zip(length.parse().ok());
-    let prefix = prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
+    let prefix =
+        prefix.and_then(|(address, length)| Prefix::containing(address.to_bits(), length).ok());
     prefix.ok_or_else(|| format!("`{text}` is not an IPv6 prefix; use the form 2001:db8:1::/64"))
 }

@@ -43,7 +43,10 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
     write_checked(&dir.join("network.toml"), &network_toml(site))?;
     create_private_dir(&dir.join("authority"))?;
     let ca = CertificateAuthority::create(&dir.join("authority"), &site.cluster)?;
-    let member = |node: &Node| StoreMember { name: node.name.clone(), address: site.address_of(node) };
+    let member = |node: &Node| StoreMember {
+        name: node.name.clone(),
+        address: site.address_of(node),
+    };
     let stores: Vec<StoreMember> = site.stores.iter().map(member).collect();
     let texts = NodeFiles {
         cluster: &site.cluster,
@@ -64,30 +67,56 @@ pub(super) fn write(site: &Site, dir: &Path, packaged: bool) -> Result<(), Failu
                 add_host_names(&mut hosts, &own_host_names(&address));
             }
         }
-        write_certificate(&ca, signer.as_deref(), &dir.join(role.as_str()), role, name, &hosts)?;
+        write_certificate(
+            &ca,
+            signer.as_deref(),
+            &dir.join(role.as_str()),
+            role,
+            name,
+            &hosts,
+        )?;
         write_checked(&dir.join(format!("{role}.toml")), &text)
     };
     let write_node = |node: &Node, role: Role, text: String| -> Result<(), Failure> {
-        let dir = node.host.as_ref().map_or(dir.to_owned(), |host| dir.join("machines").join(host));
+        let dir = node
+            .host
+            .as_ref()
+            .map_or(dir.to_owned(), |host| dir.join("machines").join(host));
         if !dir.join("viewer.toml").exists() {
-            let viewer =
-                Identity::new(ca.cluster(), role, node.name.as_str()).map_err(Failure::usage)?.viewer();
-            write_role(&dir, Role::Viewer, viewer.name(), texts.profile(Role::Viewer))?;
+            let viewer = Identity::new(ca.cluster(), role, node.name.as_str())
+                .map_err(Failure::usage)?
+                .viewer();
+            write_role(
+                &dir,
+                Role::Viewer,
+                viewer.name(),
+                texts.profile(Role::Viewer),
+            )?;
         }
         write_role(&dir, role, &node.name, text)
     };
     for node in &site.stores {
-        write_node(node, Role::Store, texts.store(&node.name, &site.address_of(node)))?;
+        write_node(
+            node,
+            Role::Store,
+            texts.store(&node.name, &site.address_of(node)),
+        )?;
     }
     let attached = site.interface.clone().map(|name| (name, "lan".to_owned()));
     for node in &site.frontends {
         write_node(
             node,
             Role::Frontend,
-            texts.frontend(&node.name, attached.as_slice(), site.relay_interface.as_deref()),
+            texts.frontend(
+                &node.name,
+                attached.as_slice(),
+                site.relay_interface.as_deref(),
+            ),
         )?;
     }
-    FirstStart::of(&dir.join("admin.toml")).create().map_err(|error| write_error(dir, &error))?;
+    FirstStart::of(&dir.join("admin.toml"))
+        .create()
+        .map_err(|error| write_error(dir, &error))?;
     write_role(dir, Role::Admin, "admin", texts.profile(Role::Admin))
 }
 
@@ -101,7 +130,14 @@ fn write_certificate(
 ) -> Result<(), Failure> {
     create_private_dir(cert_dir)?;
     let issued = ca
-        .issue_for_hosts(role, name, hosts, Validity::days(DEFAULT_DAYS)?, cert_dir, signer.is_some())?
+        .issue_for_hosts(
+            role,
+            name,
+            hosts,
+            Validity::days(DEFAULT_DAYS)?,
+            cert_dir,
+            signer.is_some(),
+        )?
         .files;
     let install = || -> std::io::Result<()> {
         fs::rename(&issued.cert, cert_dir.join("cert.pem"))?;
@@ -119,12 +155,17 @@ fn write_certificate(
 }
 
 fn write_checked(path: &Path, text: &str) -> Result<(), Failure> {
-    let written = fs::File::create(path)
-        .and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    let written = fs::File::create(path).and_then(|mut file| {
+        file.write_all(text.as_bytes())
+            .and_then(|()| file.sync_all())
+    });
     written.map_err(|error| write_error(path, &error))?;
     AnyConfig::load(path).map(drop).map_err(|errors| {
-        let lines: Vec<String> =
-            errors.0.iter().map(|error| format!("  {}: {}", error.field, error.message)).collect();
+        let lines: Vec<String> = errors
+            .0
+            .iter()
+            .map(|error| format!("  {}: {}", error.field, error.message))
+            .collect();
         let file = path.file_name().unwrap_or_default().display();
         Failure::usage(format!(
             "no files were written because {file} would have errors:\n{}",
@@ -139,9 +180,15 @@ fn list(items: impl Iterator<Item = String>) -> toml::Value {
 
 fn network_toml(site: &Site) -> String {
     let mut text = "# After editing this file, run: leasehold network apply FILE\n".to_owned();
-    text += &format!("\nfrontends = {}\n", list(site.frontends.iter().map(|node| node.name.clone())));
+    text += &format!(
+        "\nfrontends = {}\n",
+        list(site.frontends.iter().map(|node| node.name.clone()))
+    );
     if !site.dns.is_empty() {
-        text += &format!("\n[options]\ndns_servers = {}\n", list(site.dns.iter().map(ToString::to_string)));
+        text += &format!(
+            "\n[options]\ndns_servers = {}\n",
+            list(site.dns.iter().map(ToString::to_string))
+        );
     }
     let prefix = site.prefix;
     text += &format!("\n[[link]]\nname = \"lan\"\nprefixes = [\"{prefix}\"]\n");

@@ -40,11 +40,19 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     }
     write(&site, &dir)?;
     output::print(site.summary(&dir))?;
-    if command.start { start::start(&dir) } else { output::print(site.next_steps(&dir)) }
+    if command.start {
+        start::start(&dir)
+    } else {
+        output::print(site.next_steps(&dir))
+    }
 }
 
 fn ensure_unused(dir: &Path) -> Result<(), Failure> {
-    match files::TOP_LEVEL.iter().map(|name| dir.join(name)).find(|path| path.symlink_metadata().is_ok()) {
+    match files::TOP_LEVEL
+        .iter()
+        .map(|name| dir.join(name))
+        .find(|path| path.symlink_metadata().is_ok())
+    {
         Some(path) => Err(Failure::other(format!(
             "{} already exists and will not be overwritten; edit the existing site's files, or choose \
                  another directory with --dir",
@@ -58,12 +66,21 @@ fn ensure_unused(dir: &Path) -> Result<(), Failure> {
 fn write(site: &Site, dir: &Path) -> Result<(), Failure> {
     let failed = |error: std::io::Error| write_error(dir, &error);
     fs::create_dir_all(dir).map_err(failed)?;
-    let staging = tempfile::Builder::new().prefix(".init-").tempdir_in(dir).map_err(failed)?;
+    let staging = tempfile::Builder::new()
+        .prefix(".init-")
+        .tempdir_in(dir)
+        .map_err(failed)?;
     // A single-machine site outside the package directory is a trial, and keeps its data in its own directory.
-    let is_packaged = dir == Path::new(PACKAGE_DIR) || site.stores.iter().any(|node| node.host.is_some());
+    let is_packaged =
+        dir == Path::new(PACKAGE_DIR) || site.stores.iter().any(|node| node.host.is_some());
     files::write(site, staging.path(), is_packaged)?;
-    for name in files::TOP_LEVEL.iter().filter(|name| staging.path().join(name).exists()) {
+    for name in files::TOP_LEVEL
+        .iter()
+        .filter(|name| staging.path().join(name).exists())
+    {
         fs::rename(staging.path().join(name), dir.join(name)).map_err(failed)?;
     }
-    fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed)
+    fs::File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .map_err(failed)
 }

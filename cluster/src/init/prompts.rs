@@ -28,18 +28,28 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<T, Failure> {
         for _ in 0..ATTEMPTS_MAX {
-            let hint = if default.is_empty() { String::new() } else { format!(" [{default}]") };
+            let hint = if default.is_empty() {
+                String::new()
+            } else {
+                format!(" [{default}]")
+            };
             let _ = write!(self.out, "{question}{hint}: ").and_then(|()| self.out.flush());
             let mut answer = String::new();
             if !self.input.read_line(&mut answer).is_ok_and(|len| len > 0) {
                 break;
             }
-            match parse(Some(answer.trim()).filter(|answer| !answer.is_empty()).unwrap_or(default)) {
+            match parse(
+                Some(answer.trim())
+                    .filter(|answer| !answer.is_empty())
+                    .unwrap_or(default),
+            ) {
                 Ok(answer) => return Ok(answer),
                 Err(reason) => drop(writeln!(self.out, "  {}", output::brief(&reason))),
             }
         }
-        Err(Failure::usage("\nNo files were written. Run `leasehold init --help` to list the options."))
+        Err(Failure::usage(
+            "\nNo files were written. Run `leasehold init --help` to list the options.",
+        ))
     }
 
     /// Prompts for a list. `none` means an empty list.
@@ -51,13 +61,19 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Vec<T>, Failure> {
         self.prompt(question, default, |answer| {
-            let words = answer.split([',', ' ']).filter(|word| !["", "none"].contains(word));
+            let words = answer
+                .split([',', ' '])
+                .filter(|word| !["", "none"].contains(word));
             let all: Vec<T> = words.map(&parse).collect::<Result<_, _>>()?;
             if counts.is_empty() || counts.contains(&all.len()) {
                 Ok(all)
             } else {
                 let allowed: Vec<String> = counts.iter().map(ToString::to_string).collect();
-                Err(format!("wrong number of values: got {}, expected {}", all.len(), allowed.join(" or ")))
+                Err(format!(
+                    "wrong number of values: got {}, expected {}",
+                    all.len(),
+                    allowed.join(" or ")
+                ))
             }
         })
     }
@@ -66,9 +82,17 @@ impl<W: Write, R: BufRead> Prompter<'_, W, R> {
 /// Returns the name and prefix of each local interface that has a routable IPv6 address.
 fn interfaces() -> Vec<(String, String)> {
     let with_prefix = |(name, address, length): (String, Ipv6Addr, u32)| {
-        Some((name, Prefix::containing(address.to_bits(), length).ok()?.to_string()))
+        Some((
+            name,
+            Prefix::containing(address.to_bits(), length)
+                .ok()?
+                .to_string(),
+        ))
     };
-    local_addresses().into_iter().filter_map(with_prefix).collect()
+    local_addresses()
+        .into_iter()
+        .filter_map(with_prefix)
+        .collect()
 }
 
 pub(super) fn prompt(
@@ -78,18 +102,25 @@ pub(super) fn prompt(
 ) -> Result<(), Failure> {
     let mut prompter = Prompter { out, input };
     if command.store.is_empty() && command.address.is_none() && !command.start {
-        let question = "Store node hostnames (three or five, or none to run everything on this machine)";
+        let question =
+            "Store node hostnames (three or five, or none to run everything on this machine)";
         command.store = prompter.prompt_list(question, "none", &[0, 1, 3, 5], parse_host)?;
     }
     if command.frontend.is_empty() && !command.store.is_empty() {
         let first = command.store[..command.store.len().min(2)].join(" ");
-        command.frontend =
-            prompter.prompt_list("Frontend hostnames", &first, &(1..=26).collect::<Vec<_>>(), parse_host)?;
+        command.frontend = prompter.prompt_list(
+            "Frontend hostnames",
+            &first,
+            &(1..=26).collect::<Vec<_>>(),
+            parse_host,
+        )?;
     }
     let local_interfaces = interfaces();
     let name = |word: &str| {
         if word.contains('/') || word.parse::<Ipv6Addr>().is_ok() {
-            Err(format!("`{word}` is not an interface name; enter a name such as eth0"))
+            Err(format!(
+                "`{word}` is not an interface name; enter a name such as eth0"
+            ))
         } else {
             Ok(word.to_owned())
         }
@@ -97,24 +128,39 @@ pub(super) fn prompt(
     if command.interface.is_none() {
         let first = local_interfaces.first().map_or("none", |(name, _)| name);
         command.interface = prompter
-            .prompt_list("Frontend interface on the client link, or none", first, &[0, 1], name)?
+            .prompt_list(
+                "Frontend interface on the client link, or none",
+                first,
+                &[0, 1],
+                name,
+            )?
             .pop();
     }
     if command.relay_interface.is_none() {
-        command.relay_interface =
-            prompter.prompt_list("Frontend interface for relayed messages", "none", &[0, 1], name)?.pop();
+        command.relay_interface = prompter
+            .prompt_list(
+                "Frontend interface for relayed messages",
+                "none",
+                &[0, 1],
+                name,
+            )?
+            .pop();
     }
     let default_prefix = local_interfaces
         .iter()
         .find(|(name, _)| Some(name) == command.interface.as_ref())
         .map_or("", |(_, prefix)| prefix);
-    command.prefix = Some(prompter.prompt("IPv6 prefix of the client link", default_prefix, parse_prefix)?);
+    command.prefix = Some(prompter.prompt(
+        "IPv6 prefix of the client link",
+        default_prefix,
+        parse_prefix,
+    )?);
     if command.delegate.is_none() {
         let length = command.delegated_length.unwrap_or(56);
         let wide_enough = |word: &str| match parse_prefix(word)? {
-            prefix if prefix.len_bits() > length => {
-                Err(format!("{prefix} is too small to contain a /{length}; enter a shorter prefix"))
-            }
+            prefix if prefix.len_bits() > length => Err(format!(
+                "{prefix} is too small to contain a /{length}; enter a shorter prefix"
+            )),
             prefix => Ok(prefix),
         };
         command.delegate = prompter
@@ -127,17 +173,28 @@ pub(super) fn prompt(
             .pop();
     }
     if command.dns.is_empty() {
-        let address =
-            |word: &str| word.parse::<Ipv6Addr>().map_err(|_| format!("`{word}` is not an IPv6 address"));
+        let address = |word: &str| {
+            word.parse::<Ipv6Addr>()
+                .map_err(|_| format!("`{word}` is not an IPv6 address"))
+        };
         command.dns = prompter.prompt_list("DNS servers for clients", "none", &[], address)?;
     }
     if command.store.is_empty() && command.address.is_none() {
         let question = "Hostname or address of this machine, if other machines will join it";
-        command.address = prompter.prompt_list(question, "none", &[0, 1], parse_address)?.pop();
+        command.address = prompter
+            .prompt_list(question, "none", &[0, 1], parse_address)?
+            .pop();
     }
-    if command.store.is_empty() && command.dir.is_none() && !command.start && require_systemd().is_ok() {
-        command.start =
-            output::confirm("Start the services and serve clients now?", prompter.out, prompter.input);
+    if command.store.is_empty()
+        && command.dir.is_none()
+        && !command.start
+        && require_systemd().is_ok()
+    {
+        command.start = output::confirm(
+            "Start the services and serve clients now?",
+            prompter.out,
+            prompter.input,
+        );
     }
     Ok(())
 }

@@ -44,15 +44,34 @@ impl Node {
     /// The host, in brackets if it is an IPv6 address.
     fn bracketed(&self) -> String {
         let host = self.host.as_deref().unwrap_or("::1");
-        if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
+        if host.contains(':') {
+            format!("[{host}]")
+        } else {
+            host.to_owned()
+        }
     }
 }
 
-fn nodes(hosts: &[String], option: &str, name: impl Fn(usize) -> String) -> Result<Vec<Node>, String> {
-    if let Some((_, duplicate)) = hosts.iter().enumerate().find(|(at, host)| hosts[..*at].contains(host)) {
-        return Err(format!("{option} lists {duplicate} twice; each node needs a separate machine"));
+fn nodes(
+    hosts: &[String],
+    option: &str,
+    name: impl Fn(usize) -> String,
+) -> Result<Vec<Node>, String> {
+    if let Some((_, duplicate)) = hosts
+        .iter()
+        .enumerate()
+        .find(|(at, host)| hosts[..*at].contains(host))
+    {
+        return Err(format!(
+            "{option} lists {duplicate} twice; each node needs a separate machine"
+        ));
     }
-    Ok((0..hosts.len().max(1)).map(|at| Node { name: name(at), host: hosts.get(at).cloned() }).collect())
+    Ok((0..hosts.len().max(1))
+        .map(|at| Node {
+            name: name(at),
+            host: hosts.get(at).cloned(),
+        })
+        .collect())
 }
 
 impl Site {
@@ -76,11 +95,15 @@ impl Site {
         Ok(Self {
             cluster: command.cluster.clone().unwrap_or_else(|| "site".to_owned()),
             stores: nodes(&command.store, "--store", |at| format!("store-{}", at + 1))?,
-            frontends: nodes(&command.frontend, "--frontend", |at| format!("fe-{}", letter(at)))?,
+            frontends: nodes(&command.frontend, "--frontend", |at| {
+                format!("fe-{}", letter(at))
+            })?,
             prefix,
             interface: command.interface.clone(),
             relay_interface: command.relay_interface.clone(),
-            delegated: command.delegate.map(|prefix| (prefix, command.delegated_length.unwrap_or(56))),
+            delegated: command
+                .delegate
+                .map(|prefix| (prefix, command.delegated_length.unwrap_or(56))),
             dns: command.dns.clone(),
             metrics: command.metrics.unwrap_or(Ipv6Addr::LOCALHOST.into()),
             http: command.http.unwrap_or_default(),
@@ -91,15 +114,23 @@ impl Site {
 
     /// A store node's `host:port`.
     pub(super) fn address_of(&self, node: &Node) -> String {
-        self.address.clone().unwrap_or_else(|| format!("{}:{STORE_PORT}", node.bracketed()))
+        self.address
+            .clone()
+            .unwrap_or_else(|| format!("{}:{STORE_PORT}", node.bracketed()))
     }
 
     /// Returns one node for each distinct machine, with the services that the machine runs.
     fn machines(&self) -> Vec<(&Node, Vec<&'static str>)> {
-        let mut machines: Vec<(&Node, Vec<_>)> =
-            self.stores.iter().map(|node| (node, vec!["store"])).collect();
+        let mut machines: Vec<(&Node, Vec<_>)> = self
+            .stores
+            .iter()
+            .map(|node| (node, vec!["store"]))
+            .collect();
         for node in &self.frontends {
-            match machines.iter_mut().find(|(other, _)| other.host == node.host) {
+            match machines
+                .iter_mut()
+                .find(|(other, _)| other.host == node.host)
+            {
                 Some((_, services)) => services.push("frontend"),
                 None => machines.push((node, vec!["frontend"])),
             }
@@ -110,7 +141,9 @@ impl Site {
     pub(super) fn summary(&self, dir: &Path) -> String {
         let names = |nodes: &[Node]| {
             let name = |node: &Node| {
-                node.host.as_ref().map_or(node.name.clone(), |host| format!("{} on {host}", node.name))
+                node.host
+                    .as_ref()
+                    .map_or(node.name.clone(), |host| format!("{} on {host}", node.name))
             };
             nodes.iter().map(name).collect::<Vec<_>>().join(", ")
         };
@@ -147,7 +180,10 @@ impl Site {
         let dir = shell_quote(&dir.display().to_string());
         let mut lines = vec!["\nNext:".to_owned()];
         for (node, services) in self.machines() {
-            let units: Vec<String> = services.iter().map(|service| format!("leasehold-{service}")).collect();
+            let units: Vec<String> = services
+                .iter()
+                .map(|service| format!("leasehold-{service}"))
+                .collect();
             let start = format!("systemctl enable --now {}", units.join(" "));
             match &node.host {
                 Some(host) => {
@@ -157,7 +193,9 @@ impl Site {
                 }
                 None if is_packaged => lines.push(format!("  {start}")),
                 None => lines.extend(
-                    services.iter().map(|service| format!("  leasehold {service} -c {dir}/{service}.toml &")),
+                    services
+                        .iter()
+                        .map(|service| format!("  leasehold {service} -c {dir}/{service}.toml &")),
                 ),
             }
         }

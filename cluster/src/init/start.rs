@@ -15,12 +15,17 @@ use crate::setup::services::{self, UNITS};
 
 pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let network = dir.join("network.toml");
-    let apply =
-        format!("leasehold -c {} network apply {}", dir.join("admin.toml").display(), network.display());
+    let apply = format!(
+        "leasehold -c {} network apply {}",
+        dir.join("admin.toml").display(),
+        network.display()
+    );
     let failed = |what: &str| {
         let logs = format!("check `journalctl -u {} -u {}`", UNITS[0], UNITS[1]);
         let then = format!("After fixing the problem, run `{apply}`");
-        Failure::other(format!("the files were written, but {what}; {logs}. {then}"))
+        Failure::other(format!(
+            "the files were written, but {what}; {logs}. {then}"
+        ))
     };
     if !services::enable(&UNITS) {
         return Err(failed("the services failed to start"));
@@ -31,13 +36,18 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
         .map_err(|error| failed(&format!("bootstrapping failed: {}", error.message)))?;
     let wait_for = |what, is_ready: fn(&v1::StatusAnswer) -> bool| {
         let status = services::wait_for(async || {
-            let request =
-                access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await);
+            let request = access
+                .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await);
             request.await.ok().filter(is_ready)
         });
         status.ok_or_else(|| failed(what))
     };
-    if wait_for("the store node is not responding", |status| status.incarnation > 0)?.network_version > 0 {
+    if wait_for("the store node is not responding", |status| {
+        status.incarnation > 0
+    })?
+    .network_version
+        > 0
+    {
         return Err(Failure::other(format!(
             "the services are running, but the store still contains an earlier site's data and network \
                  configuration; to replace that configuration, run `{apply}`"
@@ -53,7 +63,9 @@ pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     if !applied.is_ok_and(|status| status.success()) {
         return Err(failed("the network configuration could not be applied"));
     }
-    wait_for("the frontend did not come up", |status| status.relationships.iter().all(|r| r.primary_live))?;
+    wait_for("the frontend did not come up", |status| {
+        status.relationships.iter().all(|r| r.primary_live)
+    })?;
     output::print(
         "Both services are running. Check them with `leasehold status`, and list leases with \
          `leasehold leases`.",

@@ -15,7 +15,9 @@ struct Cli {
 }
 
 fn init(dir: &Path, line: &str) -> Result<(), Failure> {
-    let args = ["init", "--dir", dir.to_str().unwrap()].into_iter().chain(line.split(' '));
+    let args = ["init", "--dir", dir.to_str().unwrap()]
+        .into_iter()
+        .chain(line.split(' '));
     run(Cli::try_parse_from(args).map_err(Failure::usage)?.init)
 }
 
@@ -35,28 +37,64 @@ fn each_machine_gets_files_without_a_warning_and_only_its_own_keys() {
     for file in files {
         let checked = AnyConfig::check(&dir.path().join(format!("{file}.toml"))).unwrap();
         let warnings = leasehold_config::lines(&checked.warnings);
-        assert!(warnings.lines().all(|line| line.contains("matches no interface")), "{file}: {warnings}");
+        assert!(
+            warnings
+                .lines()
+                .all(|line| line.contains("matches no interface")),
+            "{file}: {warnings}"
+        );
     }
     assert_eq!(
-        fs::read_dir(dir.path().join("machines/d.example")).unwrap().count(),
+        fs::read_dir(dir.path().join("machines/d.example"))
+            .unwrap()
+            .count(),
         4,
         "a file and a directory each for the frontend and the viewer"
     );
-    let mode = |path: &str| fs::metadata(dir.path().join(path)).unwrap().permissions().mode() & 0o777;
-    assert_eq!([mode("authority"), mode("machines"), mode("admin/key.pem")], [0o700, 0o700, 0o600]);
-    assert!(init(dir.path(), line).unwrap_err().message.contains("will not be overwritten"));
+    let mode = |path: &str| {
+        fs::metadata(dir.path().join(path))
+            .unwrap()
+            .permissions()
+            .mode()
+            & 0o777
+    };
+    assert_eq!(
+        [mode("authority"), mode("machines"), mode("admin/key.pem")],
+        [0o700, 0o700, 0o600]
+    );
+    assert!(
+        init(dir.path(), line)
+            .unwrap_err()
+            .message
+            .contains("will not be overwritten")
+    );
 }
 
 #[test]
 fn invalid_settings_leave_no_files() {
     let dir = tempfile::tempdir().unwrap();
     for (line, expected) in [
-        ("--prefix 2001:db8::/64 --delegate 2001:db8::/32", "network.toml would have errors"),
-        ("--prefix 2001:db8::/64 --interface a/b", "not a valid interface name"),
+        (
+            "--prefix 2001:db8::/64 --delegate 2001:db8::/32",
+            "network.toml would have errors",
+        ),
+        (
+            "--prefix 2001:db8::/64 --interface a/b",
+            "not a valid interface name",
+        ),
         ("--prefix 2001:db8::/64 --cluster My\"Site", "cluster name"),
-        ("--prefix 2001:db8::/64 --store a,b --frontend a", "specify three or five"),
-        ("--prefix 2001:db8::/64 --store a,b,A --frontend a", "lists a twice"),
-        ("--prefix 2001:db8::/64 --store .. --frontend a", "invalid host"),
+        (
+            "--prefix 2001:db8::/64 --store a,b --frontend a",
+            "specify three or five",
+        ),
+        (
+            "--prefix 2001:db8::/64 --store a,b,A --frontend a",
+            "lists a twice",
+        ),
+        (
+            "--prefix 2001:db8::/64 --store .. --frontend a",
+            "invalid host",
+        ),
         ("--prefix 10.0.0.0/8", "not an IPv6 prefix"),
     ] {
         let message = init(dir.path(), line).unwrap_err().message;
@@ -68,12 +106,17 @@ fn invalid_settings_leave_no_files() {
 #[test]
 fn prompts_again_after_invalid_input() {
     let (mut command, mut transcript) = (InitCommand::default(), Vec::new());
-    let answers =
-        "a b\na, b, c\n\n2001:db8::/64\neth7\n\n2001:db8::\n2001:db8::/64\n2001:db8:f::/60\n\n2001:db8::53\n";
+    let answers = "a b\na, b, c\n\n2001:db8::/64\neth7\n\n2001:db8::\n2001:db8::/64\n2001:db8:f::/60\n\n2001:db8::53\n";
     prompts::prompt(&mut command, &mut transcript, &mut answers.as_bytes()).unwrap();
     let site = Site::from_command(&command).unwrap();
-    assert_eq!((site.stores.len(), site.frontends.len(), site.dns.len()), (3, 2, 1));
-    assert_eq!((site.interface.as_deref(), site.relay_interface), (Some("eth7"), None));
+    assert_eq!(
+        (site.stores.len(), site.frontends.len(), site.dns.len()),
+        (3, 2, 1)
+    );
+    assert_eq!(
+        (site.interface.as_deref(), site.relay_interface),
+        (Some("eth7"), None)
+    );
     let transcript = String::from_utf8(transcript).unwrap();
     for expected in [
         "/64` is not an interface name",
@@ -82,5 +125,12 @@ fn prompts_again_after_invalid_input() {
     ] {
         assert!(transcript.contains(expected), "{transcript}");
     }
-    assert!(prompts::prompt(&mut InitCommand::default(), &mut Vec::new(), &mut &b"\n"[..]).is_err());
+    assert!(
+        prompts::prompt(
+            &mut InitCommand::default(),
+            &mut Vec::new(),
+            &mut &b"\n"[..]
+        )
+        .is_err()
+    );
 }

@@ -18,7 +18,9 @@ const TOKEN_LEN_MAX: u64 = 16 << 10;
 
 /// Arguments of `leasehold join`.
 #[derive(Args, Debug)]
-#[command(after_help = "The key is generated on this machine. If the command is interrupted, run it again.")]
+#[command(
+    after_help = "The key is generated on this machine. If the command is interrupted, run it again."
+)]
 pub(crate) struct JoinCommand {
     /// Token from `leasehold token create`, a file that contains it, or `-` for standard input.
     token: String,
@@ -64,15 +66,25 @@ impl JoinCommand {
             (text, Err(_)) if !text.contains(['/', '.']) => Ok(text.to_owned()),
             (_, file) => file.and_then(first_line),
         };
-        let text = text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
-        let token: Token = text.trim_start_matches('\u{feff}').parse().map_err(Failure::usage)?;
+        let text =
+            text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
+        let token: Token = text
+            .trim_start_matches('\u{feff}')
+            .parse()
+            .map_err(Failure::usage)?;
         let role = token.role;
         let unsuitable = [
             ("--role", self.role.is_some_and(|wanted| wanted != role)),
             ("--address", self.address.is_some() && role != Role::Store),
             ("--http", self.http.is_some() && role != Role::Store),
-            ("--interface", !self.interface.is_empty() && role != Role::Frontend),
-            ("--relay-interface", self.relay_interface.is_some() && role != Role::Frontend),
+            (
+                "--interface",
+                !self.interface.is_empty() && role != Role::Frontend,
+            ),
+            (
+                "--relay-interface",
+                self.relay_interface.is_some() && role != Role::Frontend,
+            ),
             ("--metrics", self.metrics.is_some() && !role.is_node()),
             ("--start", self.start && !role.is_node()),
         ];
@@ -87,5 +99,7 @@ impl JoinCommand {
 
 fn first_line(input: impl Read) -> io::Result<String> {
     let mut line = String::new();
-    BufReader::new(input.take(TOKEN_LEN_MAX)).read_line(&mut line).map(|_| line)
+    BufReader::new(input.take(TOKEN_LEN_MAX))
+        .read_line(&mut line)
+        .map(|_| line)
 }

@@ -33,9 +33,17 @@ pub(super) struct Destination<'t> {
 impl<'t> Destination<'t> {
     pub(super) fn open(dir: PathBuf, token: &'t Token) -> Result<Self, Failure> {
         let lock = fs::create_dir_all(&dir).and_then(|()| File::open(&dir));
-        let lock = lock.and_then(|file| file.lock().map(|()| file)).map_err(|e| write_error(&dir, &e))?;
+        let lock = lock
+            .and_then(|file| file.lock().map(|()| file))
+            .map_err(|e| write_error(&dir, &e))?;
         let staging = dir.join(format!(".join-{}", token.role));
-        Ok(Self { is_resumed: staging.exists(), staging, dir, token, _lock: lock })
+        Ok(Self {
+            is_resumed: staging.exists(),
+            staging,
+            dir,
+            token,
+            _lock: lock,
+        })
     }
 
     /// The node file or profile.
@@ -48,8 +56,14 @@ impl<'t> Destination<'t> {
     }
 
     pub(super) fn material(&self, role: Role) -> Result<Material, TlsError> {
-        let [ca, cert, key] = ["ca.pem", "cert.pem", "key.pem"].map(|name| self.credential(role, name));
-        Material::load(&TlsFiles { ca, cert, key, crl: None })
+        let [ca, cert, key] =
+            ["ca.pem", "cert.pem", "key.pem"].map(|name| self.credential(role, name));
+        Material::load(&TlsFiles {
+            ca,
+            cert,
+            key,
+            crl: None,
+        })
     }
 
     /// Whether an earlier run with this token has written all files.
@@ -60,7 +74,15 @@ impl<'t> Destination<'t> {
 
     /// Existing credentials are replaced only by a token for their name and CA.
     pub(super) fn check_replaceable(&self) -> Result<(), Failure> {
-        let (Token { role, name, ca_hash, .. }, file) = (self.token, self.file(self.token.role));
+        let (
+            Token {
+                role,
+                name,
+                ca_hash,
+                ..
+            },
+            file,
+        ) = (self.token, self.file(self.token.role));
         let in_the_way = |path: &Path, remedy: &str| {
             Err(Failure::other(format!(
                 "{} already exists and will not be overwritten; {remedy}",
@@ -70,7 +92,11 @@ impl<'t> Destination<'t> {
         let move_away = "move it away, or choose another directory with --dir";
         if file.symlink_metadata().is_err() {
             let key = self.credential(*role, "key.pem");
-            return if key.exists() && !self.is_resumed { in_the_way(&key, move_away) } else { Ok(()) };
+            return if key.exists() && !self.is_resumed {
+                in_the_way(&key, move_away)
+            } else {
+                Ok(())
+            };
         }
         let text = fs::read_to_string(&file).map_err(|error| write_error(&file, &error))?;
         match self.material(*role) {
@@ -80,8 +106,14 @@ impl<'t> Destination<'t> {
                 "it is from another CA than the token. Delete it if this cluster's CA was replaced",
             ),
             Ok(old) if name.as_deref() != Some(old.identity().name()) => {
-                let create = format!("leasehold token create --role {role} --name {}", old.identity().name());
-                in_the_way(&file, &format!("to replace only its certificate, use a token from `{create}`"))
+                let create = format!(
+                    "leasehold token create --role {role} --name {}",
+                    old.identity().name()
+                );
+                in_the_way(
+                    &file,
+                    &format!("to replace only its certificate, use a token from `{create}`"),
+                )
             }
             Err(_) if name.is_none() => in_the_way(&file, move_away),
             _ => Ok(()),
@@ -91,8 +123,12 @@ impl<'t> Destination<'t> {
     /// Whether this machine lacks a viewer profile, or has one that this join revokes.
     pub(super) fn needs_viewer(&self) -> bool {
         let Token { role, name, .. } = self.token;
-        let owner = self.material(Role::Viewer).ok().and_then(|viewer| viewer.identity().node());
-        let is_own = owner.is_some_and(|node| node.role() == *role && Some(node.name()) == name.as_deref());
+        let owner = self
+            .material(Role::Viewer)
+            .ok()
+            .and_then(|viewer| viewer.identity().node());
+        let is_own =
+            owner.is_some_and(|node| node.role() == *role && Some(node.name()) == name.as_deref());
         let is_absent =
             !self.file(Role::Viewer).exists() && !self.credential(Role::Viewer, "key.pem").exists();
         role.is_node() && (is_absent || is_own || self.staged_key(Role::Viewer).exists())
@@ -108,17 +144,27 @@ impl<'t> Destination<'t> {
         if !path.exists() {
             create_private_dir(&self.staging)?;
             files::sync_parent(&self.staging).map_err(|error| write_error(&self.dir, &error))?;
-            write(&path, &KeyPair::generate().map_err(Failure::other)?.serialize_pem())?;
+            write(
+                &path,
+                &KeyPair::generate().map_err(Failure::other)?.serialize_pem(),
+            )?;
         }
         fs::read_to_string(&path).map_err(|error| write_error(&path, &error))
     }
 
     pub(super) fn signing_request(&self, role: Role) -> Result<Vec<u8>, Failure> {
-        KeyPair::from_pem(&self.key(role)?).and_then(|key| signing_request(&key)).map_err(Failure::other)
+        KeyPair::from_pem(&self.key(role)?)
+            .and_then(|key| signing_request(&key))
+            .map_err(Failure::other)
     }
 
     /// Writes the credentials of the token's role or of its viewer, and `text` unless that file exists.
-    pub(super) fn install(&self, role: Role, joined: &v1::Joined, text: &str) -> Result<(), Failure> {
+    pub(super) fn install(
+        &self,
+        role: Role,
+        joined: &v1::Joined,
+        text: &str,
+    ) -> Result<(), Failure> {
         let v1::ClusterFiles { ca, crl, .. } = joined.cluster_files.clone().unwrap_or_default();
         let (key, id) = (self.key(role)?, self.token.id());
         let mut contents = vec![("ca.pem", &ca), ("crl.pem", &crl), ("key.pem", &key)];
@@ -132,10 +178,17 @@ impl<'t> Destination<'t> {
             contents.push(("cert.pem", &joined.viewer_certificate));
         }
         create_private_dir(&self.dir.join(role.as_str()))?;
-        for (name, content) in contents.into_iter().filter(|(_, content)| !content.is_empty()) {
+        for (name, content) in contents
+            .into_iter()
+            .filter(|(_, content)| !content.is_empty())
+        {
             write(&self.credential(role, name), content)?;
         }
-        if self.file(role).exists() { Ok(()) } else { write(&self.file(role), text) }
+        if self.file(role).exists() {
+            Ok(())
+        } else {
+            write(&self.file(role), text)
+        }
     }
 
     /// Cleans up after a refusal.

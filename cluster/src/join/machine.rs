@@ -13,31 +13,49 @@ use crate::setup::address::{STORE_PORT, listen_address, local_addresses};
 
 /// Chooses a new store node's address, and checks that the node can use it.
 pub(super) fn store_address(given: Option<String>, stores: &[String]) -> Result<String, Failure> {
-    let unusable =
-        |why: String| Failure::usage(format!("{why}; set this node's address with --address HOST[:PORT]"));
-    let address = given.or_else(|| Some(SocketAddr::new(source_address(stores)?, STORE_PORT).to_string()));
+    let unusable = |why: String| {
+        Failure::usage(format!(
+            "{why}; set this node's address with --address HOST[:PORT]"
+        ))
+    };
     let address =
-        address.ok_or_else(|| unusable(format!("cannot resolve or reach {}", stores.join(", "))))?;
+        given.or_else(|| Some(SocketAddr::new(source_address(stores)?, STORE_PORT).to_string()));
+    let address = address
+        .ok_or_else(|| unusable(format!("cannot resolve or reach {}", stores.join(", "))))?;
     if is_loopback(&address) && !stores.iter().all(|store| is_loopback(store)) {
-        return Err(unusable(format!("the other store nodes cannot reach {address}")));
+        return Err(unusable(format!(
+            "the other store nodes cannot reach {address}"
+        )));
     }
     address
         .to_socket_addrs()
         .map(drop)
         .map_err(|error| unusable(format!("cannot resolve {address}: {error}")))?;
     let listen = listen_address(&address);
-    TcpListener::bind(listen).map_err(|error| unusable(format!("cannot listen on {listen}: {error}")))?;
+    TcpListener::bind(listen)
+        .map_err(|error| unusable(format!("cannot listen on {listen}: {error}")))?;
     Ok(address)
 }
 
 /// Connecting a UDP socket selects a route without sending anything.
 fn source_address(stores: &[String]) -> Option<IpAddr> {
-    stores.iter().flat_map(ToSocketAddrs::to_socket_addrs).flatten().find_map(|store| {
-        let any: IpAddr =
-            if store.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-        let socket = UdpSocket::bind((any, 0)).ok()?;
-        socket.connect(store).and_then(|()| socket.local_addr()).ok().map(|local| local.ip())
-    })
+    stores
+        .iter()
+        .flat_map(ToSocketAddrs::to_socket_addrs)
+        .flatten()
+        .find_map(|store| {
+            let any: IpAddr = if store.is_ipv4() {
+                Ipv4Addr::UNSPECIFIED.into()
+            } else {
+                Ipv6Addr::UNSPECIFIED.into()
+            };
+            let socket = UdpSocket::bind((any, 0)).ok()?;
+            socket
+                .connect(store)
+                .and_then(|()| socket.local_addr())
+                .ok()
+                .map(|local| local.ip())
+        })
 }
 
 /// Returns a new frontend's client interfaces, each with the value of its `link` key.
@@ -45,7 +63,14 @@ pub(super) fn attached_interfaces(command: &JoinCommand, links: &[Link]) -> Vec<
     let local = local_addresses();
     let on_link = local.iter().filter_map(|(interface, address, _)| {
         let contains = |prefix: &Prefix| prefix.contains(Prefix::address(address.to_bits()));
-        Some((interface.clone(), links.iter().find(|link| link.prefixes.iter().any(contains))?.name.clone()))
+        Some((
+            interface.clone(),
+            links
+                .iter()
+                .find(|link| link.prefixes.iter().any(contains))?
+                .name
+                .clone(),
+        ))
     });
     let on_link: BTreeMap<String, String> = on_link.collect();
     if command.interface.is_empty() && command.relay_interface.is_none() {

@@ -56,7 +56,11 @@ pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
         }
     };
     to.remove_staging();
-    let identity = to.material(role).map_err(Failure::other)?.identity().clone();
+    let identity = to
+        .material(role)
+        .map_err(Failure::other)?
+        .identity()
+        .clone();
     output::print(format!(
         "Joined cluster `{}` as {role} `{}`. {done}",
         identity.cluster(),
@@ -65,7 +69,10 @@ pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
     if command.start {
         start(&to, &identity)
     } else if is_new || !role.is_node() {
-        output::print(format!("\nNext:\n  {}", next_step(command, &to, &identity)?))
+        output::print(format!(
+            "\nNext:\n  {}",
+            next_step(command, &to, &identity)?
+        ))
     } else {
         Ok(())
     }
@@ -76,20 +83,32 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
     let (role, file) = (to.token.role, to.file(to.token.role));
     let address = match role {
         Role::Store if file.exists() => {
-            StoreFile::load(&file).map_err(|e| Failure::new(ExitKind::Configuration, e))?.process.advertise
+            StoreFile::load(&file)
+                .map_err(|e| Failure::new(ExitKind::Configuration, e))?
+                .process
+                .advertise
         }
         Role::Store => machine::store_address(command.address.clone(), &to.token.store)?,
         _ => String::new(),
     };
     let joined = redeem(command, to, &address)?;
-    let v1::ClusterFiles { members: mut stores, crl, .. } = joined.cluster_files.clone().unwrap_or_default();
+    let v1::ClusterFiles {
+        members: mut stores,
+        crl,
+        ..
+    } = joined.cluster_files.clone().unwrap_or_default();
     if role == Role::Store {
         stores.retain(|node| node.name != joined.name);
-        stores.push(v1::StoreMember { name: joined.name.clone(), address: address.clone() });
+        stores.push(v1::StoreMember {
+            name: joined.name.clone(),
+            address: address.clone(),
+        });
     }
     let is_packaged = to.dir == Path::new(PACKAGE_DIR);
     // Nodes in other directories often share a machine, where their metrics ports would clash.
-    let metrics = command.metrics.or(is_packaged.then_some(Ipv6Addr::LOCALHOST.into()));
+    let metrics = command
+        .metrics
+        .or(is_packaged.then_some(Ipv6Addr::LOCALHOST.into()));
     let texts = NodeFiles {
         cluster: &joined.cluster,
         stores: &stores,
@@ -120,7 +139,9 @@ fn join(command: &JoinCommand, to: &Destination<'_>) -> Result<(), Failure> {
 /// The store does not hand out hooks and lookups, because they contain commands and secrets.
 fn warn_of_missing(joined: &v1::Joined, file: &Path) {
     let hooks = joined.hooks.iter().map(|name| format!("hook {name}"));
-    let missing: Vec<_> = hooks.chain(joined.lookups.iter().map(|name| format!("lookup {name}"))).collect();
+    let missing: Vec<_> = hooks
+        .chain(joined.lookups.iter().map(|name| format!("lookup {name}")))
+        .collect();
     if !missing.is_empty() {
         output::eprint(format_args!(
             "warning: the cluster uses {}. Copy the tables to {} from another store node's file, together with the \
@@ -131,14 +152,26 @@ fn warn_of_missing(joined: &v1::Joined, file: &Path) {
     }
 }
 
-fn redeem(command: &JoinCommand, to: &Destination<'_>, address: &str) -> Result<v1::Joined, Failure> {
+fn redeem(
+    command: &JoinCommand,
+    to: &Destination<'_>,
+    address: &str,
+) -> Result<v1::Joined, Failure> {
     let request = v1::JoinRequest {
         role: to.token.role.to_string(),
         name: command.name.clone().unwrap_or_default(),
         csr: to.signing_request(to.token.role)?,
-        viewer_csr: if to.needs_viewer() { to.signing_request(Role::Viewer)? } else { Vec::new() },
+        viewer_csr: if to.needs_viewer() {
+            to.signing_request(Role::Viewer)?
+        } else {
+            Vec::new()
+        },
         address: address.to_owned(),
-        host_names: if to.token.role == Role::Store { own_host_names(address) } else { Vec::new() },
+        host_names: if to.token.role == Role::Store {
+            own_host_names(address)
+        } else {
+            Vec::new()
+        },
         ..Default::default()
     };
     let exchange = progress::with_spinner("waiting for the store", tls::join(to.token, request));
@@ -165,10 +198,13 @@ fn frontend_file(
         Failure::new(ExitKind::Unreachable, format!("{}: {error}\n{remedy}", profile.display()))
     })?;
     let network = network.and_then(|network| Network::from_wire(&network).ok());
-    let attached = machine::attached_interfaces(command, network.as_ref().map_or(&[][..], |n| &n.links[..]));
+    let attached =
+        machine::attached_interfaces(command, network.as_ref().map_or(&[][..], |n| &n.links[..]));
     let relayed = command.relay_interface.as_ref().map(InterfaceName::as_str);
-    let mut served: Vec<String> =
-        attached.iter().map(|(interface, _)| format!("clients on {interface}")).collect();
+    let mut served: Vec<String> = attached
+        .iter()
+        .map(|(interface, _)| format!("clients on {interface}"))
+        .collect();
     served.push(match relayed {
         Some(interface) => format!("relays on {interface}"),
         None if attached.is_empty() => "only relays".to_owned(),
@@ -178,7 +214,12 @@ fn frontend_file(
         "{name} will serve {}. To change this, edit [[interface]] in its node file.",
         served.join(", ")
     ));
-    if network.is_some_and(|network| network.listed_frontends().iter().all(|other| other.as_str() != name)) {
+    if network.is_some_and(|network| {
+        network
+            .listed_frontends()
+            .iter()
+            .all(|other| other.as_str() != name)
+    }) {
         output::eprint(format_args!(
             "warning: every relationship already has two frontends, so {name} is idle until you add it to the \
              network file"
@@ -187,7 +228,11 @@ fn frontend_file(
     Ok(texts.frontend(name, &attached, relayed))
 }
 
-fn next_step(command: &JoinCommand, to: &Destination<'_>, identity: &Identity) -> Result<String, Failure> {
+fn next_step(
+    command: &JoinCommand,
+    to: &Destination<'_>,
+    identity: &Identity,
+) -> Result<String, Failure> {
     let (role, file) = (identity.role(), to.file(identity.role()));
     let quoted = shell_quote(&file.display().to_string());
     Ok(if role.is_node() && to.dir == Path::new(PACKAGE_DIR) {
@@ -207,7 +252,9 @@ fn next_step(command: &JoinCommand, to: &Destination<'_>, identity: &Identity) -
 fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
     let (unit, name) = (format!("leasehold-{}", identity.role()), identity.name());
     let failed = |what: &str| {
-        Failure::other(format!("{name} {what}; check `journalctl -u {unit}` and `leasehold doctor`"))
+        Failure::other(format!(
+            "{name} {what}; check `journalctl -u {unit}` and `leasehold doctor`"
+        ))
     };
     if !services::enable(&[unit.as_str()]) {
         return Err(failed("failed to start"));
@@ -215,18 +262,36 @@ fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
     let access = open_profile(&to.file(Role::Viewer))?;
     if identity.role() == Role::Frontend {
         let is_up = wait_for(async || {
-            let request = v1::ListFrontendsRequest { stale: false, latest: false };
-            let all = access.call(async |mut store| store.list_frontends(request).await).await.ok()?;
-            all.frontends.into_iter().find(|found| found.name == name && found.current && found.live)
+            let request = v1::ListFrontendsRequest {
+                stale: false,
+                latest: false,
+            };
+            let all = access
+                .call(async |mut store| store.list_frontends(request).await)
+                .await
+                .ok()?;
+            all.frontends
+                .into_iter()
+                .find(|found| found.name == name && found.current && found.live)
         });
         is_up.ok_or_else(|| failed("is running, but has not connected to the store yet"))?;
         return output::print(format!("{name} is up."));
     }
     let voters = wait_for(async || {
         let request = v1::ListStoreNodesRequest { stale: false };
-        let all = access.call(async |mut store| store.list_store_nodes(request).await).await.ok()?;
-        let voters: Vec<_> = all.nodes.into_iter().filter(|node| node.role != "learner").collect();
-        voters.iter().any(|node| node.name == name && node.reachable).then_some(voters.len())
+        let all = access
+            .call(async |mut store| store.list_store_nodes(request).await)
+            .await
+            .ok()?;
+        let voters: Vec<_> = all
+            .nodes
+            .into_iter()
+            .filter(|node| node.role != "learner")
+            .collect();
+        voters
+            .iter()
+            .any(|node| node.name == name && node.reachable)
+            .then_some(voters.len())
     });
     let voters = voters.ok_or_else(|| {
         failed("is not a voter yet: it is still catching up, or the leader cannot reach it")
@@ -236,5 +301,7 @@ fn start(to: &Destination<'_>, identity: &Identity) -> Result<(), Failure> {
     } else {
         ""
     };
-    output::print(format!("{name} is one of {voters} voting store nodes.{advice}"))
+    output::print(format!(
+        "{name} is one of {voters} voting store nodes.{advice}"
+    ))
 }

@@ -40,10 +40,15 @@ impl io::Write for Journal {
 /// Writes an entry: one line for each field.
 pub(super) struct Entry;
 
-impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'static> FormatEvent<S, N>
-    for Entry
+impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'static>
+    FormatEvent<S, N> for Entry
 {
-    fn format_event(&self, _: &FmtContext<'_, S, N>, mut out: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, S, N>,
+        mut out: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
         let priority = match *event.metadata().level() {
             Level::ERROR => 3,
             Level::WARN => 4,
@@ -57,13 +62,22 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>, N: for<'a> FormatFields<'a> + 'stat
             if field.name() == "message" {
                 message = text;
             } else {
-                let bare = text.strip_prefix('"').and_then(|text| text.strip_suffix('"')).unwrap_or(&text);
+                let bare = text
+                    .strip_prefix('"')
+                    .and_then(|text| text.strip_suffix('"'))
+                    .unwrap_or(&text);
                 // Writing into a String cannot fail.
-                let _ =
-                    writeln!(fields, "LEASEHOLD_{}={bare}", field.name().to_uppercase().replace('.', "_"));
+                let _ = writeln!(
+                    fields,
+                    "LEASEHOLD_{}={bare}",
+                    field.name().to_uppercase().replace('.', "_")
+                );
                 let _ = write!(details, " {field}={text}");
             }
         });
-        write!(out, "PRIORITY={priority}\nSYSLOG_IDENTIFIER=leasehold\n{fields}MESSAGE={message}{details}\n")
+        write!(
+            out,
+            "PRIORITY={priority}\nSYSLOG_IDENTIFIER=leasehold\n{fields}MESSAGE={message}{details}\n"
+        )
     }
 }

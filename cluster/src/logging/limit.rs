@@ -38,7 +38,11 @@ fn limits() -> MutexGuard<'static, Limits> {
 
 impl Limits {
     fn admit(&mut self, name: String, now: Instant) -> bool {
-        let refilled_at = self.refilled_at.get(&name).map_or(now, |until| now.max(*until)) + REFILL_INTERVAL;
+        let refilled_at = self
+            .refilled_at
+            .get(&name)
+            .map_or(now, |until| now.max(*until))
+            + REFILL_INTERVAL;
         let is_admitted = refilled_at <= now + REFILL_INTERVAL * BURST;
         if is_admitted {
             self.refilled_at.insert(name, refilled_at);
@@ -73,7 +77,11 @@ impl<S: Subscriber> Layer<S> for RateLimitLayer {
         }
         let mut name = EventName(None);
         event.record(&mut name);
-        limits().admit(name.0.unwrap_or_else(|| event.metadata().target().to_owned()), Instant::now())
+        limits().admit(
+            name.0
+                .unwrap_or_else(|| event.metadata().target().to_owned()),
+            Instant::now(),
+        )
     }
 }
 
@@ -86,14 +94,19 @@ pub(super) fn suppressed() -> u64 {
 pub(crate) fn report_suppressed() {
     let mut limits = limits();
     if limits.suppressed.is_empty()
-        || limits.reported_at.is_some_and(|reported_at| reported_at.elapsed() < REPORT_INTERVAL)
+        || limits
+            .reported_at
+            .is_some_and(|reported_at| reported_at.elapsed() < REPORT_INTERVAL)
     {
         return;
     }
     limits.reported_at = Some(Instant::now());
     let suppressed = std::mem::take(&mut limits.suppressed);
     drop(limits);
-    let counts: Vec<String> = suppressed.iter().map(|(name, count)| format!("{count} of {name}")).collect();
+    let counts: Vec<String> = suppressed
+        .iter()
+        .map(|(name, count)| format!("{count} of {name}"))
+        .collect();
     // Log reference: Some events exceeded the log rate limit. This message appears at most once a minute and
     // counts the suppressed lines by event name. Look up those events to find the cause.
     tracing::warn!(
@@ -117,10 +130,17 @@ mod tests {
         };
         let start = Instant::now();
         let mut flood = |name: &str, from_ms: u64| {
-            let times = (from_ms..from_ms + 60_000).step_by(10).map(|ms| start + Duration::from_millis(ms));
-            times.filter(|now| limits.admit(name.to_owned(), *now)).count()
+            let times = (from_ms..from_ms + 60_000)
+                .step_by(10)
+                .map(|ms| start + Duration::from_millis(ms));
+            times
+                .filter(|now| limits.admit(name.to_owned(), *now))
+                .count()
         };
-        assert_eq!([flood("a", 0), flood("a", 60_000), flood("b", 60_000)], [209, 10, 209]);
+        assert_eq!(
+            [flood("a", 0), flood("a", 60_000), flood("b", 60_000)],
+            [209, 10, 209]
+        );
         assert_eq!(limits.suppressed["a"], 12_000 - 219);
     }
 }

@@ -35,15 +35,25 @@ pub(crate) fn init(config: LogConfig) {
         "warn,openraft=error,openraft::raft=off,leasehold={level},leasehold_store={level},leasehold_frontend={level},leasehold_proto={level}"
     );
     let spec = std::env::var_os(OVERRIDE).map(|spec| spec.to_string_lossy().into_owned());
-    let filter = match spec.as_deref().map(str::trim).filter(|spec| !spec.is_empty()).map(parse_filter) {
+    let filter = match spec
+        .as_deref()
+        .map(str::trim)
+        .filter(|spec| !spec.is_empty())
+        .map(parse_filter)
+    {
         None => EnvFilter::new(default),
         Some(Ok(filter)) => filter,
         Some(Err(invalid)) => {
-            output::eprint(format_args!("warning: {invalid}. Using the configured level `{level}`"));
+            output::eprint(format_args!(
+                "warning: {invalid}. Using the configured level `{level}`"
+            ));
             EnvFilter::new(default)
         }
     };
-    let journal = match (config.format == LogFormat::Journald).then(Journal::open).transpose() {
+    let journal = match (config.format == LogFormat::Journald)
+        .then(Journal::open)
+        .transpose()
+    {
         Ok(journal) => journal,
         Err(error) => {
             output::eprint(format_args!(
@@ -57,7 +67,10 @@ pub(crate) fn init(config: LogConfig) {
         Some(journal) => tracing_appender::non_blocking(journal),
         None => tracing_appender::non_blocking(std::io::stdout()),
     };
-    WRITER.lock().unwrap_or_else(PoisonError::into_inner).replace((guard, writer.error_counter()));
+    WRITER
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .replace((guard, writer.error_counter()));
     let lines = tracing_subscriber::fmt::layer()
         .with_target(false)
         .with_ansi(false)
@@ -70,13 +83,20 @@ pub(crate) fn init(config: LogConfig) {
         LogFormat::Text | LogFormat::Journald => lines.boxed(),
     };
     // Fails only if a logger is already installed, which then stays.
-    let _ = tracing_subscriber::registry().with(lines).with(limit::RateLimitLayer).with(filter).try_init();
+    let _ = tracing_subscriber::registry()
+        .with(lines)
+        .with(limit::RateLimitLayer)
+        .with(filter)
+        .try_init();
 }
 
 /// The number of lines dropped by the rate limit or a full queue.
 pub(crate) fn lost_lines() -> u64 {
-    let dropped =
-        WRITER.lock().unwrap_or_else(PoisonError::into_inner).as_ref().map(|(_, lost)| lost.dropped_lines());
+    let dropped = WRITER
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .as_ref()
+        .map(|(_, lost)| lost.dropped_lines());
     limit::suppressed() + dropped.unwrap_or(0) as u64
 }
 
@@ -88,12 +108,18 @@ fn parse_filter(spec: &str) -> Result<EnvFilter, String> {
     };
     let is_valid = |part: &&str| match part.rsplit_once('=') {
         Some((_, level)) => is_level(level.trim()),
-        None => part.is_empty() || is_level(part) || part.contains("::") || part.starts_with("leasehold"),
+        None => {
+            part.is_empty()
+                || is_level(part)
+                || part.contains("::")
+                || part.starts_with("leasehold")
+        }
     };
     let invalid = |part: &str| {
         let word = part.rsplit_once('=').map_or(part, |(_, level)| level);
-        let suggestion = nearest(word, LEVELS)
-            .map_or_else(String::new, |suggestion| format!(" (did you mean `{suggestion}`?)"));
+        let suggestion = nearest(word, LEVELS).map_or_else(String::new, |suggestion| {
+            format!(" (did you mean `{suggestion}`?)")
+        });
         format!(
             "{OVERRIDE}={spec}: unknown level `{word}`{suggestion}; expected one of {}, or a per-module level \
              such as leasehold_store=debug",
@@ -128,9 +154,14 @@ mod tests {
 
     #[test]
     fn unknown_level_error_lists_valid_levels() {
-        for good in
-            ["debug", "WARN", "leasehold_store=debug", "info,leasehold_frontend::io=trace,", "leasehold", "3"]
-        {
+        for good in [
+            "debug",
+            "WARN",
+            "leasehold_store=debug",
+            "info,leasehold_frontend::io=trace,",
+            "leasehold",
+            "3",
+        ] {
             assert!(parse_filter(good).is_ok(), "{good}");
         }
         let invalid = parse_filter("debgu").unwrap_err();
@@ -140,7 +171,9 @@ mod tests {
              error, warn, info, debug, trace, or a per-module level such as leasehold_store=debug"
         );
         assert!(
-            parse_filter("info,leasehold_store=loud").unwrap_err().contains("unknown level `loud`; expected")
+            parse_filter("info,leasehold_store=loud")
+                .unwrap_err()
+                .contains("unknown level `loud`; expected")
         );
     }
 }

@@ -29,11 +29,16 @@ pub(crate) struct MonitoredFrontend {
 
 impl MonitoredFrontend {
     fn fresh_metrics(&self) -> Result<Arc<FrontendMetrics>, String> {
-        let metrics = self.metrics.borrow().clone().ok_or("this frontend is starting")?;
+        let metrics = self
+            .metrics
+            .borrow()
+            .clone()
+            .ok_or("this frontend is starting")?;
         match clock::now().saturating_since(metrics.budget.as_of) {
-            age if age > STALL_THRESHOLD => {
-                Err(format!("the packet thread has been stalled for {} s", age.as_secs()))
-            }
+            age if age > STALL_THRESHOLD => Err(format!(
+                "the packet thread has been stalled for {} s",
+                age.as_secs()
+            )),
             _ => Ok(metrics),
         }
     }
@@ -55,39 +60,80 @@ impl Monitored for MonitoredFrontend {
     }
 
     fn write(&self, out: &mut MetricSet) {
-        let Some(metrics) = self.metrics.borrow().clone() else { return };
-        write_common(out, metrics.network_version, CertificateHealth::of(&self.security));
+        let Some(metrics) = self.metrics.borrow().clone() else {
+            return;
+        };
+        write_common(
+            out,
+            metrics.network_version,
+            CertificateHealth::of(&self.security),
+        );
         messages(out, &metrics);
         datagrams(out, &metrics);
         session(out, &metrics);
         let queries = QueryOutcome::LABELS.map(|(outcome, name)| {
-            ([name], self.leasequeries.as_ref().map_or(0, |counts| counts.get(outcome)))
+            (
+                [name],
+                self.leasequeries
+                    .as_ref()
+                    .map_or(0, |counts| counts.get(outcome)),
+            )
         });
-        out.counters("frontend_leasequeries", "Leasequeries received, by outcome", ["fate"], queries);
+        out.counters(
+            "frontend_leasequeries",
+            "Leasequeries received, by outcome",
+            ["fate"],
+            queries,
+        );
         pools(out, &metrics.budget.pools);
     }
 }
 
 fn messages(out: &mut MetricSet, metrics: &FrontendMetrics) {
     let counters = &metrics.counters;
-    let received = MessageKind::ALL.iter().map(|kind| ([kind.name()], counters.received[kind.index()]));
-    out.counters("frontend_messages", "Valid client messages received", ["type"], received);
+    let received = MessageKind::ALL
+        .iter()
+        .map(|kind| ([kind.name()], counters.received[kind.index()]));
+    out.counters(
+        "frontend_messages",
+        "Valid client messages received",
+        ["type"],
+        received,
+    );
     let sent = [
         (["advertise"], counters.advertises),
         (["reply"], counters.replies),
         (["reconfigure"], counters.reconfigures_sent),
     ];
-    out.counters("frontend_messages_sent", "Messages sent to clients", ["type"], sent);
-    let answered = Cause::ALL.iter().map(|cause| ([cause.name()], counters.answered_because(*cause)));
+    out.counters(
+        "frontend_messages_sent",
+        "Messages sent to clients",
+        ["type"],
+        sent,
+    );
+    let answered = Cause::ALL
+        .iter()
+        .map(|cause| ([cause.name()], counters.answered_because(*cause)));
     out.counters(
         "frontend_answers",
         "Responses, by the reason that this frontend answered",
         ["cause"],
         answered,
     );
-    let discarded = Discard::ALL.iter().map(|reason| ([reason.name()], counters.discarded(*reason)));
-    out.counters("frontend_discards", "Messages discarded without a response", ["reason"], discarded);
-    out.counter("frontend_parked", "Messages held, usually to let the partner answer first", counters.held);
+    let discarded = Discard::ALL
+        .iter()
+        .map(|reason| ([reason.name()], counters.discarded(*reason)));
+    out.counters(
+        "frontend_discards",
+        "Messages discarded without a response",
+        ["reason"],
+        discarded,
+    );
+    out.counter(
+        "frontend_parked",
+        "Messages held, usually to let the partner answer first",
+        counters.held,
+    );
     out.counter(
         "frontend_invalid_options",
         "Computed options omitted because their expression had an invalid result",
@@ -119,14 +165,24 @@ fn datagrams(out: &mut MetricSet, metrics: &FrontendMetrics) {
         (["no_packet_info"], counts.datagrams_without_packet_info),
         (["group_not_joined"], counts.datagrams_not_joined),
     ];
-    out.counters("frontend_datagrams_dropped", "Datagrams dropped before decoding", ["reason"], dropped);
+    out.counters(
+        "frontend_datagrams_dropped",
+        "Datagrams dropped before decoding",
+        ["reason"],
+        dropped,
+    );
     let unsent = [
         (["refused_by_kernel"], counts.replies_failed),
         (["send_buffer_full"], counts.replies_blocked),
         (["outbox_full"], counts.replies_refused),
         (["too_late"], counts.replies_withheld),
     ];
-    out.counters("frontend_answers_unsent", "Responses that could not be sent", ["reason"], unsent);
+    out.counters(
+        "frontend_answers_unsent",
+        "Responses that could not be sent",
+        ["reason"],
+        unsent,
+    );
 }
 
 fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
@@ -136,8 +192,16 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
         "1 if the store is reachable",
         budget.store == StoreReachability::Reachable,
     );
-    out.gauge("frontend_draining", "1 if this frontend is drained", budget.is_draining);
-    out.gauge("frontend_known_leases", "Lease records in memory, including free ones", leases.known_leases);
+    out.gauge(
+        "frontend_draining",
+        "1 if this frontend is drained",
+        budget.is_draining,
+    );
+    out.gauge(
+        "frontend_known_leases",
+        "Lease records in memory, including free ones",
+        leases.known_leases,
+    );
     let help = "Links at 75% or more of leases_per_link";
     out.gauge("frontend_crowded_links", help, budget.crowded.len());
     out.gauge(
@@ -148,12 +212,30 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
     let help = "Age of the oldest unacknowledged update";
     out.gauge("frontend_dirty_age_seconds", help, metrics.unreported_for);
     let help = "Time from sending a batch of updates to its acknowledgement";
-    out.histogram("frontend_acknowledgement_seconds", help, &leases.acknowledgements);
-    let count =
-        |reason| leases.refused.iter().find(|(other, _)| *other == reason).map_or(0, |(_, count)| *count);
+    out.histogram(
+        "frontend_acknowledgement_seconds",
+        help,
+        &leases.acknowledgements,
+    );
+    let count = |reason| {
+        leases
+            .refused
+            .iter()
+            .find(|(other, _)| *other == reason)
+            .map_or(0, |(_, count)| *count)
+    };
     let refused = UpdateRefusal::LABELS.map(|(reason, name)| ([name], count(reason)));
-    out.counters("frontend_updates_refused", "Updates rejected by the store", ["reason"], refused);
-    out.counter("frontend_takeovers", "Takeovers after a partner stopped serving", metrics.takeovers);
+    out.counters(
+        "frontend_updates_refused",
+        "Updates rejected by the store",
+        ["reason"],
+        refused,
+    );
+    out.counter(
+        "frontend_takeovers",
+        "Takeovers after a partner stopped serving",
+        metrics.takeovers,
+    );
     out.counter(
         "frontend_adoptions",
         "Unknown leases that the store adopted for this frontend",
@@ -164,7 +246,11 @@ fn session(out: &mut MetricSet, metrics: &FrontendMetrics) {
         "Leases assigned by this frontend that the store has recorded for another client",
         leases.conflicts,
     );
-    out.counter("frontend_clock_jumps", "Machine pauses and clock steps detected", metrics.clock_jumps);
+    out.counter(
+        "frontend_clock_jumps",
+        "Machine pauses and clock steps detected",
+        metrics.clock_jumps,
+    );
     out.counter(
         "frontend_invariant_violations",
         "Internal errors found in the lease table",

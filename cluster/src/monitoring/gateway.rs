@@ -30,6 +30,10 @@ impl Monitored for MonitoredStore {
             ["outcome"],
             self.http.responses().map(|(outcome, count)| ([outcome], count)),
         );
-        out.gauge("store_http_connections", "Open connections to the HTTP port", self.http.connections());
+        out.gauge(
+            "store_http_connections",
+            "Open connections to the HTTP port",
+            self.http.connections(),
+        );
     }
 }

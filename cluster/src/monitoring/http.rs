@@ -33,12 +33,16 @@ const PLAIN: &str = "text/plain; charset=utf-8";
 
 /// Binds the `[metrics] listen` address, if configured.
 pub(crate) fn listen(address: Option<SocketAddr>) -> Result<Option<TcpListener>, Failure> {
-    let Some(address) = address else { return Ok(None) };
+    let Some(address) = address else {
+        return Ok(None);
+    };
     let listener =
         TcpListener::bind(address).and_then(|socket| socket.set_nonblocking(true).map(|()| socket));
     listener.map(Some).map_err(|error| {
         let remedy = "choose another address or port for `listen` under [metrics]";
-        Failure::other(format!("cannot serve metrics on {address}: {error}; {remedy}"))
+        Failure::other(format!(
+            "cannot serve metrics on {address}: {error}; {remedy}"
+        ))
     })
 }
 
@@ -52,9 +56,14 @@ pub(super) async fn serve(listener: TcpListener, process: Arc<dyn Monitored>) {
         Ok(listener) => listener,
         // Log reference: `/metrics`, `/livez` and `/readyz` are unavailable, but the process keeps running. Fix
         // the reported error and restart it.
-        Err(error) => return tracing::error!(event = "metrics_not_served", %error, "cannot serve metrics"),
+        Err(error) => {
+            return tracing::error!(event = "metrics_not_served", %error, "cannot serve metrics");
+        }
     };
-    let handler = Arc::new(Handler { process, cache: Mutex::default() });
+    let handler = Arc::new(Handler {
+        process,
+        cache: Mutex::default(),
+    });
     let (mut connections, mut by_age) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     loop {
         let Ok((stream, _)) = listener.accept().await else {
@@ -88,20 +97,32 @@ impl Handler {
     fn handle(&self, request: &Request<Incoming>) -> Response<Full<Bytes>> {
         let verdict = |verdict: Result<(), String>| match verdict {
             Ok(()) => (StatusCode::OK, PLAIN, "ok\n".into()),
-            Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, PLAIN, format!("{reason}\n").into()),
+            Err(reason) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                PLAIN,
+                format!("{reason}\n").into(),
+            ),
         };
         let (status, kind, body): (_, _, Bytes) = match request.uri().path() {
-            _ if ![Method::GET, Method::HEAD].contains(request.method()) => {
-                (StatusCode::METHOD_NOT_ALLOWED, PLAIN, "only GET and HEAD are supported\n".into())
-            }
+            _ if ![Method::GET, Method::HEAD].contains(request.method()) => (
+                StatusCode::METHOD_NOT_ALLOWED,
+                PLAIN,
+                "only GET and HEAD are supported\n".into(),
+            ),
             "/metrics" => (StatusCode::OK, OPEN_METRICS, self.metrics()),
             "/livez" => verdict(self.process.liveness()),
             "/readyz" => verdict(self.process.readiness()),
-            _ => (StatusCode::NOT_FOUND, PLAIN, "not found: try /metrics, /livez or /readyz\n".into()),
+            _ => (
+                StatusCode::NOT_FOUND,
+                PLAIN,
+                "not found: try /metrics, /livez or /readyz\n".into(),
+            ),
         };
         let mut response = Response::new(Full::new(body));
         *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response
+            .headers_mut()
+            .insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         response
     }
 

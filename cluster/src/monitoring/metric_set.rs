@@ -32,7 +32,11 @@ impl GaugeValue for bool {
 
 impl GaugeValue for Duration {
     fn to_f64(self) -> f64 {
-        if self == Self::MAX { f64::INFINITY } else { self.as_secs_f64() }
+        if self == Self::MAX {
+            f64::INFINITY
+        } else {
+            self.as_secs_f64()
+        }
     }
 }
 
@@ -51,7 +55,12 @@ pub(crate) struct MetricSet(Vec<(&'static str, &'static str, Samples)>);
 
 /// Escapes label values, which `prometheus_client` does not do.
 fn labels<const N: usize>(names: [&'static str; N], values: [&str; N]) -> Labels {
-    let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    let escaped = |value: &str| {
+        value
+            .replace('\\', "\\\\")
+            .replace('"', "\\\"")
+            .replace('\n', "\\n")
+    };
     names.into_iter().zip(values.map(escaped)).collect()
 }
 
@@ -67,7 +76,9 @@ impl MetricSet {
         names: [&'static str; N],
         rows: impl IntoIterator<Item = ([&'v str; N], u64)>,
     ) {
-        let rows = rows.into_iter().map(|(values, count)| (labels(names, values), count));
+        let rows = rows
+            .into_iter()
+            .map(|(values, count)| (labels(names, values), count));
         self.0.push((name, help, Samples::Counters(rows.collect())));
     }
 
@@ -82,12 +93,20 @@ impl MetricSet {
         names: [&'static str; N],
         rows: impl IntoIterator<Item = ([&'v str; N], impl GaugeValue)>,
     ) {
-        let rows = rows.into_iter().map(|(values, value)| (labels(names, values), value.to_f64()));
+        let rows = rows
+            .into_iter()
+            .map(|(values, value)| (labels(names, values), value.to_f64()));
         self.0.push((name, help, Samples::Gauges(rows.collect())));
     }
 
-    pub(super) fn histogram(&mut self, name: &'static str, help: &'static str, histogram: &Histogram) {
-        self.0.push((name, help, Samples::Histogram(histogram.clone())));
+    pub(super) fn histogram(
+        &mut self,
+        name: &'static str,
+        help: &'static str,
+        histogram: &Histogram,
+    ) {
+        self.0
+            .push((name, help, Samples::Histogram(histogram.clone())));
     }
 
     /// Encodes the metrics as OpenMetrics text.
@@ -106,33 +125,46 @@ fn encode_rows<V>(
     rows: &[(Labels, V)],
     encode: impl Fn(&mut MetricEncoder<'_>, &V) -> fmt::Result,
 ) -> fmt::Result {
-    rows.iter().try_for_each(|(labels, value)| match labels[..] {
-        [] => encode(family, value),
-        _ => encode(&mut family.encode_family(labels)?, value),
-    })
+    rows.iter()
+        .try_for_each(|(labels, value)| match labels[..] {
+            [] => encode(family, value),
+            _ => encode(&mut family.encode_family(labels)?, value),
+        })
 }
 
 impl Collector for MetricSet {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|(name, help, samples)| match samples {
-            Samples::Counters(rows) => {
-                let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
-                encode_rows(&mut family, rows, |row, count| {
-                    row.encode_counter::<NoLabelSet, _, u64>(count, None)
-                })
-            }
-            Samples::Gauges(rows) => {
-                let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-                encode_rows(&mut family, rows, |row, value| row.encode_gauge(value))
-            }
-            Samples::Histogram(Histogram { counts, sum }) => {
-                let bounds =
-                    BUCKETS_US.iter().map(|us| Duration::from_micros(*us).as_secs_f64()).chain([f64::MAX]);
-                let buckets: Vec<(f64, u64)> = bounds.zip(*counts).collect();
-                let mut family = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-                family.encode_histogram::<NoLabelSet>(sum.as_secs_f64(), counts.iter().sum(), &buckets, None)
-            }
-        })
+        self.0
+            .iter()
+            .try_for_each(|(name, help, samples)| match samples {
+                Samples::Counters(rows) => {
+                    let mut family =
+                        encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+                    encode_rows(&mut family, rows, |row, count| {
+                        row.encode_counter::<NoLabelSet, _, u64>(count, None)
+                    })
+                }
+                Samples::Gauges(rows) => {
+                    let mut family =
+                        encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+                    encode_rows(&mut family, rows, |row, value| row.encode_gauge(value))
+                }
+                Samples::Histogram(Histogram { counts, sum }) => {
+                    let bounds = BUCKETS_US
+                        .iter()
+                        .map(|us| Duration::from_micros(*us).as_secs_f64())
+                        .chain([f64::MAX]);
+                    let buckets: Vec<(f64, u64)> = bounds.zip(*counts).collect();
+                    let mut family =
+                        encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
+                    family.encode_histogram::<NoLabelSet>(
+                        sum.as_secs_f64(),
+                        counts.iter().sum(),
+                        &buckets,
+                        None,
+                    )
+                }
+            })
     }
 }
 
@@ -143,10 +175,21 @@ mod tests {
     #[test]
     fn labels_are_escaped_and_unlimited_is_infinity() {
         let mut metrics = MetricSet::default();
-        metrics.gauges("left_seconds", "Left", ["pool"], [(["a\"} 1\nb\\"], Duration::MAX)]);
+        metrics.gauges(
+            "left_seconds",
+            "Left",
+            ["pool"],
+            [(["a\"} 1\nb\\"], Duration::MAX)],
+        );
         metrics.counter("things", "Things", 7);
         let text = metrics.text();
-        assert!(text.contains("\nleasehold_left_seconds{pool=\"a\\\"} 1\\nb\\\\\"} inf\n"), "{text}");
-        assert!(text.ends_with("\nleasehold_things_total 7\n# EOF\n"), "{text}");
+        assert!(
+            text.contains("\nleasehold_left_seconds{pool=\"a\\\"} 1\\nb\\\\\"} inf\n"),
+            "{text}"
+        );
+        assert!(
+            text.ends_with("\nleasehold_things_total 7\n# EOF\n"),
+            "{text}"
+        );
     }
 }

@@ -23,10 +23,25 @@ pub(crate) trait Monitored: Send + Sync + 'static {
 /// Collects all metrics of a process.
 pub(super) fn collect(process: &dyn Monitored) -> MetricSet {
     let mut out = MetricSet::default();
-    out.gauges("build_info", "Always 1, labelled with the version", ["version"], [([VERSION], 1)]);
-    out.gauge("ready", "1 if /readyz reports ready", process.readiness().is_ok());
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    out.gauge("time_seconds", "Wall-clock time of this machine, in Unix seconds", now);
+    out.gauges(
+        "build_info",
+        "Always 1, labelled with the version",
+        ["version"],
+        [([VERSION], 1)],
+    );
+    out.gauge(
+        "ready",
+        "1 if /readyz reports ready",
+        process.readiness().is_ok(),
+    );
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    out.gauge(
+        "time_seconds",
+        "Wall-clock time of this machine, in Unix seconds",
+        now,
+    );
     out.counter(
         "log_lines_lost",
         "Log lines dropped by rate limiting or a blocked output",

@@ -20,7 +20,9 @@ fn optional<F>(value: Option<F>) -> Option<([&'static str; 0], F)> {
 /// On the leader, the number of further node failures that can be tolerated. `None` without a quorum.
 fn quorum_margin(raft: &NodeMetrics) -> Option<usize> {
     let voters = raft.members.iter().filter(|member| member.voter);
-    let reachable = voters.clone().filter(|member| member.raft_id == raft.raft_id || member.is_reachable());
+    let reachable = voters
+        .clone()
+        .filter(|member| member.raft_id == raft.raft_id || member.is_reachable());
     reachable.count().checked_sub(voters.count() / 2 + 1)
 }
 
@@ -53,27 +55,72 @@ impl Monitored for StoreHandle {
     fn write(&self, out: &mut MetricSet) {
         let metrics = self.store_metrics();
         write_common(out, metrics.network_version, metrics.health.certificate);
-        raft(out, &metrics.raft, metrics.cluster.is_some() && quorum_margin(&metrics.raft).is_some());
+        raft(
+            out,
+            &metrics.raft,
+            metrics.cluster.is_some() && quorum_margin(&metrics.raft).is_some(),
+        );
         disk(out, &metrics);
         machine(out, &metrics.counters);
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
-        let warnings = optional(metrics.cluster.as_ref().map(|cluster| cluster.status.warnings.len()));
-        out.gauges("warnings", "Number of warnings in `leasehold status --output json`", [], warnings);
-        let lost = optional(metrics.cluster.as_ref().map(|cluster| !cluster.status.data_loss.is_empty()));
-        out.gauges("store_data_lost", "1 if the store has lost data and needs `leasehold recover`", [], lost);
+        let warnings = optional(
+            metrics
+                .cluster
+                .as_ref()
+                .map(|cluster| cluster.status.warnings.len()),
+        );
+        out.gauges(
+            "warnings",
+            "Number of warnings in `leasehold status --output json`",
+            [],
+            warnings,
+        );
+        let lost = optional(
+            metrics
+                .cluster
+                .as_ref()
+                .map(|cluster| !cluster.status.data_loss.is_empty()),
+        );
+        out.gauges(
+            "store_data_lost",
+            "1 if the store has lost data and needs `leasehold recover`",
+            [],
+            lost,
+        );
         health(out, metrics.cluster);
     }
 }
 
 fn health(out: &mut MetricSet, cluster: Option<ClusterMetrics>) {
-    let findings = cluster.map(|ClusterMetrics { status, nodes, sessions, pool_infos, .. }| {
-        assess(&Snapshot { status, nodes, frontends: sessions, pools: pool_infos, ..Snapshot::default() })
-    });
+    let findings = cluster.map(
+        |ClusterMetrics {
+             status,
+             nodes,
+             sessions,
+             pool_infos,
+             ..
+         }| {
+            assess(&Snapshot {
+                status,
+                nodes,
+                frontends: sessions,
+                pools: pool_infos,
+                ..Snapshot::default()
+            })
+        },
+    );
     let rows = Code::ALL.iter().filter_map(|code| {
         let found = findings.as_ref()?.iter().find(|found| found.code == *code);
-        let severity = if code.severity() == Severity::Action { "action" } else { "info" };
-        Some(([code.name(), severity], found.map_or(0, |found| found.details.len())))
+        let severity = if code.severity() == Severity::Action {
+            "action"
+        } else {
+            "info"
+        };
+        Some((
+            [code.name(), severity],
+            found.map_or(0, |found| found.details.len()),
+        ))
     });
     out.gauges(
         "health_findings",
@@ -84,9 +131,21 @@ fn health(out: &mut MetricSet, cluster: Option<ClusterMetrics>) {
 }
 
 fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
-    out.gauge("store_is_leader", "1 if this node is the leader and has a quorum", is_leader);
-    out.gauge("store_term", "Current Raft term, which increases with each election", raft.term);
-    out.gauge("store_last_index", "Index of the last entry in this node's log", raft.last_log.unwrap_or(0));
+    out.gauge(
+        "store_is_leader",
+        "1 if this node is the leader and has a quorum",
+        is_leader,
+    );
+    out.gauge(
+        "store_term",
+        "Current Raft term, which increases with each election",
+        raft.term,
+    );
+    out.gauge(
+        "store_last_index",
+        "Index of the last entry in this node's log",
+        raft.last_log.unwrap_or(0),
+    );
     out.gauge(
         "store_applied_index",
         "Index of the last entry applied by this node",
@@ -94,7 +153,11 @@ fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
     );
     let voters = raft.members.iter().filter(|member| member.voter);
     let margin = quorum_margin(raft).unwrap_or(0);
-    out.gauge("store_voters", "Number of voting store nodes", voters.clone().count());
+    out.gauge(
+        "store_voters",
+        "Number of voting store nodes",
+        voters.clone().count(),
+    );
     out.gauges(
         "store_quorum_margin",
         "Additional store node failures that the cluster can tolerate",
@@ -115,8 +178,16 @@ fn raft(out: &mut MetricSet, raft: &NodeMetrics, is_leader: bool) {
 }
 
 fn disk(out: &mut MetricSet, StoreMetrics { disk, health, .. }: &StoreMetrics) {
-    out.histogram("store_disk_write_seconds", "Time to write and sync the Raft log", &disk.writes);
-    out.gauge("store_disk_hangs", "1 if a log write has stalled", disk.is_hung);
+    out.histogram(
+        "store_disk_write_seconds",
+        "Time to write and sync the Raft log",
+        &disk.writes,
+    );
+    out.gauge(
+        "store_disk_hangs",
+        "1 if a log write has stalled",
+        disk.is_hung,
+    );
     let (space, history) = (health.space, health.history.as_ref());
     out.gauges(
         "store_disk_size_bytes",
@@ -155,14 +226,23 @@ fn machine(out: &mut MetricSet, counters: &Counters) {
     out.counter("store_updates", "Lease updates applied", counters.updates);
     let refused = UpdateRefusal::LABELS
         .map(|(reason, name)| ([name], counters.refused.get(&reason).copied().unwrap_or(0)));
-    out.counters("store_updates_refused", "Lease updates rejected", ["reason"], refused);
+    out.counters(
+        "store_updates_refused",
+        "Lease updates rejected",
+        ["reason"],
+        refused,
+    );
     out.counter("store_leases_expired", "Leases expired", counters.expired);
     out.counter(
         "store_invariant_violations",
         "Internal errors found while applying log entries",
         counters.invariant_violations,
     );
-    out.counter("store_adoptions", "Unknown leases adopted", counters.adopted);
+    out.counter(
+        "store_adoptions",
+        "Unknown leases adopted",
+        counters.adopted,
+    );
     let conflicts = [
         (["two_clients"], counters.conflicts_two_clients),
         (["two_addresses"], counters.conflicts_two_addresses),
@@ -181,12 +261,35 @@ fn machine(out: &mut MetricSet, counters: &Counters) {
 }
 
 fn hooks(out: &mut MetricSet, hooks: &[HookInfo]) {
-    let rows =
-        |value: fn(&HookInfo) -> u64| hooks.iter().map(move |hook| ([hook.name.as_str()], value(hook)));
-    out.gauges("hook_pending_events", "Events waiting to be delivered", ["hook"], rows(|h| h.pending));
-    out.gauges("hook_lag_seconds", "Age of the oldest pending event", ["hook"], rows(|h| h.lag_secs));
-    out.gauges("hook_queue_bytes", "Size of the pending events", ["hook"], rows(|h| h.queue_bytes));
-    out.counters("hook_events_delivered", "Events delivered by any leader", ["hook"], rows(|h| h.delivered));
+    let rows = |value: fn(&HookInfo) -> u64| {
+        hooks
+            .iter()
+            .map(move |hook| ([hook.name.as_str()], value(hook)))
+    };
+    out.gauges(
+        "hook_pending_events",
+        "Events waiting to be delivered",
+        ["hook"],
+        rows(|h| h.pending),
+    );
+    out.gauges(
+        "hook_lag_seconds",
+        "Age of the oldest pending event",
+        ["hook"],
+        rows(|h| h.lag_secs),
+    );
+    out.gauges(
+        "hook_queue_bytes",
+        "Size of the pending events",
+        ["hook"],
+        rows(|h| h.queue_bytes),
+    );
+    out.counters(
+        "hook_events_delivered",
+        "Events delivered by any leader",
+        ["hook"],
+        rows(|h| h.delivered),
+    );
     out.counters(
         "hook_events_dropped",
         "Events dropped because the queue was full or the receiver refused them",
@@ -196,10 +299,23 @@ fn hooks(out: &mut MetricSet, hooks: &[HookInfo]) {
 }
 
 fn lookups(out: &mut MetricSet, lookups: &[LookupInfo]) {
-    let rows =
-        |value: fn(&LookupInfo) -> u64| lookups.iter().map(move |info| ([info.name.as_str()], value(info)));
-    out.gauges("lookup_answers", "Stored answers", ["lookup"], rows(|info| info.answers));
-    out.gauges("lookup_pending", "Clients waiting for an answer", ["lookup"], rows(|info| info.pending));
+    let rows = |value: fn(&LookupInfo) -> u64| {
+        lookups
+            .iter()
+            .map(move |info| ([info.name.as_str()], value(info)))
+    };
+    out.gauges(
+        "lookup_answers",
+        "Stored answers",
+        ["lookup"],
+        rows(|info| info.answers),
+    );
+    out.gauges(
+        "lookup_pending",
+        "Clients waiting for an answer",
+        ["lookup"],
+        rows(|info| info.pending),
+    );
     out.gauges(
         "lookup_failing",
         "1 if new clients cannot be looked up; always 0 on followers",
@@ -207,7 +323,15 @@ fn lookups(out: &mut MetricSet, lookups: &[LookupInfo]) {
         rows(|info| u64::from(!info.problem.is_empty())),
     );
     let requests = lookups.iter().flat_map(
-        |LookupInfo { name, accepted, refused, unknown, invalid, failed, .. }| {
+        |LookupInfo {
+             name,
+             accepted,
+             refused,
+             unknown,
+             invalid,
+             failed,
+             ..
+         }| {
             [
                 ("accepted", accepted),
                 ("refused", refused),
@@ -233,14 +357,22 @@ fn lookups(out: &mut MetricSet, lookups: &[LookupInfo]) {
 }
 
 fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
-    let pools = || cluster.pools.iter().map(|pool| ([pool.name.as_str()], pool));
+    let pools = || {
+        cluster
+            .pools
+            .iter()
+            .map(|pool| ([pool.name.as_str()], pool))
+    };
     out.gauges(
         "pool_slots",
         "Addresses or prefixes in the pool",
         ["pool"],
         pools().map(|(name, pool)| (name, pool.slots)),
     );
-    let open = cluster.free_slots.iter().map(|(name, free)| ([name.as_str()], *free));
+    let open = cluster
+        .free_slots
+        .iter()
+        .map(|(name, free)| ([name.as_str()], *free));
     out.gauges(
         "pool_free_slots",
         "Unassigned addresses or prefixes, including closed ranges. In pools larger than 65,536, reserved \
@@ -256,22 +388,48 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         closed,
     );
     let leases = pools().flat_map(|([name], pool)| {
-        let states = pool.leases.iter().filter(|(state, _)| *state != LeaseState::FreeBackup);
+        let states = pool
+            .leases
+            .iter()
+            .filter(|(state, _)| *state != LeaseState::FreeBackup);
         states.map(move |(state, count)| ([name, state.name()], *count))
     });
-    out.gauges("pool_leases", "Lease records, by state", ["pool", "state"], leases);
-    let states = cluster.status.relationships.iter().flat_map(|relationship| {
-        RelationshipState::ALL
-            .map(|state| ([relationship.name.as_str(), state.name()], relationship.state == state.name()))
-    });
+    out.gauges(
+        "pool_leases",
+        "Lease records, by state",
+        ["pool", "state"],
+        leases,
+    );
+    let states = cluster
+        .status
+        .relationships
+        .iter()
+        .flat_map(|relationship| {
+            RelationshipState::ALL.map(|state| {
+                (
+                    [relationship.name.as_str(), state.name()],
+                    relationship.state == state.name(),
+                )
+            })
+        });
     out.gauges(
         "relationship_state",
         "1 for the relationship's current state, 0 for the others",
         ["relationship", "state"],
         states,
     );
-    let NameCounts { done, waiting, taken, refused } = cluster.names;
-    let names = [(["done"], done), (["waiting"], waiting), (["taken"], taken), (["refused"], refused)];
+    let NameCounts {
+        done,
+        waiting,
+        taken,
+        refused,
+    } = cluster.names;
+    let names = [
+        (["done"], done),
+        (["waiting"], waiting),
+        (["taken"], taken),
+        (["refused"], refused),
+    ];
     out.gauges(
         "names",
         "Addresses with a DNS name, by update state; always 0 on followers",
@@ -280,8 +438,24 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
     );
     hooks(out, &cluster.status.hooks);
     lookups(out, &cluster.status.lookups);
-    let live = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_live));
-    out.gauges("partner_live", "1 if the frontend is up", ["frontend"], live);
-    let drained = cluster.frontends.iter().map(|frontend| ([frontend.name.as_str()], frontend.is_draining));
-    out.gauges("partner_draining", "1 if the frontend is drained", ["frontend"], drained);
+    let live = cluster
+        .frontends
+        .iter()
+        .map(|frontend| ([frontend.name.as_str()], frontend.is_live));
+    out.gauges(
+        "partner_live",
+        "1 if the frontend is up",
+        ["frontend"],
+        live,
+    );
+    let drained = cluster
+        .frontends
+        .iter()
+        .map(|frontend| ([frontend.name.as_str()], frontend.is_draining));
+    out.gauges(
+        "partner_draining",
+        "1 if the frontend is drained",
+        ["frontend"],
+        drained,
+    );
 }

@@ -25,16 +25,23 @@ impl Notifier {
     /// not delay startup.
     pub(super) fn notify_ready() -> Self {
         notify(&[NotifyState::Ready]);
-        Self { status: std::env::var_os("NOTIFY_SOCKET").map(|_| String::new()) }
+        Self {
+            status: std::env::var_os("NOTIFY_SOCKET").map(|_| String::new()),
+        }
     }
 
     /// Pings the watchdog if the process is live, and updates the line that `systemctl status` shows.
     pub(super) fn report(&mut self, process: &dyn Monitored) {
-        let Some(last_status) = &mut self.status else { return };
+        let Some(last_status) = &mut self.status else {
+            return;
+        };
         if process.liveness().is_ok() {
             notify(&[NotifyState::Watchdog]);
         }
-        let status = process.readiness().err().unwrap_or_else(|| "serving".to_owned());
+        let status = process
+            .readiness()
+            .err()
+            .unwrap_or_else(|| "serving".to_owned());
         if status != *last_status {
             notify(&[NotifyState::Status(&status)]);
             *last_status = status;

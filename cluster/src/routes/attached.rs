@@ -29,7 +29,9 @@ impl Candidates {
         let (mut addresses, mut names) = (Vec::new(), BTreeMap::<&String, BTreeSet<String>>::new());
         for (link, name) in arguments.iter().filter(|argument| has_wildcard(argument)) {
             for found in nix::ifaddrs::getifaddrs().into_iter().flatten() {
-                let Some(prefix) = prefix_of(&found) else { continue };
+                let Some(prefix) = prefix_of(&found) else {
+                    continue;
+                };
                 if !name.matches(&found.interface_name) {
                     continue;
                 }
@@ -40,8 +42,13 @@ impl Candidates {
             }
         }
         names.retain(|_, names| names.len() == 1);
-        let only = names.into_iter().filter_map(|(link, mut names)| Some((link.clone(), names.pop_first()?)));
-        Self { addresses, only: only.collect() }
+        let only = names
+            .into_iter()
+            .filter_map(|(link, mut names)| Some((link.clone(), names.pop_first()?)));
+        Self {
+            addresses,
+            only: only.collect(),
+        }
     }
 
     /// The interfaces with an address on the lease's link.
@@ -50,9 +57,14 @@ impl Candidates {
             return BTreeSet::new();
         };
         let is_on_link = |(link, _, prefix): &&(String, String, Prefix)| {
-            prefix.contains(Prefix::address(address)) && (*link == lease.link || link == Interface::ANY_LINK)
+            prefix.contains(Prefix::address(address))
+                && (*link == lease.link || link == Interface::ANY_LINK)
         };
-        self.addresses.iter().filter(is_on_link).map(|(_, name, _)| name).collect()
+        self.addresses
+            .iter()
+            .filter(is_on_link)
+            .map(|(_, name, _)| name)
+            .collect()
     }
 
     /// The interface of a link that has only one.

@@ -42,9 +42,15 @@ struct KernelRoute {
 impl KernelRoute {
     /// The first usable gateway.
     fn hop(&self) -> Option<Hop> {
-        let is_up = !self.flags.iter().any(|flag| flag == "dead" || flag == "linkdown");
+        let is_up = !self
+            .flags
+            .iter()
+            .any(|flag| flag == "dead" || flag == "linkdown");
         if is_up && let Some(via) = self.gateway {
-            return Some(Hop { via, interface: self.dev.clone() });
+            return Some(Hop {
+                via,
+                interface: self.dev.clone(),
+            });
         }
         self.nexthops.iter().find_map(Self::hop)
     }
@@ -52,7 +58,10 @@ impl KernelRoute {
 
 /// Lists the preferred route for each destination, except the default route.
 async fn list(selector: &str) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
-    let arguments: Vec<_> = ["-json", "route", "show"].into_iter().chain(selector.split(' ')).collect();
+    let arguments: Vec<_> = ["-json", "route", "show"]
+        .into_iter()
+        .chain(selector.split(' '))
+        .collect();
     let mut listed = match ip(&arguments, String::new()).await {
         Err(reason) if reason.contains("table does not exist") => Vec::new(),
         listed => serde_json::from_slice::<Vec<KernelRoute>>(&listed?)
@@ -90,12 +99,20 @@ async fn ip(arguments: &[&str], input: String) -> Result<Vec<u8>, String> {
     if output.status.success() {
         return Ok(output.stdout);
     }
-    Err(String::from_utf8_lossy(&output.stderr).lines().take(2).collect::<Vec<_>>().join(" "))
+    Err(String::from_utf8_lossy(&output.stderr)
+        .lines()
+        .take(2)
+        .collect::<Vec<_>>()
+        .join(" "))
 }
 
 impl Kernel {
     pub(super) fn new(table: Option<u32>, protocol: u8) -> Self {
-        Self { table: table.unwrap_or(MAIN_TABLE), protocol, gateways: BTreeMap::new() }
+        Self {
+            table: table.unwrap_or(MAIN_TABLE),
+            protocol,
+            gateways: BTreeMap::new(),
+        }
     }
 
     fn on_link<'h>(&'h self, hop: &'h Hop) -> &'h Hop {
@@ -114,23 +131,37 @@ impl Kernel {
             tables.push(list("table main").await?);
         }
         let gateway = |relay: Ipv6Addr| {
-            let covering = (1..=128).rev().filter_map(|bits| Prefix::containing(relay.to_bits(), bits).ok());
-            let route =
-                tables.iter().find_map(|table| covering.clone().find_map(|prefix| table.get(&prefix)));
+            let covering = (1..=128)
+                .rev()
+                .filter_map(|bits| Prefix::containing(relay.to_bits(), bits).ok());
+            let route = tables
+                .iter()
+                .find_map(|table| covering.clone().find_map(|prefix| table.get(&prefix)));
             Some((relay, route?.hop()?))
         };
-        let relays: BTreeSet<_> =
-            desired.values().filter(|hop| hop.interface.is_none()).map(|hop| hop.via).collect();
+        let relays: BTreeSet<_> = desired
+            .values()
+            .filter(|hop| hop.interface.is_none())
+            .map(|hop| hop.via)
+            .collect();
         self.gateways = relays.into_iter().filter_map(gateway).collect();
         Ok(())
     }
 
     /// Applies all changes, even if some fail. The error describes the first rejected route.
     pub(super) async fn apply(&self, changes: &[Change]) -> Result<(), String> {
-        let (mut lines, Self { table, protocol, .. }) = (String::new(), self);
+        let (
+            mut lines,
+            Self {
+                table, protocol, ..
+            },
+        ) = (String::new(), self);
         for (prefix, hop) in changes {
             let (verb, next_hop) = match hop.as_ref().map(|hop| self.on_link(hop)) {
-                Some(Hop { via, interface: Some(name) }) => ("replace", format!("via {via} dev {name} ")),
+                Some(Hop {
+                    via,
+                    interface: Some(name),
+                }) => ("replace", format!("via {via} dev {name} ")),
                 Some(Hop { via, .. }) => ("replace", format!("via {via} ")),
                 None => ("del", String::new()),
             };
@@ -143,22 +174,30 @@ impl Kernel {
         if changes.is_empty() {
             return Ok(());
         }
-        ip(&["-force", "-batch", "-"], lines).await.map(drop).map_err(|reason| {
-            let line = reason.rsplit_once("-:").and_then(|(_, line)| line.trim().parse::<usize>().ok());
-            match (
-                line.and_then(|line| changes.get(line.checked_sub(1)?)),
-                reason.split_once(" Command failed"),
-            ) {
-                (Some((prefix, Some(hop))), Some((reason, _))) => {
-                    format!("{prefix} via {}: {reason}", hop.via)
+        ip(&["-force", "-batch", "-"], lines)
+            .await
+            .map(drop)
+            .map_err(|reason| {
+                let line = reason
+                    .rsplit_once("-:")
+                    .and_then(|(_, line)| line.trim().parse::<usize>().ok());
+                match (
+                    line.and_then(|line| changes.get(line.checked_sub(1)?)),
+                    reason.split_once(" Command failed"),
+                ) {
+                    (Some((prefix, Some(hop))), Some((reason, _))) => {
+                        format!("{prefix} via {}: {reason}", hop.via)
+                    }
+                    _ => reason,
                 }
-                _ => reason,
-            }
-        })
+            })
     }
 
     /// Makes the kernel's routes match `desired`. The kernel drops routes when their interface goes down.
-    pub(super) async fn reconcile(&mut self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+    pub(super) async fn reconcile(
+        &mut self,
+        desired: &BTreeMap<Prefix, Hop>,
+    ) -> Result<(), String> {
         // Avoid reading a whole routing table while all relays are on-link.
         if self.gateways.is_empty() && self.install(desired).await.is_ok() {
             return Ok(());
@@ -168,19 +207,25 @@ impl Kernel {
     }
 
     async fn install(&self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
-        let installed =
-            list(&format!("table {} proto {} metric {METRIC}", self.table, self.protocol)).await?;
+        let installed = list(&format!(
+            "table {} proto {} metric {METRIC}",
+            self.table, self.protocol
+        ))
+        .await?;
         let is_installed = |prefix, hop: &Hop| {
             installed.get(prefix).is_some_and(|route| {
-                route.gateway == Some(hop.via) && (hop.interface.is_none() || hop.interface == route.dev)
+                route.gateway == Some(hop.via)
+                    && (hop.interface.is_none() || hop.interface == route.dev)
             })
         };
         let missing = desired
             .iter()
             .filter(|(prefix, hop)| !is_installed(*prefix, self.on_link(hop)))
             .map(|(prefix, hop)| (*prefix, Some(hop.clone())));
-        let stale =
-            installed.keys().filter(|prefix| !desired.contains_key(prefix)).map(|prefix| (*prefix, None));
+        let stale = installed
+            .keys()
+            .filter(|prefix| !desired.contains_key(prefix))
+            .map(|prefix| (*prefix, None));
         self.apply(&missing.chain(stale).collect::<Vec<_>>()).await
     }
 }

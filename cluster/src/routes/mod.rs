@@ -41,7 +41,11 @@ const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
 const RECONCILE_PAUSE_FACTOR: u32 = 50;
 /// Maximum time by which fetching the link names may delay the routes.
 const NETWORK_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
-const SELECTION: LeaseSelection = LeaseSelection { by: None, link_address: Vec::new(), only_prefixes: true };
+const SELECTION: LeaseSelection = LeaseSelection {
+    by: None,
+    link_address: Vec::new(),
+    only_prefixes: true,
+};
 
 #[derive(Args, Debug)]
 pub(crate) struct RoutesCommand {
@@ -89,8 +93,13 @@ pub(crate) struct RoutesCommand {
 }
 
 fn parse_interface(text: &str) -> Result<Attachment, String> {
-    let is_plain = |name: &str| name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@*?[]!".contains(&b));
-    let pair = text.split_once('=').filter(|(name, link)| is_plain(name) && !link.is_empty());
+    let is_plain = |name: &str| {
+        name.bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b"-_.@*?[]!".contains(&b))
+    };
+    let pair = text
+        .split_once('=')
+        .filter(|(name, link)| is_plain(name) && !link.is_empty());
     let (name, link) = pair.ok_or("expected an interface and its link, such as eth1=lan")?;
     Ok((link.to_owned(), name.parse()?))
 }
@@ -108,17 +117,26 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
     let access = command.store.access()?;
     keep_profile_renewed(&access);
     command.store.print_context();
-    let exact = command.interface.iter().filter(|argument| !has_wildcard(argument));
+    let exact = command
+        .interface
+        .iter()
+        .filter(|argument| !has_wildcard(argument));
     let router = Router {
-        interfaces: exact.map(|(link, name)| (link.clone(), name.as_str().to_owned())).collect(),
+        interfaces: exact
+            .map(|(link, name)| (link.clone(), name.as_str().to_owned()))
+            .collect(),
         candidates: Candidates::read(&command.interface),
         subscribers: Subscribers::new(&command.interface),
         relays: command.relay.clone(),
         is_upstream: command.upstream || command.interface.is_empty(),
     };
-    let kernel = command.kernel.then(|| Kernel::new(command.table, command.protocol));
+    let kernel = command
+        .kernel
+        .then(|| Kernel::new(command.table, command.protocol));
     runtime()?.block_on(async {
-        let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+        let feed = access
+            .feed()
+            .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
         let table = RouteTable::new(router, command.aggregate);
         Follower {
             command,
@@ -150,7 +168,11 @@ struct Follower<'c> {
 
 impl<'c> Follower<'c> {
     fn links(&self) -> BTreeSet<&'c str> {
-        self.command.interface.iter().map(|(link, _)| link.as_str()).collect()
+        self.command
+            .interface
+            .iter()
+            .map(|(link, _)| link.as_str())
+            .collect()
     }
 
     fn links_without_leases(&self, leases: &[HeldLease]) -> BTreeSet<&'c str> {
@@ -163,8 +185,10 @@ impl<'c> Follower<'c> {
     }
 
     async fn follow(mut self) -> Result<(), Failure> {
-        let mut watch: Option<Watch> =
-            self.command.after.map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
+        let mut watch: Option<Watch> = self
+            .command
+            .after
+            .map(|after| self.feed.watch(&SELECTION, Some(From::After(after))));
         // With `--after`, only the consumer knows the earlier routes.
         let mut has_snapshot = false;
         let (mut scanned_at, mut last_revision) = (Instant::now(), Revision::default());
@@ -177,21 +201,24 @@ impl<'c> Follower<'c> {
                 }
                 let moved = self.table.router.subscribers.scan(system_device);
                 if !moved.is_empty() {
-                    self.apply(last_revision, &moved, false, has_snapshot).await?;
+                    self.apply(last_revision, &moved, false, has_snapshot)
+                        .await?;
                 }
             }
             let is_snapshot = watch.is_none();
             let next = match &mut watch {
-                Some(watch) => {
-                    watch.next().await.map(|chunk| (chunk.revision.unwrap_or_default(), chunk.leases))
-                }
+                Some(watch) => watch
+                    .next()
+                    .await
+                    .map(|chunk| (chunk.revision.unwrap_or_default(), chunk.leases)),
                 None => self.all_leases().await,
             };
             match next {
                 Ok((revision, mut leases)) => {
                     last_revision = revision;
                     let unix_ms =
-                        u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(0);
+                        u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis())
+                            .unwrap_or(0);
                     leases.extend(self.table.router.subscribers.update(
                         &leases,
                         is_snapshot,
@@ -201,26 +228,36 @@ impl<'c> Follower<'c> {
                     self.report_unplaced(&leases);
                     self.set_problem(0, None);
                     has_snapshot |= is_snapshot;
-                    let unknown =
-                        if is_snapshot { self.links_without_leases(&leases) } else { BTreeSet::new() };
+                    let unknown = if is_snapshot {
+                        self.links_without_leases(&leases)
+                    } else {
+                        BTreeSet::new()
+                    };
                     // Delay the routes for this query only if every link name may be mistyped.
                     let none_is_known = unknown.len() == self.links().len();
                     if none_is_known {
                         self.check_links(unknown.clone()).await?;
                     }
-                    self.apply(revision, &leases, is_snapshot, has_snapshot).await?;
+                    self.apply(revision, &leases, is_snapshot, has_snapshot)
+                        .await?;
                     if !none_is_known {
                         self.check_links(unknown).await?;
                     }
                     if self.command.once {
                         return self.problems[1].take().map_or(Ok(()), |_| {
-                            Err(Failure::other("failed to install some routes in the kernel"))
+                            Err(Failure::other(
+                                "failed to install some routes in the kernel",
+                            ))
                         });
                     }
-                    watch.get_or_insert_with(|| self.feed.watch(&SELECTION, Some(From::After(revision))));
+                    watch.get_or_insert_with(|| {
+                        self.feed.watch(&SELECTION, Some(From::After(revision)))
+                    });
                 }
                 Err(FeedError::TooOld) => watch = None,
-                Err(error) if self.command.once => return Err(Failure::new(ExitKind::Unreachable, error)),
+                Err(error) if self.command.once => {
+                    return Err(Failure::new(ExitKind::Unreachable, error));
+                }
                 Err(error) => {
                     self.set_problem(0, Some(error.to_string()));
                     tokio::time::sleep(RETRY_DELAY).await;
@@ -238,13 +275,22 @@ impl<'c> Follower<'c> {
         if unknown.is_empty() {
             return Ok(());
         }
-        let request = ShowNetworkRequest { stale: true, ..Default::default() };
-        let call = self.access.call(async |mut store| store.show_network(request).await);
-        let Ok(Ok(network)) = tokio::time::timeout(NETWORK_QUERY_TIMEOUT, call).await else { return Ok(()) };
+        let request = ShowNetworkRequest {
+            stale: true,
+            ..Default::default()
+        };
+        let call = self
+            .access
+            .call(async |mut store| store.show_network(request).await);
+        let Ok(Ok(network)) = tokio::time::timeout(NETWORK_QUERY_TIMEOUT, call).await else {
+            return Ok(());
+        };
         for link in &network.links {
             unknown.remove(link.name.as_str());
         }
-        let Some(link) = unknown.first() else { return Ok(()) };
+        let Some(link) = unknown.first() else {
+            return Ok(());
+        };
         let reason = output::sanitize(&format!(
             "--interface: the network has no link `{link}`; see `leasehold network show`"
         ));
@@ -275,7 +321,10 @@ impl<'c> Follower<'c> {
     }
 
     async fn all_leases(&self) -> Result<(Revision, Vec<HeldLease>), FeedError> {
-        let (mut chunks, mut all) = (self.feed.query(&SELECTION).await?, (Revision::default(), Vec::new()));
+        let (mut chunks, mut all) = (
+            self.feed.query(&SELECTION).await?,
+            (Revision::default(), Vec::new()),
+        );
         while let Some(chunk) = chunks.next().await? {
             all.0 = chunk.revision.unwrap_or_default();
             all.1.extend(chunk.leases);
@@ -319,21 +368,33 @@ impl<'c> Follower<'c> {
     }
 
     async fn reconcile(&mut self) {
-        let Some(kernel) = &mut self.kernel else { return };
+        let Some(kernel) = &mut self.kernel else {
+            return;
+        };
         let started = Instant::now();
         let problem = kernel.reconcile(self.table.routes()).await.err();
         // At boot, an interface may come up shortly after this command starts.
-        let pause = if problem.is_some() { RETRY_DELAY } else { RECONCILE_INTERVAL };
+        let pause = if problem.is_some() {
+            RETRY_DELAY
+        } else {
+            RECONCILE_INTERVAL
+        };
         self.reconcile_at = Instant::now() + pause.max(started.elapsed() * RECONCILE_PAUSE_FACTOR);
-        self.set_problem(1, problem.map(|reason| format!("cannot update kernel routes: {reason}")));
+        self.set_problem(
+            1,
+            problem.map(|reason| format!("cannot update kernel routes: {reason}")),
+        );
     }
 
     fn set_problem(&mut self, index: usize, problem: Option<String>) {
         match (&self.problems[index], &problem) {
             (None, Some(reason)) => output::eprint(output::sanitize(&format!("warning: {reason}"))),
-            (Some(_), None) => {
-                output::eprint(["reconnected to the store", "kernel routes are up to date again"][index])
-            }
+            (Some(_), None) => output::eprint(
+                [
+                    "reconnected to the store",
+                    "kernel routes are up to date again",
+                ][index],
+            ),
             _ => {}
         }
         self.problems[index] = problem;

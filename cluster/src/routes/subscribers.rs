@@ -29,7 +29,10 @@ pub(super) fn system_device(name: &str) -> Option<Device> {
     let index = if_nametoindex(name).ok()?;
     let flags = std::fs::read_to_string(format!("/sys/class/net/{name}/flags")).unwrap_or_default();
     let flags = i32::from_str_radix(flags.trim().trim_start_matches("0x"), 16).unwrap_or_default();
-    Some(Device { index, is_point_to_point: flags & libc::IFF_POINTOPOINT != 0 })
+    Some(Device {
+        index,
+        is_point_to_point: flags & libc::IFF_POINTOPOINT != 0,
+    })
 }
 
 #[derive(Debug)]
@@ -60,8 +63,15 @@ fn prefix_of(lease: &HeldLease) -> Option<Prefix> {
 
 impl Subscribers {
     pub(super) fn new(arguments: &[Attachment]) -> Self {
-        let patterns = arguments.iter().filter(|argument| has_wildcard(argument)).cloned().collect();
-        Self { patterns, ..Self::default() }
+        let patterns = arguments
+            .iter()
+            .filter(|argument| has_wildcard(argument))
+            .cloned()
+            .collect();
+        Self {
+            patterns,
+            ..Self::default()
+        }
     }
 
     /// The interface that a lease names, if the arguments allow it. A relay can name it in its Interface-Id.
@@ -71,8 +81,10 @@ impl Subscribers {
             None => &lease.server_interface,
         };
         // The name goes into commands for `ip`.
-        let is_plain =
-            !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b));
+        let is_plain = !name.is_empty()
+            && name
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b"-_.@".contains(&b));
         let is_given = |(link, pattern): &Attachment| {
             (*link == lease.link || link == Interface::ANY_LINK) && pattern.matches(name)
         };
@@ -81,14 +93,19 @@ impl Subscribers {
 
     /// Whether the interface that a lease names still leads to its client.
     pub(super) fn is_connected(&self, name: &str, lease: &HeldLease) -> bool {
-        let Some(subscriber) = self.by_interface.get(name) else { return false };
-        let (Some(device), Some(own)) =
-            (subscriber.device, prefix_of(lease).and_then(|p| subscriber.leases.get(&p)))
-        else {
+        let Some(subscriber) = self.by_interface.get(name) else {
             return false;
         };
-        let is_followed =
-            subscriber.leases.values().any(|other| other.lease.duid != lease.duid && other.at_ms > own.at_ms);
+        let (Some(device), Some(own)) = (
+            subscriber.device,
+            prefix_of(lease).and_then(|p| subscriber.leases.get(&p)),
+        ) else {
+            return false;
+        };
+        let is_followed = subscriber
+            .leases
+            .values()
+            .any(|other| other.lease.duid != lease.duid && other.at_ms > own.at_ms);
         match (device.is_point_to_point, own.device == Some(device)) {
             (true, is_same_session) => is_same_session && !is_followed,
             // A VLAN can have several routers, and keeps them when it is created again.
@@ -107,17 +124,24 @@ impl Subscribers {
         let changed: BTreeSet<Prefix> = leases.iter().filter_map(prefix_of).collect();
         let mut touched = BTreeSet::new();
         if is_snapshot {
-            for prefix in
-                Vec::from_iter(self.interfaces.keys().copied().filter(|known| !changed.contains(known)))
-            {
+            for prefix in Vec::from_iter(
+                self.interfaces
+                    .keys()
+                    .copied()
+                    .filter(|known| !changed.contains(known)),
+            ) {
                 touched.extend(self.remove(prefix).map(|(name, _)| name));
             }
         }
         for lease in leases {
-            let Some(prefix) = prefix_of(lease) else { continue };
+            let Some(prefix) = prefix_of(lease) else {
+                continue;
+            };
             let before = self.remove(prefix);
             touched.extend(before.as_ref().map(|(name, _)| name.clone()));
-            let Some(name) = self.named_by(lease) else { continue };
+            let Some(name) = self.named_by(lease) else {
+                continue;
+            };
             if lease.ended {
                 continue;
             }
@@ -125,11 +149,18 @@ impl Subscribers {
             subscriber.device = device_of(name);
             let heard = match before {
                 Some((old_name, old)) if old_name == name && lease.silent_secs > RECENT_SECS => {
-                    Heard { lease: lease.clone(), ..old }
+                    Heard {
+                        lease: lease.clone(),
+                        ..old
+                    }
                 }
                 _ => {
                     let at_ms = unix_ms.saturating_sub(u64::from(lease.silent_secs) * 1000);
-                    Heard { lease: lease.clone(), at_ms, device: subscriber.device }
+                    Heard {
+                        lease: lease.clone(),
+                        at_ms,
+                        device: subscriber.device,
+                    }
                 }
             };
             subscriber.leases.insert(prefix, heard);
@@ -138,12 +169,17 @@ impl Subscribers {
         }
         let mut others = Vec::new();
         for name in touched {
-            let Some(subscriber) = self.by_interface.get(&name) else { continue };
+            let Some(subscriber) = self.by_interface.get(&name) else {
+                continue;
+            };
             if subscriber.leases.is_empty() {
                 self.by_interface.remove(&name);
                 continue;
             }
-            let unchanged = subscriber.leases.iter().filter(|(prefix, _)| !changed.contains(prefix));
+            let unchanged = subscriber
+                .leases
+                .iter()
+                .filter(|(prefix, _)| !changed.contains(prefix));
             others.extend(unchanged.map(|(_, heard)| heard.lease.clone()));
         }
         others

@@ -36,7 +36,10 @@ pub(super) struct Router {
 }
 
 fn address(bytes: &[u8]) -> Option<Ipv6Addr> {
-    <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from).filter(|address| !address.is_unspecified())
+    <[u8; 16]>::try_from(bytes)
+        .ok()
+        .map(Ipv6Addr::from)
+        .filter(|address| !address.is_unspecified())
 }
 
 /// How a router reaches a client.
@@ -64,7 +67,10 @@ impl Router {
                 Attached::Disconnected
             };
         }
-        let name = by_address.first().copied().or_else(|| self.candidates.only_of(&lease.link));
+        let name = by_address
+            .first()
+            .copied()
+            .or_else(|| self.candidates.only_of(&lease.link));
         name.map_or(Attached::Elsewhere, |name| Attached::On(name))
     }
 
@@ -75,7 +81,9 @@ impl Router {
             .flat_map(|path| [&path.relay, &path.link_address])
             .filter_map(|bytes| address(bytes));
         let is_listed = |relay: Ipv6Addr| {
-            self.relays.iter().any(|listed| listed.contains(Prefix::address(relay.to_bits())))
+            self.relays
+                .iter()
+                .any(|listed| listed.contains(Prefix::address(relay.to_bits())))
         };
         if !self.relays.is_empty() && !relay_addresses.clone().any(is_listed) {
             return None;
@@ -86,9 +94,12 @@ impl Router {
                 interface: Some(interface.to_owned()),
             }),
             Attached::Disconnected | Attached::Elsewhere => {
-                let mut routable =
-                    relay_addresses.filter(|relay| self.is_upstream && !relay.is_unicast_link_local());
-                Some(Hop { via: routable.next()?, interface: None })
+                let mut routable = relay_addresses
+                    .filter(|relay| self.is_upstream && !relay.is_unicast_link_local());
+                Some(Hop {
+                    via: routable.next()?,
+                    interface: None,
+                })
             }
         }
     }
@@ -115,7 +126,11 @@ pub(super) struct RouteTable {
 
 impl RouteTable {
     pub(super) fn new(router: Router, aggregate_bits: Option<u8>) -> Self {
-        Self { router, aggregate_bits, ..Self::default() }
+        Self {
+            router,
+            aggregate_bits,
+            ..Self::default()
+        }
     }
 
     pub(super) fn routes(&self) -> &BTreeMap<Prefix, Hop> {
@@ -137,7 +152,9 @@ impl RouteTable {
         }
         for lease in leases {
             let read = |prefix: &Option<_>| convert::prefix(prefix.as_ref()?).ok();
-            let Some(prefix) = read(&lease.prefix) else { continue };
+            let Some(prefix) = read(&lease.prefix) else {
+                continue;
+            };
             touched.push(prefix);
             if let Some((hop, Some(block))) = self.prefixes.remove(&prefix) {
                 self.aggregates
@@ -148,16 +165,19 @@ impl RouteTable {
             if lease.ended {
                 continue;
             }
-            let Some(hop) = self.router.hop(lease) else { continue };
-            let bits =
-                read(&lease.pool).zip(self.aggregate_bits).map(|(pool, bits)| bits.max(pool.len_bits()));
+            let Some(hop) = self.router.hop(lease) else {
+                continue;
+            };
+            let bits = read(&lease.pool)
+                .zip(self.aggregate_bits)
+                .map(|(pool, bits)| bits.max(pool.len_bits()));
             let bits = bits.filter(|bits| *bits < prefix.len_bits() && hop.interface.is_none());
             let block = bits.and_then(|bits| Prefix::containing(prefix.bits(), bits.into()).ok());
             if let Some(block) = block {
-                let aggregate = self
-                    .aggregates
-                    .entry(block)
-                    .or_insert_with(|| Aggregate { hop: hop.clone(), counts: BTreeMap::new() });
+                let aggregate = self.aggregates.entry(block).or_insert_with(|| Aggregate {
+                    hop: hop.clone(),
+                    counts: BTreeMap::new(),
+                });
                 *aggregate.counts.entry(hop.clone()).or_default() += 1;
                 blocks.push(block);
             }
@@ -175,22 +195,30 @@ impl RouteTable {
                 );
             }
         }
-        let mut changes: Vec<Change> =
-            touched.into_iter().filter_map(|prefix| self.update_route(prefix)).collect();
+        let mut changes: Vec<Change> = touched
+            .into_iter()
+            .filter_map(|prefix| self.update_route(prefix))
+            .collect();
         changes.sort_by_key(|(_, hop)| hop.is_none());
         changes
     }
 
     /// The current routes of these leases, whether changed or not.
     pub(super) fn routes_for(&self, leases: &[HeldLease]) -> Vec<Change> {
-        let prefixes = leases.iter().filter_map(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
-        prefixes.map(|prefix| (prefix, self.routes.get(&prefix).cloned())).collect()
+        let prefixes = leases
+            .iter()
+            .filter_map(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
+        prefixes
+            .map(|prefix| (prefix, self.routes.get(&prefix).cloned()))
+            .collect()
     }
 
     /// Selects the most common hop for an aggregate that has no route yet or whose hop is unused. Returns whether it
     /// did.
     fn choose_hop(&mut self, block: Prefix) -> bool {
-        let Some(aggregate) = self.aggregates.get_mut(&block) else { return false };
+        let Some(aggregate) = self.aggregates.get_mut(&block) else {
+            return false;
+        };
         aggregate.counts.retain(|_, count| *count > 0);
         if self.routes.contains_key(&block) && aggregate.counts.contains_key(&aggregate.hop) {
             return false;
@@ -204,8 +232,10 @@ impl RouteTable {
 
     fn update_route(&mut self, prefix: Prefix) -> Option<Change> {
         let hop_of = |block: &Prefix| self.aggregates.get(block).map(|aggregate| &aggregate.hop);
-        let own =
-            self.prefixes.get(&prefix).filter(|(hop, block)| block.as_ref().and_then(hop_of) != Some(hop));
+        let own = self
+            .prefixes
+            .get(&prefix)
+            .filter(|(hop, block)| block.as_ref().and_then(hop_of) != Some(hop));
         let desired = own.map(|(hop, _)| hop).or_else(|| hop_of(&prefix)).cloned();
         let old = match &desired {
             Some(hop) => self.routes.insert(prefix, hop.clone()),

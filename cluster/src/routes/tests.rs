@@ -21,7 +21,10 @@ fn lease(number: u8, relay: &str) -> HeldLease {
         prefix: prefix(&format!("2001:db8:100:{number:x}00::/56")),
         pool: prefix("2001:db8:100::/48"),
         link: "far".into(),
-        relay: Some(RelayData { peer_address: bytes("fe80::c"), ..Default::default() }),
+        relay: Some(RelayData {
+            peer_address: bytes("fe80::c"),
+            ..Default::default()
+        }),
         path: (!relay.is_empty()).then(|| RelayPath {
             relay: bytes(relay),
             link_address: bytes("2001:db8:2::1"),
@@ -38,12 +41,19 @@ fn next_hop_is_client_on_attached_link_otherwise_relay() {
         relays: relays.iter().map(|r| r.parse().unwrap()).collect(),
         ..Router::default()
     };
-    let on = |link: &str| Router { interfaces: [(link.into(), "eth1".into())].into(), ..Router::default() };
+    let on = |link: &str| Router {
+        interfaces: [(link.into(), "eth1".into())].into(),
+        ..Router::default()
+    };
     for (router, relay, expected) in [
         (upstream(&[]), "2001:db8::9", Some("2001:db8::9")),
         (upstream(&[]), "fe80::9", Some("2001:db8:2::1")),
         (upstream(&[]), "", None),
-        (upstream(&["2001:db8:2::/64"]), "2001:db8::9", Some("2001:db8::9")),
+        (
+            upstream(&["2001:db8:2::/64"]),
+            "2001:db8::9",
+            Some("2001:db8::9"),
+        ),
         (upstream(&["2001:db8:3::/64"]), "2001:db8::9", None),
         (on("far"), "", Some("fe80::c")),
         (on("far"), "2001:db8::9", Some("fe80::c")),
@@ -51,7 +61,10 @@ fn next_hop_is_client_on_attached_link_otherwise_relay() {
     ] {
         let changes = RouteTable::new(router, None).apply(&[lease(1, relay)], true);
         assert_eq!(
-            changes.first().and_then(|(_, hop)| Some(hop.as_ref()?.via.to_string())).as_deref(),
+            changes
+                .first()
+                .and_then(|(_, hop)| Some(hop.as_ref()?.via.to_string()))
+                .as_deref(),
             expected,
             "{relay}"
         );
@@ -62,36 +75,78 @@ fn next_hop_is_client_on_attached_link_otherwise_relay() {
 fn longest_match_reaches_the_relay_after_random_changes() {
     for (seed, aggregate) in (0..60).zip([None, Some(0), Some(54)].into_iter().cycle()) {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let mut table = RouteTable::new(Router { is_upstream: true, ..Router::default() }, aggregate);
+        let mut table = RouteTable::new(
+            Router {
+                is_upstream: true,
+                ..Router::default()
+            },
+            aggregate,
+        );
         let (mut held, mut routes) = (BTreeMap::new(), BTreeMap::new());
         for _ in 0..100 {
-            let (number, relay) = (rng.random_range(0..8), format!("2001:db8::{}", rng.random_range(1..4)));
-            let changed = HeldLease { ended: rng.random_bool(0.5), ..lease(number, &relay) };
-            drop(if changed.ended { held.remove(&number) } else { held.insert(number, relay) });
-            let all: Vec<_> = held.iter().map(|(number, relay)| lease(*number, relay)).collect();
-            for (prefix, hop) in
-                if rng.random_bool(0.1) { table.apply(&all, true) } else { table.apply(&[changed], false) }
-            {
+            let (number, relay) = (
+                rng.random_range(0..8),
+                format!("2001:db8::{}", rng.random_range(1..4)),
+            );
+            let changed = HeldLease {
+                ended: rng.random_bool(0.5),
+                ..lease(number, &relay)
+            };
+            drop(if changed.ended {
+                held.remove(&number)
+            } else {
+                held.insert(number, relay)
+            });
+            let all: Vec<_> = held
+                .iter()
+                .map(|(number, relay)| lease(*number, relay))
+                .collect();
+            for (prefix, hop) in if rng.random_bool(0.1) {
+                table.apply(&all, true)
+            } else {
+                table.apply(&[changed], false)
+            } {
                 let old = hop.clone().and_then(|hop| routes.insert(prefix, hop));
-                assert!(if hop.is_some() { old != hop } else { routes.remove(&prefix).is_some() });
+                assert!(if hop.is_some() {
+                    old != hop
+                } else {
+                    routes.remove(&prefix).is_some()
+                });
             }
             for (number, relay) in &held {
                 let prefix: Prefix = format!("2001:db8:100:{number:x}00::/56").parse().unwrap();
-                let (_, hop) = routes.iter().rfind(|(route, _)| route.contains(prefix)).unwrap();
+                let (_, hop) = routes
+                    .iter()
+                    .rfind(|(route, _)| route.contains(prefix))
+                    .unwrap();
                 assert_eq!(hop.via.to_string(), *relay, "seed {seed}");
             }
-            assert!(routes.len() <= held.len() && &routes == table.routes(), "seed {seed}");
+            assert!(
+                routes.len() <= held.len() && &routes == table.routes(),
+                "seed {seed}"
+            );
         }
     }
 }
 
 #[test]
 fn prefixes_behind_one_relay_aggregate_to_one_route() {
-    let leases: Vec<_> = (0..200).map(|number| lease(number, "2001:db8::9")).collect();
-    let changes =
-        RouteTable::new(Router { is_upstream: true, ..Router::default() }, Some(0)).apply(&leases, true);
+    let leases: Vec<_> = (0..200)
+        .map(|number| lease(number, "2001:db8::9"))
+        .collect();
+    let changes = RouteTable::new(
+        Router {
+            is_upstream: true,
+            ..Router::default()
+        },
+        Some(0),
+    )
+    .apply(&leases, true);
     assert_eq!(
-        changes.iter().map(|(prefix, _)| prefix.to_string()).collect::<Vec<_>>(),
+        changes
+            .iter()
+            .map(|(prefix, _)| prefix.to_string())
+            .collect::<Vec<_>>(),
         ["2001:db8:100::/48"]
     );
 }
@@ -106,14 +161,36 @@ struct AccessRouter {
 impl AccessRouter {
     fn new() -> Self {
         let subscribers = Subscribers::new(&[("far".into(), "ppp*".parse().unwrap())]);
-        let table = RouteTable::new(Router { subscribers, ..Router::default() }, None);
-        Self { table, devices: BTreeMap::new(), unix_ms: 0 }
+        let table = RouteTable::new(
+            Router {
+                subscribers,
+                ..Router::default()
+            },
+            None,
+        );
+        Self {
+            table,
+            devices: BTreeMap::new(),
+            unix_ms: 0,
+        }
     }
 
     fn set_device(&mut self, name: &'static str, index: Option<u32>, is_point_to_point: bool) {
         self.devices.remove(name);
-        self.devices.extend(index.map(|index| (name, Device { index, is_point_to_point })));
-        let moved = self.table.router.subscribers.scan(|name| self.devices.get(name).copied());
+        self.devices.extend(index.map(|index| {
+            (
+                name,
+                Device {
+                    index,
+                    is_point_to_point,
+                },
+            )
+        }));
+        let moved = self
+            .table
+            .router
+            .subscribers
+            .scan(|name| self.devices.get(name).copied());
         self.table.apply(&moved, false);
     }
 
@@ -121,18 +198,29 @@ impl AccessRouter {
         self.unix_ms += 1000;
         let mut leases = vec![lease];
         let device_of = |name: &str| self.devices.get(name).copied();
-        leases.extend(self.table.router.subscribers.update(&leases, false, self.unix_ms, device_of));
+        leases.extend(self.table.router.subscribers.update(
+            &leases,
+            false,
+            self.unix_ms,
+            device_of,
+        ));
         self.table.apply(&leases, false);
     }
 
     fn dial(&mut self, number: u8, name: &str) {
-        self.hear(HeldLease { duid: vec![number], server_interface: name.into(), ..lease(number, "") });
+        self.hear(HeldLease {
+            duid: vec![number],
+            server_interface: name.into(),
+            ..lease(number, "")
+        });
     }
 
     /// Each route as the number of its lease and its interface.
     fn routes(&self) -> Vec<(u8, &str)> {
         let routes = self.table.routes().iter();
-        routes.map(|(prefix, hop)| (prefix.ip().octets()[6], hop.interface.as_deref().unwrap())).collect()
+        routes
+            .map(|(prefix, hop)| (prefix.ip().octets()[6], hop.interface.as_deref().unwrap()))
+            .collect()
     }
 }
 
@@ -160,7 +248,11 @@ fn the_next_session_with_the_same_name_does_not_get_the_traffic() {
         router.set_device("ppp0", Some(1), is_point_to_point);
         router.dial(1, "ppp0");
         router.set_device("ppp0", Some(2), is_point_to_point);
-        assert_eq!(router.routes().is_empty(), is_point_to_point, "a VLAN needs neighbour discovery");
+        assert_eq!(
+            router.routes().is_empty(),
+            is_point_to_point,
+            "a VLAN needs neighbour discovery"
+        );
         router.dial(2, "ppp0");
         assert_eq!(router.routes(), [(2, "ppp0")]);
         router.dial(3, "ppp0");

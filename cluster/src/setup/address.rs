@@ -19,9 +19,13 @@ pub(crate) fn parse_address(text: &str) -> Result<String, String> {
         Err(_) if text.contains(':') => text,
         Err(_) => format!("{text}:{STORE_PORT}"),
     };
-    if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
+    if address
+        .parse::<SocketAddr>()
+        .is_ok_and(|address| address.ip().is_unspecified())
+    {
         return Err(
-            "specify the address that other machines use to reach this one, not a wildcard".to_owned()
+            "specify the address that other machines use to reach this one, not a wildcard"
+                .to_owned(),
         );
     }
     peer_address(&address)
@@ -29,8 +33,15 @@ pub(crate) fn parse_address(text: &str) -> Result<String, String> {
 
 /// Where a node with this address listens: on all addresses, unless it is on loopback.
 pub(crate) fn listen_address(address: &str) -> SocketAddr {
-    let port = address.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(STORE_PORT);
-    let loopback = address.parse::<SocketAddr>().ok().filter(|address| address.ip().is_loopback());
+    let port = address
+        .rsplit(':')
+        .next()
+        .and_then(|port| port.parse().ok())
+        .unwrap_or(STORE_PORT);
+    let loopback = address
+        .parse::<SocketAddr>()
+        .ok()
+        .filter(|address| address.ip().is_loopback());
     loopback.unwrap_or((Ipv6Addr::UNSPECIFIED, port).into())
 }
 
@@ -82,10 +93,17 @@ pub(crate) fn own_host_names(address: &str) -> Vec<String> {
     std::thread::spawn(move || {
         if let Ok(name) = dns_lookup::get_hostname() {
             sender.send(name.clone()).ok();
-            sender.send(name.split('.').next().unwrap_or_default().to_owned()).ok();
-            let hints = AddrInfoHints { flags: libc::AI_CANONNAME, ..AddrInfoHints::default() };
-            let found =
-                dns_lookup::getaddrinfo(Some(&name), None, Some(hints)).into_iter().flatten().flatten();
+            sender
+                .send(name.split('.').next().unwrap_or_default().to_owned())
+                .ok();
+            let hints = AddrInfoHints {
+                flags: libc::AI_CANONNAME,
+                ..AddrInfoHints::default()
+            };
+            let found = dns_lookup::getaddrinfo(Some(&name), None, Some(hints))
+                .into_iter()
+                .flatten()
+                .flatten();
             for canonical in found.filter_map(|info| info.canonname) {
                 sender.send(canonical).ok();
             }
@@ -99,14 +117,19 @@ pub(crate) fn own_host_names(address: &str) -> Vec<String> {
 
 /// Returns the name, address and prefix length for each routable IPv6 address of this machine.
 pub(crate) fn local_addresses() -> Vec<(String, Ipv6Addr, u32)> {
-    let routed = nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
-        let (address, mask) =
-            (interface.address?.as_sockaddr_in6()?.ip(), interface.netmask?.as_sockaddr_in6()?.ip());
-        (!address.is_loopback() && !address.is_unicast_link_local()).then_some((
-            interface.interface_name,
-            address,
-            mask.to_bits().count_ones(),
-        ))
-    });
+    let routed = nix::ifaddrs::getifaddrs()
+        .into_iter()
+        .flatten()
+        .filter_map(|interface| {
+            let (address, mask) = (
+                interface.address?.as_sockaddr_in6()?.ip(),
+                interface.netmask?.as_sockaddr_in6()?.ip(),
+            );
+            (!address.is_loopback() && !address.is_unicast_link_local()).then_some((
+                interface.interface_name,
+                address,
+                mask.to_bits().count_ones(),
+            ))
+        });
     routed.collect()
 }

@@ -31,9 +31,17 @@ pub(crate) struct NodeFiles<'a> {
 impl NodeFiles<'_> {
     /// The node must be one of `stores`.
     pub(crate) fn store(&self, name: &str, address: &str) -> String {
-        let data = if self.is_packaged { "/var/lib/leasehold-store" } else { "data" };
+        let data = if self.is_packaged {
+            "/var/lib/leasehold-store"
+        } else {
+            "data"
+        };
         let nodes = self.stores.iter().map(|node| {
-            format!("\n[[store.node]]\nname = {}\naddress = {}\n", quote(&node.name), quote(&node.address))
+            format!(
+                "\n[[store.node]]\nname = {}\naddress = {}\n",
+                quote(&node.name),
+                quote(&node.address)
+            )
         });
         let http = self.http.address(address).map(|listen| {
             format!("\n# The HTTP API and the console. Remove this table to disable them.\n[http]\nlisten = \"{listen}\"\n")
@@ -75,12 +83,24 @@ impl NodeFiles<'_> {
             );
         }
         for (interface, link) in attached {
-            let relays = if relayed == Some(interface.as_str()) { "relays = true\n" } else { "" };
-            text +=
-                &format!("\n[[interface]]\nname = {}\nlink = {}\n{relays}", quote(interface), quote(link));
+            let relays = if relayed == Some(interface.as_str()) {
+                "relays = true\n"
+            } else {
+                ""
+            };
+            text += &format!(
+                "\n[[interface]]\nname = {}\nlink = {}\n{relays}",
+                quote(interface),
+                quote(link)
+            );
         }
-        if let Some(interface) = relayed.filter(|name| attached.iter().all(|(other, _)| other != name)) {
-            text += &format!("\n[[interface]]\nname = {}\nrelays = true\n", quote(interface));
+        if let Some(interface) =
+            relayed.filter(|name| attached.iter().all(|(other, _)| other != name))
+        {
+            text += &format!(
+                "\n[[interface]]\nname = {}\nrelays = true\n",
+                quote(interface)
+            );
         }
         text + &self.metrics_and_log(FRONTEND_METRICS_PORT) + &self.tls(Role::Frontend)
     }
@@ -92,22 +112,40 @@ impl NodeFiles<'_> {
                 "# Changes that take leases from clients need --allow-lease-loss.\nrefuse_lease_loss = true\n"
             }
         };
-        format!("[admin]\nstore = {}\n{guard}{}", self.store_list(), self.tls(role))
+        format!(
+            "[admin]\nstore = {}\n{guard}{}",
+            self.store_list(),
+            self.tls(role)
+        )
     }
 
     fn tls(&self, role: Role) -> String {
-        let keys = ["ca", "cert", "key"].into_iter().chain(self.has_crl.then_some("crl"));
-        keys.fold("\n[tls]\n".to_owned(), |text, key| format!("{text}{key} = \"{role}/{key}.pem\"\n"))
+        let keys = ["ca", "cert", "key"]
+            .into_iter()
+            .chain(self.has_crl.then_some("crl"));
+        keys.fold("\n[tls]\n".to_owned(), |text, key| {
+            format!("{text}{key} = \"{role}/{key}.pem\"\n")
+        })
     }
 
     fn store_list(&self) -> toml::Value {
-        self.stores.iter().map(|node| node.address.clone()).collect::<Vec<_>>().into()
+        self.stores
+            .iter()
+            .map(|node| node.address.clone())
+            .collect::<Vec<_>>()
+            .into()
     }
 
     fn metrics_and_log(&self, port: u16) -> String {
-        let metrics =
-            self.metrics.map(|ip| format!("\n[metrics]\nlisten = \"{}\"\n", SocketAddr::new(ip, port)));
-        metrics.unwrap_or_default() + if self.is_packaged { "\n[log]\nformat = \"journald\"\n" } else { "" }
+        let metrics = self
+            .metrics
+            .map(|ip| format!("\n[metrics]\nlisten = \"{}\"\n", SocketAddr::new(ip, port)));
+        metrics.unwrap_or_default()
+            + if self.is_packaged {
+                "\n[log]\nformat = \"journald\"\n"
+            } else {
+                ""
+            }
     }
 }
 
@@ -116,10 +154,17 @@ fn quote(text: &str) -> toml::Value {
 }
 
 pub(crate) fn create_private_dir(path: &Path) -> Result<(), Failure> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(|error| write_error(path, &error))
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(path)
+        .map_err(|error| write_error(path, &error))
 }
 
 pub(crate) fn write_error(path: &Path, error: &std::io::Error) -> Failure {
     let remedy = "run as root, or choose another directory with --dir";
-    Failure::other(format!("cannot write to {}: {error}; {remedy}", path.display()))
+    Failure::other(format!(
+        "cannot write to {}: {error}; {remedy}",
+        path.display()
+    ))
 }

@@ -17,7 +17,11 @@ const POLL: Duration = Duration::from_millis(200);
 /// Checks that systemd is running and that the package's units are installed.
 pub(crate) fn require_systemd() -> Result<(), Failure> {
     let has_units = || {
-        Command::new("systemctl").arg("cat").args(UNITS).output().is_ok_and(|output| output.status.success())
+        Command::new("systemctl")
+            .arg("cat")
+            .args(UNITS)
+            .output()
+            .is_ok_and(|output| output.status.success())
     };
     if sd_notify::booted().unwrap_or(false) && has_units() {
         return Ok(());
@@ -29,13 +33,19 @@ pub(crate) fn require_systemd() -> Result<(), Failure> {
 
 /// Enables and starts the units. Returns whether that succeeded.
 pub(crate) fn enable(units: &[&str]) -> bool {
-    let status = Command::new("systemctl").args(["enable", "--quiet", "--now"]).args(units).status();
+    let status = Command::new("systemctl")
+        .args(["enable", "--quiet", "--now"])
+        .args(units)
+        .status();
     status.is_ok_and(|status| status.success())
 }
 
 pub(crate) fn open_profile(file: &Path) -> Result<StoreAccess, Failure> {
     let profile = AdminProfile::load(file).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
-    let security = profile.security.open().map_err(|e| Failure::new(ExitKind::Configuration, e))?;
+    let security = profile
+        .security
+        .open()
+        .map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     Ok(StoreAccess::new(profile.store, security).with_learned_members())
 }
 
@@ -53,6 +63,12 @@ pub(crate) fn wait_for<T>(check: impl AsyncFn() -> Option<T>) -> Option<T> {
 
 /// Quotes `text` for a shell, if necessary.
 pub(crate) fn shell_quote(text: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-@:".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', "'\\''")) }
+    let is_plain = text
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "/._-@:".contains(c));
+    if is_plain {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', "'\\''"))
+    }
 }

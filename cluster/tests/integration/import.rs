@@ -25,24 +25,37 @@ fn import(dir: &Path, server: &str, text: &str, flags: &[&str]) -> (i32, String,
         .args(flags)
         .output()
         .unwrap();
-    let network =
-        fs::read_to_string(dir.join("n.toml")).ok().inspect(|_| fs::remove_file(dir.join("n.toml")).unwrap());
-    (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap(), network)
+    let network = fs::read_to_string(dir.join("n.toml"))
+        .ok()
+        .inspect(|_| fs::remove_file(dir.join("n.toml")).unwrap());
+    (
+        output.status.code().unwrap(),
+        String::from_utf8(output.stderr).unwrap(),
+        network,
+    )
 }
 
 #[test]
 fn mistyped_pool_is_reported_first_and_fails_a_strict_import() {
     let dhcpd = "log-facility local7; subnet6 2001:db8::/64 { range6 2001:db8::10 2001:db8::ff; }";
-    for (server, text, pool) in
-        [("kea", &*KEA.replace("true", "false"), "pools[1]"), ("dhcpd", dhcpd, "range6")]
-    {
+    for (server, text, pool) in [
+        ("kea", &*KEA.replace("true", "false"), "pools[1]"),
+        ("dhcpd", dhcpd, "range6"),
+    ] {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(import(dir.path(), server, text, &["--strict"]).0, 0);
-        for (typo, flags, expected) in
-            [("::fg", &["--strict"][..], 3), ("::f", &["--strict"], 3), ("::f", &[], 0)]
-        {
-            let (status, report, network) = import(dir.path(), server, &text.replace("::ff", typo), flags);
-            assert_eq!((status, network.is_some()), (expected, expected == 0), "{report}");
+        for (typo, flags, expected) in [
+            ("::fg", &["--strict"][..], 3),
+            ("::f", &["--strict"], 3),
+            ("::f", &[], 0),
+        ] {
+            let (status, report, network) =
+                import(dir.path(), server, &text.replace("::ff", typo), flags);
+            assert_eq!(
+                (status, network.is_some()),
+                (expected, expected == 0),
+                "{report}"
+            );
             assert!(
                 report.starts_with("Left out") && report.lines().nth(1).unwrap().contains(pool),
                 "{report}"
@@ -54,7 +67,12 @@ fn mistyped_pool_is_reported_first_and_fails_a_strict_import() {
 #[test]
 fn invalid_result_is_not_written() {
     let dir = tempfile::tempdir().unwrap();
-    let (status, _, network) = import(dir.path(), "dhcpd", "subnet 192.0.2.0 netmask 255.255.255.0 { }", &[]);
+    let (status, _, network) = import(
+        dir.path(),
+        "dhcpd",
+        "subnet 192.0.2.0 netmask 255.255.255.0 { }",
+        &[],
+    );
     assert_eq!((status, network), (3, None));
 }
 
@@ -62,19 +80,34 @@ fn invalid_result_is_not_written() {
 fn d2_supplies_zones_and_a_private_key_file() {
     let dir = tempfile::tempdir().unwrap();
     let (_, report, network) = import(dir.path(), "kea", KEA, &[]);
-    assert!(report.contains("--ddns") && network.unwrap().contains("# update = \"both\""), "{report}");
+    assert!(
+        report.contains("--ddns") && network.unwrap().contains("# update = \"both\""),
+        "{report}"
+    );
 
-    fs::write(dir.path().join("bad.conf"), D2.replace("\"c2VjcmV0\"", "'c2VjcmV0'")).unwrap();
+    fs::write(
+        dir.path().join("bad.conf"),
+        D2.replace("\"c2VjcmV0\"", "'c2VjcmV0'"),
+    )
+    .unwrap();
     let (status, report, _) = import(dir.path(), "kea", KEA, &["--ddns", "bad.conf"]);
     assert!(status == 3 && !report.contains("c2Vj"), "{report}");
 
     fs::write(dir.path().join("kea-dhcp-ddns.conf"), D2).unwrap();
     let (_, report, network) = import(dir.path(), "kea", KEA, &["--strict", "--all"]);
     let network = network.expect(&report);
-    for line in ["\nupdate = \"both\"", "no-check-with-dhcid", "[2001:db8::53]:54", "\nkey = \"dhcp\""] {
+    for line in [
+        "\nupdate = \"both\"",
+        "no-check-with-dhcid",
+        "[2001:db8::53]:54",
+        "\nkey = \"dhcp\"",
+    ] {
         assert!(network.contains(line), "{network}");
     }
     let keys = dir.path().join("n.keys");
-    assert!(fs::read_to_string(&keys).unwrap().contains("c2VjcmV0") && !(report + &network).contains("c2Vj"));
+    assert!(
+        fs::read_to_string(&keys).unwrap().contains("c2VjcmV0")
+            && !(report + &network).contains("c2Vj")
+    );
     assert_eq!(keys.metadata().unwrap().permissions().mode() & 0o777, 0o600);
 }

@@ -33,7 +33,12 @@ fn run(arguments: &[&str]) -> (ExitStatus, String) {
         .spawn()
         .unwrap();
     let mut stderr = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
+    child
+        .stderr
+        .take()
+        .unwrap()
+        .read_to_string(&mut stderr)
+        .unwrap();
     (child.wait().unwrap(), stderr)
 }
 
@@ -45,7 +50,13 @@ impl ChildGuard {
     fn start(kind: &str, config: &Path) -> Self {
         let mut command = Command::new(BINARY);
         let command = command.args([kind, "-c"]).arg(config).stdin(Stdio::null());
-        Self(command.stdout(closed_pipe()).stderr(closed_pipe()).spawn().unwrap())
+        Self(
+            command
+                .stdout(closed_pipe())
+                .stderr(closed_pipe())
+                .spawn()
+                .unwrap(),
+        )
     }
 }
 
@@ -71,10 +82,15 @@ fn sigpipe_ends_commands_but_not_nodes() {
     let (profile, network, socket) = (file("admin.toml"), file("network.toml"), file("fe-a.sock"));
     let (pki, cert, export) = (file("pki"), file("pki/store-s.pem"), file("export"));
     let (site, pages, capture, back) = (file("site"), file("pages"), file("capture"), file("back"));
-    let kea = concat!(env!("CARGO_MANIFEST_DIR"), "/migrate/src/import/kea-dhcp6.conf");
+    let kea = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/migrate/src/import/kea-dhcp6.conf"
+    );
     pcap_file::pcap::PcapWriter::new(std::fs::File::create(&capture).unwrap()).unwrap();
-    let (store_file, frontend_file) =
-        (cluster.layout().config_file("store-1"), cluster.layout().config_file("fe-a"));
+    let (store_file, frontend_file) = (
+        cluster.layout().config_file("store-1"),
+        cluster.layout().config_file("fe-a"),
+    );
     let server = cluster.layout().frontends()[0].1.to_string();
     std::fs::write(&network, NETWORK).unwrap();
 
@@ -87,7 +103,9 @@ fn sigpipe_ends_commands_but_not_nodes() {
     let admin = ["admin", "-c", &profile];
     let mut lines: Vec<Vec<&str>> = vec![
         vec!["certs", "init", "--dir", &pki, "--cluster", "home"],
-        vec!["certs", "issue", "--dir", &pki, "--role", "store", "--name", "s"],
+        vec![
+            "certs", "issue", "--dir", &pki, "--role", "store", "--name", "s",
+        ],
         vec!["certs", "show", &cert],
         vec!["certs", "revoke", "--dir", &pki, &cert],
         vec!["config", "check", &network],
@@ -119,7 +137,15 @@ fn sigpipe_ends_commands_but_not_nodes() {
         vec!["doctor", "-c", &profile],
         vec!["certs", "rotate", "trust", "--dir", &pki],
         vec!["demo"],
-        vec!["bench", "--runs", "1", "--duration", "1s", "--renewing-clients", "1"],
+        vec![
+            "bench",
+            "--runs",
+            "1",
+            "--duration",
+            "1s",
+            "--renewing-clients",
+            "1",
+        ],
     ];
     for action in [
         &["status"][..],
@@ -149,7 +175,11 @@ fn sigpipe_ends_commands_but_not_nodes() {
     for line in &lines {
         let (status, stderr) = run(line);
         assert!(!stderr.contains("panicked"), "{line:?}: {stderr}");
-        assert_eq!(status.signal(), Some(libc::SIGPIPE), "{line:?}: {status}, {stderr}");
+        assert_eq!(
+            status.signal(),
+            Some(libc::SIGPIPE),
+            "{line:?}: {status}, {stderr}"
+        );
     }
 
     // Nodes must survive a closed log pipe.
@@ -159,7 +189,10 @@ fn sigpipe_ends_commands_but_not_nodes() {
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGTERM).unwrap();
     let started = Instant::now();
     while store.0.try_wait().unwrap().is_none() {
-        assert!(started.elapsed() < Duration::from_secs(20), "the store did not stop");
+        assert!(
+            started.elapsed() < Duration::from_secs(20),
+            "the store did not stop"
+        );
         std::thread::sleep(Duration::from_millis(20));
     }
     assert!(store.0.wait().unwrap().success(), "a clean stop");
@@ -175,27 +208,49 @@ fn sigpipe_ends_commands_but_not_nodes() {
         .chain(["store", "frontend", "store-export", "man", "join"])
         .collect();
     let command = Cli::command();
-    let all: BTreeSet<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
+    let all: BTreeSet<&str> = command
+        .get_subcommands()
+        .map(clap::Command::get_name)
+        .collect();
     let admin = command.find_subcommand("admin").unwrap();
-    let untested: Vec<_> =
-        all.difference(&tested).filter(|name| admin.find_subcommand(name).is_none()).collect();
-    assert!(untested.is_empty(), "every command must be tested here: {untested:?}");
+    let untested: Vec<_> = all
+        .difference(&tested)
+        .filter(|name| admin.find_subcommand(name).is_none())
+        .collect();
+    assert!(
+        untested.is_empty(),
+        "every command must be tested here: {untested:?}"
+    );
 }
 
 #[test]
 fn stalled_log_reader_does_not_block_the_store() {
     let dir = tempfile::tempdir().unwrap();
     let (dir, binary) = (dir.path().to_owned(), BINARY.into());
-    let mut cluster =
-        LocalCluster::create(Options { dir, binary, stores: 1, frontends: Vec::new() }).unwrap();
+    let mut cluster = LocalCluster::create(Options {
+        dir,
+        binary,
+        stores: 1,
+        frontends: Vec::new(),
+    })
+    .unwrap();
     let (mut reader, writer) = std::io::pipe().unwrap();
     let config = cluster.layout().config_file("store-1");
     let text = std::fs::read_to_string(&config).unwrap();
     std::fs::write(&config, text + "\n[log]\nlevel = \"trace\"\n").unwrap();
     let store = {
         let mut command = Command::new(BINARY);
-        command.args(["store", "-c"]).arg(config).env("LEASEHOLD_LOG", "trace");
-        ChildGuard(command.stdout(writer).stderr(Stdio::null()).spawn().unwrap())
+        command
+            .args(["store", "-c"])
+            .arg(config)
+            .env("LEASEHOLD_LOG", "trace");
+        ChildGuard(
+            command
+                .stdout(writer)
+                .stderr(Stdio::null())
+                .spawn()
+                .unwrap(),
+        )
     };
     cluster.status().unwrap();
     // A pipe holds a few hundred lines. The store logs more than that while bootstrapping and answering requests.
@@ -207,17 +262,32 @@ fn stalled_log_reader_does_not_block_the_store() {
     let mut log = String::new();
     reader.read_to_string(&mut log).unwrap();
     // A line that does not fit is dropped entirely.
-    assert!(log.len() >= 48 << 10, "the pipe should have filled up: {} bytes", log.len());
+    assert!(
+        log.len() >= 48 << 10,
+        "the pipe should have filled up: {} bytes",
+        log.len()
+    );
 }
 
 #[test]
 fn stdout_write_error_fails_the_command() {
-    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    let full = std::fs::File::options()
+        .write(true)
+        .open("/dev/full")
+        .unwrap();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("network.toml");
     std::fs::write(&file, NETWORK).unwrap();
-    let output = Command::new(BINARY).args(["config", "check"]).arg(&file).stdout(full).output().unwrap();
+    let output = Command::new(BINARY)
+        .args(["config", "check"])
+        .arg(&file)
+        .stdout(full)
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(1));
     let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.starts_with("cannot write to standard output: No space left"), "{stderr}");
+    assert!(
+        stderr.starts_with("cannot write to standard output: No space left"),
+        "{stderr}"
+    );
 }

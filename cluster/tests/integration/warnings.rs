@@ -23,7 +23,10 @@ impl Drop for ChildGuard {
 /// Waits until the log contains `expected`.
 fn expect_logged(log: &Path, expected: &str) {
     for _ in 0..1000 {
-        if fs::read_to_string(log).unwrap_or_default().contains(expected) {
+        if fs::read_to_string(log)
+            .unwrap_or_default()
+            .contains(expected)
+        {
             return;
         }
         std::thread::sleep(Duration::from_millis(10));
@@ -48,7 +51,10 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
     for name in ["store-1", "fe-a"] {
         let file = cluster.layout().config_file(name);
         let text = fs::read_to_string(&file).unwrap();
-        let without: String = text.split_inclusive('\n').filter(|line| !line.starts_with("crl = ")).collect();
+        let without: String = text
+            .split_inclusive('\n')
+            .filter(|line| !line.starts_with("crl = "))
+            .collect();
         assert_ne!(text, without);
         fs::write(&file, without).unwrap();
     }
@@ -60,7 +66,10 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
     cluster.leader().unwrap();
     let admin = |args: &[&str]| {
         let mut command = Command::new(BINARY);
-        command.args(["admin", "-c"]).arg(cluster.layout().profile_file()).args(args);
+        command
+            .args(["admin", "-c"])
+            .arg(cluster.layout().profile_file())
+            .args(args);
         let output = command.stdin(Stdio::null()).output().unwrap();
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success(), "{stderr}");
@@ -72,14 +81,20 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
                [[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\npools = [\"a\"]\n";
     fs::write(&file, odd).unwrap();
     let (_, stderr) = admin(&["network", "apply", &file.display().to_string()]);
-    assert!(stderr.contains("odd.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like"), "{stderr}");
+    assert!(
+        stderr.contains("odd.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like"),
+        "{stderr}"
+    );
 
     // Logs must use names, not internal IDs or requirement codes.
-    let nodes: serde_json::Value = serde_json::from_slice(&admin(&["--output", "json", "nodes"]).0).unwrap();
+    let nodes: serde_json::Value =
+        serde_json::from_slice(&admin(&["--output", "json", "nodes"]).0).unwrap();
     let number = nodes[0]["raft_id"].as_u64().unwrap().to_string();
     for name in ["store-1", "fe-a"] {
         let log = fs::read_to_string(cluster.layout().log_file(name)).unwrap();
-        for id in [&number, "SEC-", "FO-", "SV-", "OP-", "PD-", "LinkId", "PoolId"] {
+        for id in [
+            &number, "SEC-", "FO-", "SV-", "OP-", "PD-", "LinkId", "PoolId",
+        ] {
             assert!(!log.contains(id), "{name} logged {id}:\n{log}");
         }
     }
@@ -88,15 +103,26 @@ fn warns_about_missing_crl_and_suspicious_network_settings() {
 #[test]
 fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
     let dir = tempfile::tempdir().unwrap();
-    let options =
-        Options { dir: dir.path().to_owned(), binary: BINARY.into(), stores: 1, frontends: Vec::new() };
+    let options = Options {
+        dir: dir.path().to_owned(),
+        binary: BINARY.into(),
+        stores: 1,
+        frontends: Vec::new(),
+    };
     let mut cluster = LocalCluster::create(options).unwrap();
     cluster.start_all().unwrap();
     cluster.leader().unwrap();
     let admin = |args: &[&str]| {
         let mut command = Command::new(BINARY);
-        command.args(["admin", "-c"]).arg(cluster.layout().profile_file()).args(["network"]).args(args);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+            .args(["admin", "-c"])
+            .arg(cluster.layout().profile_file())
+            .args(["network"])
+            .args(args);
+        command
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         command
     };
     let network = |name: &str, duid_suffix: u8| {
@@ -116,7 +142,9 @@ fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
     let apply_with_answer = |answer: &[u8]| {
         let terminal = nix::pty::openpty(None, None).unwrap();
         let mut command = admin(&["apply", &second, "--note", "other cards"]);
-        command.stdin(terminal.slave.try_clone().unwrap()).stdout(terminal.slave);
+        command
+            .stdin(terminal.slave.try_clone().unwrap())
+            .stdout(terminal.slave);
         nix::unistd::write(&terminal.master, answer).unwrap();
         let output = command.spawn().unwrap().wait_with_output().unwrap();
         // Once the slave side is closed, reading the master returns the buffered output and then an error.
@@ -124,20 +152,37 @@ fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
         let mut shown = Vec::new();
         let _ = fs::File::from(terminal.master).read_to_end(&mut shown);
         let shown = String::from_utf8_lossy(&shown);
-        assert!(shown.contains("The change will affect clients. Apply it? [y/N]"), "{shown}");
-        (output.status.code(), String::from_utf8(output.stderr).unwrap())
+        assert!(
+            shown.contains("The change will affect clients. Apply it? [y/N]"),
+            "{shown}"
+        );
+        (
+            output.status.code(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
     };
     let (code, stderr) = apply_with_answer(b"n\n");
-    let change = "relationship r: server duid 00:03:00:01:52:54:00:00:00:01 → 00:03:00:01:52:54:00:00:00:02";
-    assert!(stderr.contains(change) && stderr.ends_with("nothing was changed\n"), "{stderr}");
+    let change =
+        "relationship r: server duid 00:03:00:01:52:54:00:00:00:01 → 00:03:00:01:52:54:00:00:00:02";
+    assert!(
+        stderr.contains(change) && stderr.ends_with("nothing was changed\n"),
+        "{stderr}"
+    );
     assert_eq!(code, Some(1));
     let (code, stderr) = apply_with_answer(b"y\n");
     assert_eq!(code, Some(0), "{stderr}");
     // There is no prompt without a terminal.
     let output = admin(&["rollback", "1"]).output().unwrap();
-    assert!(output.status.success() && output.stdout == b"Network version 3 is active.\n", "{output:?}");
+    assert!(
+        output.status.success() && output.stdout == b"Network version 3 is active.\n",
+        "{output:?}"
+    );
     let history = String::from_utf8(admin(&["history"]).output().unwrap().stdout).unwrap();
-    let notes: Vec<&str> = history.lines().skip(1).filter_map(|line| line.split("  ").last()).collect();
+    let notes: Vec<&str> = history
+        .lines()
+        .skip(1)
+        .filter_map(|line| line.split("  ").last())
+        .collect();
     assert_eq!(
         notes.iter().map(|note| note.trim()).collect::<Vec<_>>(),
         ["-", "other cards", "rollback to version 1"]
@@ -147,8 +192,15 @@ fn disruptive_change_is_shown_and_needs_confirmation_in_a_terminal() {
 #[test]
 fn nodes_warn_about_insecure_loopback() {
     let dir = tempfile::tempdir().unwrap();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let udp = std::net::UdpSocket::bind("[::1]:0").unwrap().local_addr().unwrap().port();
+    let free = std::net::TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap();
+    let udp = std::net::UdpSocket::bind("[::1]:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .port();
     let store = format!(
         "insecure_loopback = true\n[store]\nname = \"s1\"\ncluster = \"trial\"\ndata = \"data\"\nlisten = \"{free}\"\n\
          [[store.node]]\nname = \"s1\"\naddress = \"{free}\"\n"
@@ -159,7 +211,10 @@ fn nodes_warn_about_insecure_loopback() {
     );
     let mut running = Vec::new();
     for (kind, text) in [("store", store), ("frontend", frontend)] {
-        let (file, log) = (dir.path().join(kind), dir.path().join(format!("{kind}.log")));
+        let (file, log) = (
+            dir.path().join(kind),
+            dir.path().join(format!("{kind}.log")),
+        );
         fs::write(&file, text).unwrap();
         let out = fs::File::create(&log).unwrap();
         let mut command = Command::new(BINARY);
@@ -170,6 +225,9 @@ fn nodes_warn_about_insecure_loopback() {
             .stdout(out.try_clone().unwrap())
             .stderr(out);
         running.push(ChildGuard(command.spawn().unwrap()));
-        expect_logged(&log, "any local user can impersonate a store node, frontend or administrator");
+        expect_logged(
+            &log,
+            "any local user can impersonate a store node, frontend or administrator",
+        );
     }
 }

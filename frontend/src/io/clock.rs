@@ -45,7 +45,10 @@ impl ClockPair {
     pub fn sample() -> Self {
         const GAP_MAX: Duration = Duration::from_millis(10);
         const TRIES: usize = 4;
-        let mut pair = Self { local: LocalTime::ZERO, wall: Duration::ZERO };
+        let mut pair = Self {
+            local: LocalTime::ZERO,
+            wall: Duration::ZERO,
+        };
         for _ in 0..TRIES {
             pair.local = now();
             pair.wall = read(ClockId::CLOCK_REALTIME);
@@ -70,8 +73,8 @@ impl ClockPair {
 
 /// Reads a clock, clamping negative seconds to zero.
 fn read(clock: ClockId) -> Duration {
-    let time =
-        clock_gettime(clock).expect("Linux has had both clocks since 2.6.39, and the pointer is nix's own");
+    let time = clock_gettime(clock)
+        .expect("Linux has had both clocks since 2.6.39, and the pointer is nix's own");
     to_duration(time)
 }
 

@@ -18,7 +18,9 @@ use std::time::Duration;
 use nix::net::if_::{InterfaceFlags, if_nametoindex};
 
 use super::interface_name::InterfaceName;
-use super::interface_table::{InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable, Slot};
+use super::interface_table::{
+    InterfaceConfig, InterfaceHealth, InterfaceState, InterfaceTable, Slot,
+};
 use super::socket::{ALL_RELAYS_AND_SERVERS, ALL_SERVERS, ServerSocket, SocketError};
 use super::waker::Waker;
 
@@ -52,13 +54,23 @@ impl InterfaceMonitor {
         waker: Waker,
     ) -> Result<Self, SocketError> {
         let local = socket.local_addr();
-        if let Some(multicast) =
-            interfaces.iter().find(|i| (i.clients || i.site) && !local.ip().is_unspecified())
+        if let Some(multicast) = interfaces
+            .iter()
+            .find(|i| (i.clients || i.site) && !local.ip().is_unspecified())
         {
-            return Err(SocketError::MulticastNeedsAnyAddress { interface: multicast.name.clone(), local });
+            return Err(SocketError::MulticastNeedsAnyAddress {
+                interface: multicast.name.clone(),
+                local,
+            });
         }
         let names = parse_names(&interfaces)?;
-        let mut monitor = Self { socket, table: Arc::default(), waker, entries: interfaces, names };
+        let mut monitor = Self {
+            socket,
+            table: Arc::default(),
+            waker,
+            entries: interfaces,
+            names,
+        };
         monitor.scan();
         Ok(monitor)
     }
@@ -73,12 +85,19 @@ impl InterfaceMonitor {
     pub fn scan(&mut self) -> bool {
         let view = KernelView::read();
         let previous = self.table.slots();
-        let previous: BTreeMap<&str, &Slot> =
-            previous.iter().map(|slot| (slot.health.config.name.as_str(), slot)).collect();
-        let recent =
-            previous.iter().filter(|(_, slot)| slot.absent_scans < ABSENT_SCANS_MAX).map(|(name, _)| *name);
-        let selected =
-            expand(&self.entries, &self.names, view.flags.keys().map(String::as_str).chain(recent));
+        let previous: BTreeMap<&str, &Slot> = previous
+            .iter()
+            .map(|slot| (slot.health.config.name.as_str(), slot))
+            .collect();
+        let recent = previous
+            .iter()
+            .filter(|(_, slot)| slot.absent_scans < ABSENT_SCANS_MAX)
+            .map(|(name, _)| *name);
+        let selected = expand(
+            &self.entries,
+            &self.names,
+            view.flags.keys().map(String::as_str).chain(recent),
+        );
         let mut changed = selected.len() != previous.len();
         let mut slots = Vec::new();
         for (entry, config) in selected {
@@ -101,17 +120,33 @@ impl InterfaceMonitor {
         changed
     }
 
-    fn scan_one(&self, view: &KernelView, entry: usize, config: InterfaceConfig, old: Option<&Slot>) -> Slot {
+    fn scan_one(
+        &self,
+        view: &KernelView,
+        entry: usize,
+        config: InterfaceConfig,
+        old: Option<&Slot>,
+    ) -> Slot {
         let index = index_of(&config.name);
-        if let Some(stale) = old.and_then(|old| old.health.index).filter(|old| Some(*old) != index) {
+        if let Some(stale) = old
+            .and_then(|old| old.health.index)
+            .filter(|old| Some(*old) != index)
+        {
             // Memberships on a removed interface stay attached to the socket and count towards its limit.
             for group in groups(&config) {
                 self.socket.leave(&group, stale.get());
             }
         }
         let was_joined = old.is_some_and(|old| old.health.joined && old.health.index == index);
-        let membership =
-            index.map(|index| join_all(&self.socket, &config, index, was_joined, view.memberships.as_ref()));
+        let membership = index.map(|index| {
+            join_all(
+                &self.socket,
+                &config,
+                index,
+                was_joined,
+                view.memberships.as_ref(),
+            )
+        });
         let joined = membership == Some(Ok(()));
         let state = view.state(&config, index);
         let problem = membership
@@ -121,9 +156,14 @@ impl InterfaceMonitor {
         // An interface loses its addresses when it goes down, but its link must still be reported.
         let addresses = match old {
             Some(old) if state != InterfaceState::Up => old.health.addresses.clone(),
-            _ => view.addresses.get(&config.name).cloned().unwrap_or_default(),
+            _ => view
+                .addresses
+                .get(&config.name)
+                .cloned()
+                .unwrap_or_default(),
         };
-        let (errors_received, errors_sent) = view.errors.get(&config.name).copied().unwrap_or_default();
+        let (errors_received, errors_sent) =
+            view.errors.get(&config.name).copied().unwrap_or_default();
         Slot {
             health: InterfaceHealth {
                 config,
@@ -137,7 +177,9 @@ impl InterfaceMonitor {
                 errors_received,
                 errors_sent,
             },
-            datagrams_received: old.map(|old| Arc::clone(&old.datagrams_received)).unwrap_or_default(),
+            datagrams_received: old
+                .map(|old| Arc::clone(&old.datagrams_received))
+                .unwrap_or_default(),
             absent_scans: match index {
                 Some(_) => 0,
                 None => old.map_or(ABSENT_SCANS_MAX, |old| old.absent_scans.saturating_add(1)),
@@ -150,16 +192,21 @@ impl InterfaceMonitor {
     /// Fails with [`SocketError::System`] if the thread cannot be started.
     pub fn spawn(mut self, period: Duration) -> Result<InterfaceMonitorThread, SocketError> {
         let (stop, stopped) = mpsc::channel::<()>();
-        let thread = std::thread::Builder::new().name("interfaces".to_owned()).spawn(move || {
-            while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(period) {
-                self.scan();
-            }
-        });
+        let thread = std::thread::Builder::new()
+            .name("interfaces".to_owned())
+            .spawn(move || {
+                while let Err(RecvTimeoutError::Timeout) = stopped.recv_timeout(period) {
+                    self.scan();
+                }
+            });
         let thread = thread.map_err(|e| SocketError::System {
             operation: "starting the interface monitor thread",
             errno: nix::errno::Errno::from_raw(e.raw_os_error().unwrap_or(0)),
         })?;
-        Ok(InterfaceMonitorThread { stop: Some(stop), thread: Some(thread) })
+        Ok(InterfaceMonitorThread {
+            stop: Some(stop),
+            thread: Some(thread),
+        })
     }
 }
 
@@ -195,20 +242,32 @@ pub fn inspect(entries: &[InterfaceConfig]) -> Result<Vec<Inspection>, SocketErr
     let inspect = |(_, config): (usize, InterfaceConfig)| {
         let index = index_of(&config.name);
         let missing = view.memberships.as_ref().map(|joined| {
-            let is_joined =
-                |group: &Ipv6Addr| index.is_some_and(|index| joined.contains(&(index.get(), *group)));
+            let is_joined = |group: &Ipv6Addr| {
+                index.is_some_and(|index| joined.contains(&(index.get(), *group)))
+            };
             groups(&config).filter(|group| !is_joined(group)).collect()
         });
-        Inspection { state: view.state(&config, index), name: config.name, missing }
+        Inspection {
+            state: view.state(&config, index),
+            name: config.name,
+            missing,
+        }
     };
-    Ok(expand(entries, &parse_names(entries)?, view.flags.keys().map(String::as_str))
-        .into_iter()
-        .map(inspect)
-        .collect())
+    Ok(expand(
+        entries,
+        &parse_names(entries)?,
+        view.flags.keys().map(String::as_str),
+    )
+    .into_iter()
+    .map(inspect)
+    .collect())
 }
 
 fn parse_names(entries: &[InterfaceConfig]) -> Result<Vec<InterfaceName>, SocketError> {
-    entries.iter().map(|entry| entry.name.parse().map_err(SocketError::BadInterfaceName)).collect()
+    entries
+        .iter()
+        .map(|entry| entry.name.parse().map_err(SocketError::BadInterfaceName))
+        .collect()
 }
 
 /// Pairs each interface with the position of its entry: the one with its exact name, or else the first matching
@@ -225,8 +284,15 @@ fn expand<'n>(
         let matching = || existing.iter().filter(|found| name.matches(found));
         if name.is_pattern() && matching().next().is_some() {
             let own = matching().filter(|found| taken.insert(found));
-            selected
-                .extend(own.map(|found| (entry, InterfaceConfig { name: (*found).to_owned(), ..*config })));
+            selected.extend(own.map(|found| {
+                (
+                    entry,
+                    InterfaceConfig {
+                        name: (*found).to_owned(),
+                        ..*config
+                    },
+                )
+            }));
         } else {
             selected.push((entry, config.clone()));
         }
@@ -253,20 +319,28 @@ fn problem(state: InterfaceState, name: &str) -> Option<String> {
     })
 }
 
-fn log_state(InterfaceHealth { config, problem, .. }: &InterfaceHealth) {
+fn log_state(
+    InterfaceHealth {
+        config, problem, ..
+    }: &InterfaceHealth,
+) {
     match problem {
         Some(problem) => {
             // Log reference: An interface in the node file is unavailable. Bring it up or correct
             // its name. The frontend detects automatically when the interface comes back.
-            tracing::warn!(event = "interface_down", "interface {} is unavailable: {problem}", config.name);
+            tracing::warn!(
+                event = "interface_down",
+                "interface {} is unavailable: {problem}",
+                config.name
+            );
         }
         None => tracing::info!(event = "interface_up", "interface {} is up", config.name),
     }
 }
 
 fn groups(config: &InterfaceConfig) -> impl Iterator<Item = Ipv6Addr> + use<> {
-    let wanted =
-        [ALL_RELAYS_AND_SERVERS, ALL_SERVERS].map(|group| config.accepts_group(&group).then_some(group));
+    let wanted = [ALL_RELAYS_AND_SERVERS, ALL_SERVERS]
+        .map(|group| config.accepts_group(&group).then_some(group));
     wanted.into_iter().flatten()
 }
 
@@ -286,7 +360,11 @@ fn join_all(
         // "already a member".
         socket.leave(&group, index.get());
         if let Err(errno) = socket.join(&group, index.get()) {
-            return Err(SocketError::Join { interface: config.name.clone(), group, errno });
+            return Err(SocketError::Join {
+                interface: config.name.clone(),
+                group,
+                errno,
+            });
         }
     }
     Ok(())
@@ -313,29 +391,46 @@ impl KernelView {
             .flatten()
             .filter(|found| !found.interface_name.contains(':'))
         {
-            let address = found.address.and_then(|address| Some(address.as_sockaddr_in6()?.ip()));
-            addresses.entry(found.interface_name.clone()).or_default().extend(address);
+            let address = found
+                .address
+                .and_then(|address| Some(address.as_sockaddr_in6()?.ip()));
+            addresses
+                .entry(found.interface_name.clone())
+                .or_default()
+                .extend(address);
             flags.insert(found.interface_name, found.flags);
         }
         let errors = std::fs::read_to_string("/proc/thread-self/net/dev").unwrap_or_default();
         let memberships = std::fs::read_to_string("/proc/thread-self/net/igmp6").ok();
-        let link_local = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
+        let link_local =
+            std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
         Self {
-            link_local: link_local.lines().filter_map(parse_link_local_line).collect(),
+            link_local: link_local
+                .lines()
+                .filter_map(parse_link_local_line)
+                .collect(),
             flags,
             addresses,
             errors: errors.lines().filter_map(parse_device_line).collect(),
-            memberships: memberships.map(|text| text.lines().filter_map(parse_membership_line).collect()),
+            memberships: memberships
+                .map(|text| text.lines().filter_map(parse_membership_line).collect()),
         }
     }
 
     fn state(&self, config: &InterfaceConfig, index: Option<NonZeroU32>) -> InterfaceState {
-        let Some(index) = index else { return InterfaceState::Absent };
-        match self.flags.get(config.name.split(':').next().unwrap_or_default()) {
+        let Some(index) = index else {
+            return InterfaceState::Absent;
+        };
+        match self
+            .flags
+            .get(config.name.split(':').next().unwrap_or_default())
+        {
             // The interface appeared between the two queries. The next scan will pick it up.
             None => InterfaceState::Down,
             Some(flags) if !flags.contains(InterfaceFlags::IFF_UP) => InterfaceState::Down,
-            Some(flags) if !flags.contains(InterfaceFlags::IFF_RUNNING) => InterfaceState::NoCarrier,
+            Some(flags) if !flags.contains(InterfaceFlags::IFF_RUNNING) => {
+                InterfaceState::NoCarrier
+            }
             Some(_) if config.clients && !self.link_local.contains(&index.get()) => {
                 InterfaceState::NoLinkLocal
             }
@@ -358,7 +453,10 @@ pub(super) fn parse_link_local_line(line: &str) -> Option<u32> {
 /// A line of `net/dev`: `name: bytes packets errs drop fifo frame compressed multicast` and the same for sending.
 pub(super) fn parse_device_line(line: &str) -> Option<(String, (u64, u64))> {
     let (name, numbers) = line.rsplit_once(':')?;
-    let numbers: Vec<u64> = numbers.split_ascii_whitespace().map_while(|n| n.parse().ok()).collect();
+    let numbers: Vec<u64> = numbers
+        .split_ascii_whitespace()
+        .map_while(|n| n.parse().ok())
+        .collect();
     let sum = |errs: usize| Some(numbers.get(errs)?.saturating_add(*numbers.get(errs + 1)?));
     Some((name.trim().to_owned(), (sum(2)?, sum(10)?)))
 }

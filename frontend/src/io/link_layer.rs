@@ -38,13 +38,18 @@ enum Entry {
 
 impl Entry {
     fn address(self) -> Option<[u8; 6]> {
-        if let Self::Complete(address) = self { address } else { None }
+        if let Self::Complete(address) = self {
+            address
+        } else {
+            None
+        }
     }
 
     /// Whether a message that cannot wait any longer may proceed. An unrecognised host would lose its leases and name,
     /// so it has to retransmit the messages that could change them.
     fn suffices_for(self, message: &[u8]) -> bool {
-        matches!(self, Self::Complete(_)) || !matches!(message, [msg::REQUEST | msg::RENEW | msg::REBIND, ..])
+        matches!(self, Self::Complete(_))
+            || !matches!(message, [msg::REQUEST | msg::RENEW | msg::REBIND, ..])
     }
 }
 
@@ -56,7 +61,10 @@ pub(crate) struct Delayed {
 
 impl Delayed {
     pub(crate) fn packet(&self) -> Packet<'_> {
-        Packet { bytes: &self.bytes, ..self.envelope }
+        Packet {
+            bytes: &self.bytes,
+            ..self.envelope
+        }
     }
 }
 
@@ -83,7 +91,12 @@ impl LinkLayerResolver {
         )?;
         let probes = Socket::new(Domain::IPV6, Type::DGRAM.nonblocking(), None)?;
         probes.set_send_buffer_size(PROBE_BUFFER_LEN)?;
-        Ok(Self { netlink, probes, discoveries: BTreeMap::new(), delayed: 0 })
+        Ok(Self {
+            netlink,
+            probes,
+            discoveries: BTreeMap::new(),
+            delayed: 0,
+        })
     }
 
     /// Adds the sender's MAC address if it is available. Returns `None` if the message was delayed or dropped.
@@ -100,16 +113,36 @@ impl LinkLayerResolver {
         let must_wait = entry == Entry::Incomplete || self.discoveries.contains_key(&neighbour);
         if !must_wait || self.delayed >= DELAYED_MAX {
             let may_proceed = !must_wait || entry.suffices_for(packet.bytes);
-            return may_proceed.then_some(Packet { link_layer: entry.address(), ..packet });
+            return may_proceed.then_some(Packet {
+                link_layer: entry.address(),
+                ..packet
+            });
         }
         let discovery = self.discoveries.entry(neighbour).or_insert(Discovery {
             since: now,
             poll_at: now,
             messages: Vec::new(),
         });
-        let Packet { bytes, source, source_port, destination, interface_index, link_layer } = packet;
-        let envelope = Packet { bytes: &[], source, source_port, destination, interface_index, link_layer };
-        discovery.messages.push(Delayed { bytes: bytes.to_vec(), envelope });
+        let Packet {
+            bytes,
+            source,
+            source_port,
+            destination,
+            interface_index,
+            link_layer,
+        } = packet;
+        let envelope = Packet {
+            bytes: &[],
+            source,
+            source_port,
+            destination,
+            interface_index,
+            link_layer,
+        };
+        discovery.messages.push(Delayed {
+            bytes: bytes.to_vec(),
+            envelope,
+        });
         self.delayed += 1;
         None
     }
@@ -121,7 +154,10 @@ impl LinkLayerResolver {
             if now < discovery.poll_at {
                 return true;
             }
-            let (entry, waited) = (lookup(&self.netlink, *neighbour), now.saturating_since(discovery.since));
+            let (entry, waited) = (
+                lookup(&self.netlink, *neighbour),
+                now.saturating_since(discovery.since),
+            );
             if entry == Entry::Incomplete && waited < DELAY_MAX {
                 discovery.poll_at = now + POLL_INTERVAL_MIN.max(waited / 4);
                 return true;
@@ -129,7 +165,9 @@ impl LinkLayerResolver {
             self.delayed -= discovery.messages.len();
             // After a process stall, these messages are as outdated as those in the socket buffer.
             if !is_too_old(waited) {
-                discovery.messages.retain(|message| entry.suffices_for(&message.bytes));
+                discovery
+                    .messages
+                    .retain(|message| entry.suffices_for(&message.bytes));
                 for message in &mut discovery.messages {
                     message.envelope.link_layer = entry.address();
                 }
@@ -142,7 +180,10 @@ impl LinkLayerResolver {
 
     /// When [`Self::take_ready`] must next be called.
     pub(crate) fn next_deadline(&self) -> Option<LocalTime> {
-        self.discoveries.values().map(|discovery| discovery.poll_at).min()
+        self.discoveries
+            .values()
+            .map(|discovery| discovery.poll_at)
+            .min()
     }
 }
 
@@ -152,14 +193,22 @@ fn lookup(mut netlink: &Socket, (interface_index, address): Neighbour) -> Entry 
     let mut request = [0; 48];
     request[..4].copy_from_slice(&48u32.to_ne_bytes());
     request[4..6].copy_from_slice(&libc::RTM_GETNEIGH.to_ne_bytes());
-    request[6..8].copy_from_slice(&u16::try_from(libc::NLM_F_REQUEST).unwrap_or_default().to_ne_bytes());
+    request[6..8].copy_from_slice(
+        &u16::try_from(libc::NLM_F_REQUEST)
+            .unwrap_or_default()
+            .to_ne_bytes(),
+    );
     request[16] = libc::AF_INET6.try_into().unwrap_or_default();
     request[20..24].copy_from_slice(&interface_index.to_ne_bytes());
     request[28..32].copy_from_slice([20, libc::NDA_DST].map(u16::to_ne_bytes).as_flattened());
     request[32..].copy_from_slice(&address.octets());
     let mut response = [0; 256];
-    let len = netlink.send(&request).and_then(|_| netlink.read(&mut response));
-    len.ok().and_then(|len| parse_entry(response.get(..len)?)).unwrap_or(Entry::Missing)
+    let len = netlink
+        .send(&request)
+        .and_then(|_| netlink.read(&mut response));
+    len.ok()
+        .and_then(|len| parse_entry(response.get(..len)?))
+        .unwrap_or(Entry::Missing)
 }
 
 fn parse_entry(response: &[u8]) -> Option<Entry> {
@@ -176,7 +225,12 @@ fn parse_entry(response: &[u8]) -> Option<Entry> {
             while field(at + 2)? != libc::NDA_LLADDR {
                 at += usize::from(field(at)?).max(4).next_multiple_of(4);
             }
-            Some(Entry::Complete(response.get(at + 4..at + usize::from(field(at)?))?.try_into().ok()))
+            Some(Entry::Complete(
+                response
+                    .get(at + 4..at + usize::from(field(at)?))?
+                    .try_into()
+                    .ok(),
+            ))
         }
     }
 }

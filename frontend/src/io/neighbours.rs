@@ -28,7 +28,10 @@ impl NeighboursMax {
     pub fn read() -> std::io::Result<Self> {
         match std::fs::read_to_string(LIMIT_PATH) {
             Ok(text) => {
-                let limit = text.trim().parse().map_err(|_| std::io::Error::other("expected an integer"))?;
+                let limit = text
+                    .trim()
+                    .parse()
+                    .map_err(|_| std::io::Error::other("expected an integer"))?;
                 Ok(Self::Known(limit))
             }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Self::Unavailable),
@@ -62,7 +65,12 @@ mod tests {
     fn warns_only_if_limit_is_low_or_unknown() {
         assert_eq!(NeighboursMax::Known(16_384).warning(), None);
         for limit in [NeighboursMax::Known(1024), NeighboursMax::Unavailable] {
-            assert!(limit.warning().is_some_and(|warning| warning.contains("gc_thresh3")), "{limit:?}");
+            assert!(
+                limit
+                    .warning()
+                    .is_some_and(|warning| warning.contains("gc_thresh3")),
+                "{limit:?}"
+            );
         }
         assert!(NeighboursMax::read().is_ok());
     }

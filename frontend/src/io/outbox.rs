@@ -59,8 +59,15 @@ impl Outbox {
     pub fn begin(&mut self) -> &mut Vec<u8> {
         if self.slots.len() <= self.len {
             let unspecified = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, 0, 0, 0);
-            let path = ReplyPath { destination: unspecified, interface_index: 0, source: None };
-            self.slots.push(Reply { bytes: Vec::with_capacity(512), path });
+            let path = ReplyPath {
+                destination: unspecified,
+                interface_index: 0,
+                source: None,
+            };
+            self.slots.push(Reply {
+                bytes: Vec::with_capacity(512),
+                path,
+            });
         }
         let buffer = &mut self.slots[self.len].bytes;
         buffer.clear();
@@ -73,7 +80,9 @@ impl Outbox {
         let (len, bytes) = (self.len, self.bytes);
         let fits = |reply: &&mut Reply| {
             let reply_len = reply.bytes.len();
-            (1..=REPLY_LEN_MAX).contains(&reply_len) && bytes + reply_len <= BYTES_MAX && len < REPLIES_MAX
+            (1..=REPLY_LEN_MAX).contains(&reply_len)
+                && bytes + reply_len <= BYTES_MAX
+                && len < REPLIES_MAX
         };
         let Some(reply) = self.slots.get_mut(len).filter(fits) else {
             self.abandon();
@@ -104,7 +113,11 @@ impl Outbox {
     /// How many more replies fit. A tick that has more postpones the rest to its next deadline.
     #[must_use]
     pub fn remaining(&self) -> usize {
-        if self.bytes >= BYTES_MAX { 0 } else { REPLIES_MAX - self.len }
+        if self.bytes >= BYTES_MAX {
+            0
+        } else {
+            REPLIES_MAX - self.len
+        }
     }
 
     #[must_use]
@@ -119,7 +132,9 @@ impl Outbox {
 
     /// The replies in commit order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &ReplyPath)> {
-        self.slots[..self.len].iter().map(|reply| (reply.bytes.as_slice(), &reply.path))
+        self.slots[..self.len]
+            .iter()
+            .map(|reply| (reply.bytes.as_slice(), &reply.path))
     }
 
     pub(super) fn iter_from(&self, position: usize) -> impl Iterator<Item = (&[u8], &ReplyPath)> {

@@ -87,8 +87,12 @@ impl PacketLoop {
     /// Fails if the socket breaks or a thread cannot be started. Handler panics propagate.
     pub fn run<H: PacketHandler>(&self, handler: &mut H) -> Result<(), PacketLoopError> {
         std::thread::scope(|scope| {
-            let mut receiver =
-                Receiver::new(&self.socket, &self.interfaces, &self.stats, self.overload_queue);
+            let mut receiver = Receiver::new(
+                &self.socket,
+                &self.interfaces,
+                &self.stats,
+                self.overload_queue,
+            );
             let mut senders = Senders::start(&self.socket, &self.stats, self.send_threads, scope)
                 .map_err(|error| PacketLoopError::start(&error))?;
             if H::IS_SERVER {
@@ -101,7 +105,9 @@ impl PacketLoop {
             while !self.waker.is_stopping() {
                 let read_pause = if H::IS_SERVER { pause.get() } else { None };
                 if has_backlog || self.wait(handler.next_deadline(), read_pause)? {
-                    let has_more = receiver.round(handler, &mut round).map_err(PacketLoopError::Receive)?;
+                    let has_more = receiver
+                        .round(handler, &mut round)
+                        .map_err(PacketLoopError::Receive)?;
                     has_backlog = has_more || receiver.has_backlog();
                 }
                 let now = clock::now();
@@ -121,12 +127,22 @@ impl PacketLoop {
     ///
     /// A datagram does not end a `pause`. The socket is read however the pause ends, because the responder rule must
     /// see a message before the partner's update for it.
-    fn wait(&self, deadline: Option<LocalTime>, pause: Option<Duration>) -> Result<bool, PacketLoopError> {
+    fn wait(
+        &self,
+        deadline: Option<LocalTime>,
+        pause: Option<Duration>,
+    ) -> Result<bool, PacketLoopError> {
         let longest = pause.unwrap_or(WAIT_MAX);
-        let timeout =
-            deadline.map_or(longest, |deadline| deadline.saturating_since(clock::now()).min(longest));
-        let mut fds = [self.socket.fd(), self.waker.fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-        let polled = if pause.is_some() { &mut fds[1..] } else { &mut fds[..] };
+        let timeout = deadline.map_or(longest, |deadline| {
+            deadline.saturating_since(clock::now()).min(longest)
+        });
+        let mut fds =
+            [self.socket.fd(), self.waker.fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+        let polled = if pause.is_some() {
+            &mut fds[1..]
+        } else {
+            &mut fds[..]
+        };
         match ppoll(polled, Some(timeout.into()), None) {
             // An interrupting signal ends the wait, with nothing ready.
             Ok(_) | Err(Errno::EINTR) => {}
@@ -167,7 +183,9 @@ impl<H> PacketThread<H> {
 }
 
 fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
-    let message = panic.downcast_ref::<&str>().map(|message| (*message).to_owned());
+    let message = panic
+        .downcast_ref::<&str>()
+        .map(|message| (*message).to_owned());
     message
         .or_else(|| panic.downcast_ref::<String>().cloned())
         .unwrap_or_else(|| "no panic message".to_owned())

@@ -32,8 +32,16 @@ impl ReadPause {
         let elapsed = now.saturating_since(self.window_start);
         if has_replies || elapsed >= WINDOW {
             let count = datagrams.wrapping_sub(self.datagrams_before);
-            let pause = if has_replies { None } else { pause_for(count, elapsed) };
-            *self = Self { window_start: now, datagrams_before: datagrams, pause };
+            let pause = if has_replies {
+                None
+            } else {
+                pause_for(count, elapsed)
+            };
+            *self = Self {
+                window_start: now,
+                datagrams_before: datagrams,
+                pause,
+            };
         }
     }
 }
@@ -41,8 +49,9 @@ impl ReadPause {
 /// Aims at half a batch per read, because a full one is treated as overload. `None` if so few datagrams arrive that
 /// the timer would cause about as many wake-ups.
 fn pause_for(datagrams: u64, elapsed: Duration) -> Option<Duration> {
-    let interval =
-        elapsed.checked_div(datagrams.try_into().ok()?).filter(|interval| *interval <= PAUSE_MAX / 2)?;
+    let interval = elapsed
+        .checked_div(datagrams.try_into().ok()?)
+        .filter(|interval| *interval <= PAUSE_MAX / 2)?;
     Some(PAUSE_MAX.min(interval * u32::try_from(BATCH_LEN / 2).ok()?))
 }
 
@@ -65,7 +74,11 @@ mod tests {
         ] {
             total += datagrams;
             pause.update(LocalTime::from_millis(ms), total, has_replies);
-            assert_eq!(pause.get(), expected_ms.map(Duration::from_millis), "at {ms} ms");
+            assert_eq!(
+                pause.get(),
+                expected_ms.map(Duration::from_millis),
+                "at {ms} ms"
+            );
         }
     }
 }

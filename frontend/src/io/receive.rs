@@ -85,7 +85,10 @@ impl RecvBatch {
             sin6_addr: libc::in6_addr { s6_addr: [0; 16] },
             sin6_scope_id: 0,
         };
-        let iovec = libc::iovec { iov_base: std::ptr::null_mut(), iov_len: 0 };
+        let iovec = libc::iovec {
+            iov_base: std::ptr::null_mut(),
+            iov_len: 0,
+        };
         Self {
             buffers: vec![0; BATCH_LEN * DATAGRAM_LEN_MAX].into_boxed_slice(),
             names: vec![name; BATCH_LEN].into_boxed_slice(),
@@ -109,7 +112,9 @@ impl RecvBatch {
             Err(Errno::EAGAIN | Errno::EINTR) => return Ok(0),
             Err(errno) => return Err(errno),
         };
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
         for (header, name) in self.headers.iter().zip(self.names.iter()).take(received) {
             let control = read_control(&header.msg_hdr);
             if let Some(drops) = control.drops {
@@ -120,9 +125,13 @@ impl RecvBatch {
             self.envelopes.push(ReceivedHeader {
                 len: (header.msg_len as usize).min(DATAGRAM_LEN_MAX),
                 truncated: header.msg_hdr.msg_flags & libc::MSG_TRUNC != 0,
-                age: control.arrived.map_or(Duration::ZERO, |arrived| now.saturating_sub(arrived)),
+                age: control
+                    .arrived
+                    .map_or(Duration::ZERO, |arrived| now.saturating_sub(arrived)),
                 addresses: match (is_inet6, control.packet_info) {
-                    (true, Some((destination, index))) => Some((socket_address(name), destination, index)),
+                    (true, Some((destination, index))) => {
+                        Some((socket_address(name), destination, index))
+                    }
                     _ => None,
                 },
             });
@@ -132,12 +141,22 @@ impl RecvBatch {
 
     /// The datagrams of the last call in the order of arrival; `None` for one without packet information.
     pub(super) fn iter(&self) -> impl Iterator<Item = Option<Received<'_>>> {
-        self.envelopes.iter().zip(self.buffers.chunks_exact(DATAGRAM_LEN_MAX)).map(|(envelope, buffer)| {
-            let (source, destination, interface_index) = envelope.addresses?;
-            let bytes = &buffer[..envelope.len];
-            let ReceivedHeader { age, truncated, .. } = *envelope;
-            Some(Received { bytes, source, destination, interface_index, age, truncated })
-        })
+        self.envelopes
+            .iter()
+            .zip(self.buffers.chunks_exact(DATAGRAM_LEN_MAX))
+            .map(|(envelope, buffer)| {
+                let (source, destination, interface_index) = envelope.addresses?;
+                let bytes = &buffer[..envelope.len];
+                let ReceivedHeader { age, truncated, .. } = *envelope;
+                Some(Received {
+                    bytes,
+                    source,
+                    destination,
+                    interface_index,
+                    age,
+                    truncated,
+                })
+            })
     }
 
     /// Datagrams dropped by the kernel for lack of buffer space since the socket was opened, modulo 2^32.
@@ -147,9 +166,18 @@ impl RecvBatch {
 
     fn init_headers(&mut self) {
         let buffers = self.buffers.chunks_exact_mut(DATAGRAM_LEN_MAX);
-        let slots = self.headers.iter_mut().zip(self.iovecs.iter_mut()).zip(self.names.iter_mut());
-        for (((header, iovec), name), (control, buffer)) in slots.zip(self.controls.iter_mut().zip(buffers)) {
-            *iovec = libc::iovec { iov_base: buffer.as_mut_ptr().cast(), iov_len: buffer.len() };
+        let slots = self
+            .headers
+            .iter_mut()
+            .zip(self.iovecs.iter_mut())
+            .zip(self.names.iter_mut());
+        for (((header, iovec), name), (control, buffer)) in
+            slots.zip(self.controls.iter_mut().zip(buffers))
+        {
+            *iovec = libc::iovec {
+                iov_base: buffer.as_mut_ptr().cast(),
+                iov_len: buffer.len(),
+            };
             let header = &mut header.msg_hdr;
             header.msg_name = std::ptr::from_mut(name).cast();
             header.msg_namelen = SOCKADDR_LEN;
@@ -167,7 +195,12 @@ pub(super) const SOCKADDR_LEN: libc::socklen_t = size_of::<libc::sockaddr_in6>()
 
 fn socket_address(name: &libc::sockaddr_in6) -> SocketAddrV6 {
     let address = Ipv6Addr::from(name.sin6_addr.s6_addr);
-    SocketAddrV6::new(address, u16::from_be(name.sin6_port), name.sin6_flowinfo, name.sin6_scope_id)
+    SocketAddrV6::new(
+        address,
+        u16::from_be(name.sin6_port),
+        name.sin6_flowinfo,
+        name.sin6_scope_id,
+    )
 }
 
 /// A datagram's parsed control messages.
@@ -179,7 +212,10 @@ struct ControlData {
     arrived: Option<Duration>,
 }
 
-#[expect(unsafe_code, reason = "control messages are walked by the C library's macros")]
+#[expect(
+    unsafe_code,
+    reason = "control messages are walked by the C library's macros"
+)]
 fn read_control(header: &libc::msghdr) -> ControlData {
     let mut parsed = ControlData::default();
     // SAFETY: the header was filled by a successful receive and its control buffer lives, is aligned and holds
@@ -195,13 +231,19 @@ fn read_control(header: &libc::msghdr) -> ControlData {
             (libc::IPPROTO_IPV6, libc::IPV6_PKTINFO) => {
                 // SAFETY: the kernel writes a complete in6_pktinfo for this type, and the read is unaligned.
                 let info = unsafe { data.cast::<libc::in6_pktinfo>().read_unaligned() };
-                parsed.packet_info = Some((Ipv6Addr::from(info.ipi6_addr.s6_addr), info.ipi6_ifindex));
+                parsed.packet_info =
+                    Some((Ipv6Addr::from(info.ipi6_addr.s6_addr), info.ipi6_ifindex));
             }
             (libc::SOL_SOCKET, libc::SCM_TIMESTAMPNS) => {
                 // SAFETY: the kernel writes a complete timespec for this type, and the read is unaligned.
                 let at = unsafe { data.cast::<libc::timespec>().read_unaligned() };
-                let (secs, nanos) = (u64::try_from(at.tv_sec).ok(), u32::try_from(at.tv_nsec).ok());
-                parsed.arrived = secs.zip(nanos).map(|(secs, nanos)| Duration::new(secs, nanos));
+                let (secs, nanos) = (
+                    u64::try_from(at.tv_sec).ok(),
+                    u32::try_from(at.tv_nsec).ok(),
+                );
+                parsed.arrived = secs
+                    .zip(nanos)
+                    .map(|(secs, nanos)| Duration::new(secs, nanos));
             }
             (libc::SOL_SOCKET, libc::SO_RXQ_OVFL) => {
                 // SAFETY: the kernel writes four bytes for this type.
@@ -213,5 +255,9 @@ fn read_control(header: &libc::msghdr) -> ControlData {
         control = unsafe { libc::CMSG_NXTHDR(header, control) };
     }
     // If the control buffer was too small, it may hold half a message and cannot be used.
-    if header.msg_flags & libc::MSG_CTRUNC != 0 { ControlData::default() } else { parsed }
+    if header.msg_flags & libc::MSG_CTRUNC != 0 {
+        ControlData::default()
+    } else {
+        parsed
+    }
 }

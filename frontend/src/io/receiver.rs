@@ -90,7 +90,10 @@ impl<'a> Receiver<'a> {
         let mut received = self.receive()?;
         let stats = self.stats;
         let now = clock::now();
-        let Some(queue) = self.queue.as_mut().filter(|queue| received == BATCH_LEN || !queue.is_empty())
+        let Some(queue) = self
+            .queue
+            .as_mut()
+            .filter(|queue| received == BATCH_LEN || !queue.is_empty())
         else {
             let mut handled = 0;
             filter_batch(stats, &self.finder, &self.batch, |packet| {
@@ -129,9 +132,21 @@ impl<'a> Receiver<'a> {
             && let Some((bytes, envelope)) = queue.take(now)
         {
             handled += 1;
-            let Envelope { source, destination, interface_index, arrival_time } = *envelope;
+            let Envelope {
+                source,
+                destination,
+                interface_index,
+                arrival_time,
+            } = *envelope;
             let age = Duration::ZERO;
-            let packet = Received { bytes, source, destination, interface_index, age, truncated: false };
+            let packet = Received {
+                bytes,
+                source,
+                destination,
+                interface_index,
+                age,
+                truncated: false,
+            };
             let replies = round.out.len();
             handler.handle(now, &packet, &mut round.out);
             if round.out.len() > replies {
@@ -160,7 +175,10 @@ impl<'a> Receiver<'a> {
         if received > 0 {
             add(&stats.batches_received, 1);
             let kernel_drops = self.batch.kernel_drops();
-            add(&stats.datagrams_dropped_by_kernel, kernel_drops.wrapping_sub(self.kernel_drops) as usize);
+            add(
+                &stats.datagrams_dropped_by_kernel,
+                kernel_drops.wrapping_sub(self.kernel_drops) as usize,
+            );
             self.kernel_drops = kernel_drops;
             self.finder.refresh(self.interfaces);
         }
@@ -168,26 +186,53 @@ impl<'a> Receiver<'a> {
     }
 
     fn check_error_limit(&self, errno: Errno) -> Result<usize, Errno> {
-        if self.consecutive_errors >= RECEIVE_ERRORS_MAX { Err(errno) } else { Ok(0) }
+        if self.consecutive_errors >= RECEIVE_ERRORS_MAX {
+            Err(errno)
+        } else {
+            Ok(0)
+        }
     }
 }
 
 /// When the kernel received a datagram.
 fn arrival_time(now: LocalTime, packet: &Received<'_>) -> LocalTime {
-    LocalTime::ZERO + now.saturating_since(LocalTime::ZERO).saturating_sub(packet.age)
+    LocalTime::ZERO
+        + now
+            .saturating_since(LocalTime::ZERO)
+            .saturating_sub(packet.age)
 }
 
-fn enqueue(stats: &PacketStats, finder: &SlotFinder, batch: &RecvBatch, queue: &mut OverloadQueue<Envelope>) {
+fn enqueue(
+    stats: &PacketStats,
+    finder: &SlotFinder,
+    batch: &RecvBatch,
+    queue: &mut OverloadQueue<Envelope>,
+) {
     let now = clock::now();
     let mut queued = 0;
     filter_batch(stats, finder, batch, |packet| {
         queued += 1;
-        let Received { bytes, source, destination, interface_index, .. } = *packet;
-        let arrival = Arrival { bytes, sender: *source.ip(), interface_index };
+        let Received {
+            bytes,
+            source,
+            destination,
+            interface_index,
+            ..
+        } = *packet;
+        let arrival = Arrival {
+            bytes,
+            sender: *source.ip(),
+            interface_index,
+        };
         queue.offer(
             now,
             &arrival,
-            Envelope { source, destination, interface_index, arrival_time: arrival_time(now, packet) },
+            Envelope {
+                source,
+                destination,
+                interface_index,
+                arrival_time: arrival_time(now, packet),
+            },
         );
     });
     add(&stats.datagrams_queued, queued);
@@ -200,7 +245,8 @@ fn filter_batch(
     batch: &RecvBatch,
     mut deliver: impl FnMut(&Received<'_>),
 ) {
-    let (mut truncated, mut without_info, mut unlisted, mut not_joined, mut too_old) = (0, 0, 0, 0, 0);
+    let (mut truncated, mut without_info, mut unlisted, mut not_joined, mut too_old) =
+        (0, 0, 0, 0, 0);
     for packet in batch.iter() {
         let Some(packet) = packet else {
             without_info += 1;
@@ -208,7 +254,9 @@ fn filter_batch(
         };
         let slot = finder.find(packet.interface_index);
         let multicast = packet.destination.is_multicast();
-        if multicast && !slot.is_some_and(|slot| slot.health.config.accepts_group(&packet.destination)) {
+        if multicast
+            && !slot.is_some_and(|slot| slot.health.config.accepts_group(&packet.destination))
+        {
             not_joined += 1;
             continue;
         }
@@ -216,7 +264,8 @@ fn filter_batch(
             // Only this thread writes the counter, so no atomic read-modify-write is needed.
             Some(slot) => {
                 let seen = slot.datagrams_received.load(Ordering::Relaxed);
-                slot.datagrams_received.store(seen.wrapping_add(1), Ordering::Relaxed);
+                slot.datagrams_received
+                    .store(seen.wrapping_add(1), Ordering::Relaxed);
             }
             None => unlisted += 1,
         }

@@ -16,8 +16,15 @@ fn attributes() -> Result<libc::sched_attr, Errno> {
     // SAFETY: sched_attr holds integers only, for which all zero bits are valid.
     let mut current: libc::sched_attr = unsafe { std::mem::zeroed() };
     // SAFETY: the kernel writes at most the stated size into `current`.
-    let result =
-        unsafe { libc::syscall(libc::SYS_sched_getattr, 0, &raw mut current, size_of_val(&current), 0) };
+    let result = unsafe {
+        libc::syscall(
+            libc::SYS_sched_getattr,
+            0,
+            &raw mut current,
+            size_of_val(&current),
+            0,
+        )
+    };
     Errno::result(result).map(|_| current)
 }
 
@@ -30,9 +37,13 @@ pub(super) fn shorten_slice() -> Result<(), Errno> {
     if current.sched_policy != libc::SCHED_OTHER.cast_unsigned() {
         return Ok(());
     }
-    let updated = libc::sched_attr { sched_runtime: SLICE.subsec_nanos().into(), ..current };
+    let updated = libc::sched_attr {
+        sched_runtime: SLICE.subsec_nanos().into(),
+        ..current
+    };
     // SAFETY: the kernel reads `updated.size` bytes, and it set that field to at most the size of `updated`.
-    Errno::result(unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const updated, 0) }).map(drop)
+    Errno::result(unsafe { libc::syscall(libc::SYS_sched_setattr, 0, &raw const updated, 0) })
+        .map(drop)
 }
 
 #[cfg(test)]
@@ -44,12 +55,19 @@ mod tests {
         let before = attributes().unwrap();
         shorten_slice().unwrap();
         let after = attributes().unwrap();
-        assert_eq!((after.sched_policy, after.sched_nice), (before.sched_policy, before.sched_nice));
+        assert_eq!(
+            (after.sched_policy, after.sched_nice),
+            (before.sched_policy, before.sched_nice)
+        );
         // Kernels without custom slices report 0.
         let can_change = before.sched_runtime > 0 && before.sched_policy == 0;
         assert_eq!(
             after.sched_runtime,
-            if can_change { SLICE.subsec_nanos().into() } else { before.sched_runtime }
+            if can_change {
+                SLICE.subsec_nanos().into()
+            } else {
+                before.sched_runtime
+            }
         );
     }
 }

@@ -47,7 +47,10 @@ impl SendBatch {
             interface_index: 0,
             source: None,
         };
-        let iovec = libc::iovec { iov_base: std::ptr::null_mut(), iov_len: 0 };
+        let iovec = libc::iovec {
+            iov_base: std::ptr::null_mut(),
+            iov_len: 0,
+        };
         Self {
             names: vec![destination_name(&path); BATCH_LEN].into_boxed_slice(),
             controls: vec![packet_info(&path); BATCH_LEN].into_boxed_slice(),
@@ -69,10 +72,15 @@ impl SendBatch {
         let mut count = 0;
         let slots = self.headers.iter_mut().zip(self.iovecs.iter_mut());
         let slots = slots.zip(self.names.iter_mut().zip(self.controls.iter_mut()));
-        for ((reply, path), ((header, iovec), (name, control))) in outbox.iter_from(start).zip(slots) {
+        for ((reply, path), ((header, iovec), (name, control))) in
+            outbox.iter_from(start).zip(slots)
+        {
             *name = destination_name(path);
             // The pointer type is mutable, but the kernel only reads through it.
-            *iovec = libc::iovec { iov_base: reply.as_ptr().cast_mut().cast(), iov_len: reply.len() };
+            *iovec = libc::iovec {
+                iov_base: reply.as_ptr().cast_mut().cast(),
+                iov_len: reply.len(),
+            };
             let header = &mut header.msg_hdr;
             header.msg_name = std::ptr::from_mut(name).cast();
             header.msg_namelen = SOCKADDR_LEN;
@@ -111,7 +119,9 @@ fn destination_name(path: &ReplyPath) -> libc::sockaddr_in6 {
         sin6_family: ADDRESS_FAMILY,
         sin6_port: path.destination.port().to_be(),
         sin6_flowinfo: 0,
-        sin6_addr: libc::in6_addr { s6_addr: address.octets() },
+        sin6_addr: libc::in6_addr {
+            s6_addr: address.octets(),
+        },
         sin6_scope_id: scope_id,
     }
 }
@@ -132,7 +142,9 @@ fn packet_info(path: &ReplyPath) -> PacketInfoControl {
             cmsg_type: libc::IPV6_PKTINFO,
         },
         info: libc::in6_pktinfo {
-            ipi6_addr: libc::in6_addr { s6_addr: path.source.unwrap_or(Ipv6Addr::UNSPECIFIED).octets() },
+            ipi6_addr: libc::in6_addr {
+                s6_addr: path.source.unwrap_or(Ipv6Addr::UNSPECIFIED).octets(),
+            },
             ipi6_ifindex: path.interface_index,
         },
     }

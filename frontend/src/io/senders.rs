@@ -45,12 +45,17 @@ pub struct SendLimit {
 
 impl SendLimit {
     /// For datagrams that promise nothing.
-    pub const NONE: Self = Self { before: LocalTime::NEVER, clocks: None };
+    pub const NONE: Self = Self {
+        before: LocalTime::NEVER,
+        clocks: None,
+    };
 
     fn allows_send(&self) -> bool {
         let now = ClockPair::sample();
         now.local < self.before
-            && self.clocks.is_none_or(|earlier| now.drift_since(&earlier) <= PAUSE_SUSPECTED_AFTER)
+            && self
+                .clocks
+                .is_none_or(|earlier| now.drift_since(&earlier) <= PAUSE_SUSPECTED_AFTER)
     }
 }
 
@@ -90,7 +95,9 @@ impl Round {
         let mut may_wait = true;
         // Terminates because, except on EINTR, each iteration advances or uses up the single wait.
         while position < out.len() {
-            if cancellations.load(Ordering::Acquire) != self.cancellations || !self.limit.allows_send() {
+            if cancellations.load(Ordering::Acquire) != self.cancellations
+                || !self.limit.allows_send()
+            {
                 add(&stats.replies_withheld, out.len() - position);
                 break;
             }
@@ -130,7 +137,10 @@ impl Round {
             stats.record_latencies(self.sent_at, &self.arrival_times);
             self.arrival_times.clear();
         }
-        add(&stats.replies_refused, usize::try_from(self.out.take_refused()).unwrap_or(usize::MAX));
+        add(
+            &stats.replies_refused,
+            usize::try_from(self.out.take_refused()).unwrap_or(usize::MAX),
+        );
         self.out.clear();
     }
 }
@@ -169,11 +179,22 @@ impl<'a> Senders<'a> {
                     let _ = sent_tx.send(round);
                 }
             };
-            Builder::new().name("sender".to_owned()).spawn_scoped(scope, work).map(|_| thread)
+            Builder::new()
+                .name("sender".to_owned())
+                .spawn_scoped(scope, work)
+                .map(|_| thread)
         };
         let threads = (0..workers).map(start).collect::<Result<_, _>>()?;
         let spare = std::iter::repeat_with(Round::new).take(rounds).collect();
-        Ok(Self { socket, stats, own_batch: SendBatch::new(), threads, sent, spare, cancellations })
+        Ok(Self {
+            socket,
+            stats,
+            own_batch: SendBatch::new(),
+            threads,
+            sent,
+            spare,
+            cancellations,
+        })
     }
 
     /// Sends the replies and leaves `round` empty. Uses a worker only if `has_backlog`; otherwise sending inline has
@@ -190,19 +211,28 @@ impl<'a> Senders<'a> {
         if has_backlog && !round.out.is_empty() && self.try_offload(round) {
             return add(&self.stats.rounds_given_to_senders, 1);
         }
-        round.send(self.socket, self.stats, &mut self.own_batch, &self.cancellations);
+        round.send(
+            self.socket,
+            self.stats,
+            &mut self.own_batch,
+            &self.cancellations,
+        );
         round.finish(self.stats);
     }
 
     /// Returns whether a worker accepted the round.
     fn try_offload(&mut self, round: &mut Round) -> bool {
-        let Some(spare) = self.spare.pop() else { return false };
+        let Some(spare) = self.spare.pop() else {
+            return false;
+        };
         let mut full = std::mem::replace(round, spare);
         for _ in 0..self.threads.len() {
             self.threads.rotate_left(1);
             match self.threads[0].try_send(full) {
                 Ok(()) => return true,
-                Err(TrySendError::Full(rejected) | TrySendError::Disconnected(rejected)) => full = rejected,
+                Err(TrySendError::Full(rejected) | TrySendError::Disconnected(rejected)) => {
+                    full = rejected
+                }
             }
         }
         self.spare.push(std::mem::replace(round, full));
@@ -217,17 +247,30 @@ mod tests {
 
     #[test]
     fn r4_queued_round_is_dropped_when_clock_is_suspect() {
-        let config = SocketConfig { local: "[::1]:0".parse().unwrap(), ..SocketConfig::default() };
+        let config = SocketConfig {
+            local: "[::1]:0".parse().unwrap(),
+            ..SocketConfig::default()
+        };
         let (socket, stats) = (ServerSocket::open(&config).unwrap(), PacketStats::default());
-        let path = ReplyPath { destination: socket.local_addr(), interface_index: 0, source: None };
+        let path = ReplyPath {
+            destination: socket.local_addr(),
+            interface_index: 0,
+            source: None,
+        };
         std::thread::scope(|scope| {
             // The test acts as the worker, to control how long rounds stay queued.
             let (thread, waiting) = sync_channel(2);
             let (threads, spare) = (vec![thread], vec![Round::new(), Round::new()]);
-            let mut senders =
-                Senders { threads, spare, ..Senders::start(&socket, &stats, 0, scope).unwrap() };
+            let mut senders = Senders {
+                threads,
+                spare,
+                ..Senders::start(&socket, &stats, 0, scope).unwrap()
+            };
             let mut round = Round::new();
-            let cancel = SendLimit { before: LocalTime::ZERO, clocks: None };
+            let cancel = SendLimit {
+                before: LocalTime::ZERO,
+                clocks: None,
+            };
             for (replies, limit) in [(1, SendLimit::NONE), (0, cancel), (2, SendLimit::NONE)] {
                 for _ in 0..replies {
                     assert!(round.out.push(b"reply", path));
@@ -235,7 +278,12 @@ mod tests {
                 senders.send(&mut round, limit, true);
             }
             for mut round in waiting.try_iter() {
-                round.send(&socket, &stats, &mut SendBatch::new(), &senders.cancellations);
+                round.send(
+                    &socket,
+                    &stats,
+                    &mut SendBatch::new(),
+                    &senders.cancellations,
+                );
             }
         });
         let counts = stats.counts();

@@ -49,7 +49,10 @@ pub struct SocketConfig {
 impl Default for SocketConfig {
     fn default() -> Self {
         let local = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, SERVER_PORT, 0, 0);
-        Self { local, receive_buffer_len: RECEIVE_BUFFER_LEN }
+        Self {
+            local,
+            receive_buffer_len: RECEIVE_BUFFER_LEN,
+        }
     }
 }
 
@@ -81,14 +84,24 @@ pub enum SocketError {
         "interface {interface} is configured for direct clients or site multicast, but a socket bound to \
          {local} receives only unicast; listen on [::], or remove those settings from the interface"
     )]
-    MulticastNeedsAnyAddress { interface: String, local: SocketAddrV6 },
+    MulticastNeedsAnyAddress {
+        interface: String,
+        local: SocketAddrV6,
+    },
     #[error("{0}")]
     BadInterfaceName(String),
     #[error("cannot join {group} on interface {interface}: {errno}; {}", join_remedy(*errno))]
-    Join { interface: String, group: Ipv6Addr, errno: Errno },
+    Join {
+        interface: String,
+        group: Ipv6Addr,
+        errno: Errno,
+    },
     /// Any other failed system call.
     #[error("{operation}: {errno}")]
-    System { operation: &'static str, errno: Errno },
+    System {
+        operation: &'static str,
+        errno: Errno,
+    },
 }
 
 fn join_remedy(errno: Errno) -> &'static str {
@@ -113,36 +126,73 @@ impl ServerSocket {
     /// Opens and binds the socket. [`super::interfaces::InterfaceMonitor`] joins the multicast groups later.
     pub fn open(config: &SocketConfig) -> Result<Self, SocketError> {
         let socket =
-            Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP)).map_err(|e| match errno(&e) {
-                Errno::EAFNOSUPPORT => SocketError::NoIpv6,
-                errno => SocketError::System { operation: "opening a UDP socket", errno },
-            })?;
-        with_context("making the socket non-blocking", socket.set_nonblocking(true))?;
+            Socket::new(Domain::IPV6, Type::DGRAM, Some(Protocol::UDP)).map_err(
+                |e| match errno(&e) {
+                    Errno::EAFNOSUPPORT => SocketError::NoIpv6,
+                    errno => SocketError::System {
+                        operation: "opening a UDP socket",
+                        errno,
+                    },
+                },
+            )?;
+        with_context(
+            "making the socket non-blocking",
+            socket.set_nonblocking(true),
+        )?;
         with_context("setting IPV6_V6ONLY", socket.set_only_v6(true))?;
-        with_context("clearing IPV6_MULTICAST_ALL", socket.set_multicast_all_v6(false))?;
+        with_context(
+            "clearing IPV6_MULTICAST_ALL",
+            socket.set_multicast_all_v6(false),
+        )?;
         // A server sends no multicast. If it ever did by mistake, the packet would stay on the link.
-        with_context("setting IPV6_MULTICAST_HOPS", socket.set_multicast_hops_v6(1))?;
-        setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true)
-            .map_err(|errno| SocketError::System { operation: "setting IPV6_RECVPKTINFO", errno })?;
-        setsockopt(&socket, sockopt::RxqOvfl, &1)
-            .map_err(|errno| SocketError::System { operation: "setting SO_RXQ_OVFL", errno })?;
-        setsockopt(&socket, sockopt::ReceiveTimestampns, &true)
-            .map_err(|errno| SocketError::System { operation: "setting SO_TIMESTAMPNS", errno })?;
+        with_context(
+            "setting IPV6_MULTICAST_HOPS",
+            socket.set_multicast_hops_v6(1),
+        )?;
+        setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true).map_err(|errno| {
+            SocketError::System {
+                operation: "setting IPV6_RECVPKTINFO",
+                errno,
+            }
+        })?;
+        setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(|errno| SocketError::System {
+            operation: "setting SO_RXQ_OVFL",
+            errno,
+        })?;
+        setsockopt(&socket, sockopt::ReceiveTimestampns, &true).map_err(|errno| {
+            SocketError::System {
+                operation: "setting SO_TIMESTAMPNS",
+                errno,
+            }
+        })?;
         // Only CAP_NET_ADMIN allows more than net.core.rmem_max. Without it the kernel uses that limit and reports no
         // error.
         if setsockopt(&socket, sockopt::RcvBufForce, &config.receive_buffer_len).is_err() {
-            with_context("setting SO_RCVBUF", socket.set_recv_buffer_size(config.receive_buffer_len))?;
+            with_context(
+                "setting SO_RCVBUF",
+                socket.set_recv_buffer_size(config.receive_buffer_len),
+            )?;
         }
         if setsockopt(&socket, sockopt::SndBufForce, &SEND_BUFFER_LEN).is_err() {
-            with_context("setting SO_SNDBUF", socket.set_send_buffer_size(SEND_BUFFER_LEN))?;
+            with_context(
+                "setting SO_SNDBUF",
+                socket.set_send_buffer_size(SEND_BUFFER_LEN),
+            )?;
         }
         let local = config.local;
-        socket.bind(&SockAddr::from(local)).map_err(|e| match errno(&e) {
-            Errno::EACCES | Errno::EPERM => SocketError::NotPermitted { local },
-            Errno::EADDRINUSE => SocketError::InUse { local },
-            Errno::EADDRNOTAVAIL | Errno::ENODEV | Errno::EINVAL => SocketError::NoSuchAddress { local },
-            errno => SocketError::System { operation: "binding the UDP socket", errno },
-        })?;
+        socket
+            .bind(&SockAddr::from(local))
+            .map_err(|e| match errno(&e) {
+                Errno::EACCES | Errno::EPERM => SocketError::NotPermitted { local },
+                Errno::EADDRINUSE => SocketError::InUse { local },
+                Errno::EADDRNOTAVAIL | Errno::ENODEV | Errno::EINVAL => {
+                    SocketError::NoSuchAddress { local }
+                }
+                errno => SocketError::System {
+                    operation: "binding the UDP socket",
+                    errno,
+                },
+            })?;
         let bound = with_context("reading the socket's address", socket.local_addr())?;
         // Always IPv6, because the socket is.
         let local = bound.as_socket_ipv6().unwrap_or(local);
@@ -181,7 +231,10 @@ impl ServerSocket {
 }
 
 fn with_context<T>(operation: &'static str, result: std::io::Result<T>) -> Result<T, SocketError> {
-    result.map_err(|e| SocketError::System { operation, errno: errno(&e) })
+    result.map_err(|e| SocketError::System {
+        operation,
+        errno: errno(&e),
+    })
 }
 
 fn errno(error: &std::io::Error) -> Errno {

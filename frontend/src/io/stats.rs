@@ -97,11 +97,13 @@ impl PacketStats {
     #[must_use]
     pub(crate) fn send_failures(&self) -> Vec<SendFailures> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let each = failures.iter().map(|((errno, explicit_source), count)| SendFailures {
-            errno: Errno::from_raw(*errno),
-            explicit_source: *explicit_source,
-            count: *count,
-        });
+        let each = failures
+            .iter()
+            .map(|((errno, explicit_source), count)| SendFailures {
+                errno: Errno::from_raw(*errno),
+                explicit_source: *explicit_source,
+                count: *count,
+            });
         each.collect()
     }
 
@@ -109,12 +111,18 @@ impl PacketStats {
     /// a later round.
     #[must_use]
     pub fn answer_times(&self) -> Histogram {
-        self.answer_times.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.answer_times
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Records the latency of datagrams answered at `now`.
     pub(super) fn record_latencies(&self, now: LocalTime, arrived: &[LocalTime]) {
-        let mut times = self.answer_times.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = self
+            .answer_times
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         for at in arrived {
             times.add(now.saturating_since(*at));
         }

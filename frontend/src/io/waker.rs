@@ -33,8 +33,14 @@ impl Waker {
             operation: "creating the packet thread's eventfd",
             errno,
         })?;
-        let shared = Shared { counter, pending: AtomicBool::new(false), stopping: AtomicBool::new(false) };
-        Ok(Self { shared: Arc::new(shared) })
+        let shared = Shared {
+            counter,
+            pending: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+        };
+        Ok(Self {
+            shared: Arc::new(shared),
+        })
     }
 
     /// Schedules a call to the handler's `tick`. Never blocks.

@@ -35,10 +35,14 @@ async fn next_chunk(watch: &mut Watch) -> Result<LeasePiece, FeedError> {
     let started = Instant::now();
     loop {
         match watch.next().await {
-            Err(FeedError::Unavailable(_)) if started.elapsed() < STORE_TIMEOUT => sleep(RETRY_DELAY).await,
+            Err(FeedError::Unavailable(_)) if started.elapsed() < STORE_TIMEOUT => {
+                sleep(RETRY_DELAY).await
+            }
             // A node that has just started has no wall-clock time for its state.
             Ok(chunk)
-                if chunk.unix_ms == 0 && chunk.leases.is_empty() && started.elapsed() < STORE_TIMEOUT => {}
+                if chunk.unix_ms == 0
+                    && chunk.leases.is_empty()
+                    && started.elapsed() < STORE_TIMEOUT => {}
             other => return other,
         }
     }
@@ -57,8 +61,17 @@ impl SecondBuffer {
     pub(super) fn push(&mut self, chunk: LeasePiece) -> Option<Self> {
         let unix_secs = chunk.unix_ms / 1000;
         let should_flush = unix_secs != self.unix_secs || self.unsent.len() >= UNSENT_MAX;
-        let flushed = should_flush.then(|| std::mem::replace(self, Self { unix_secs, unsent: Vec::new() }));
-        self.unsent.extend(clients(&chunk.leases).map(<[_]>::to_vec));
+        let flushed = should_flush.then(|| {
+            std::mem::replace(
+                self,
+                Self {
+                    unix_secs,
+                    unsent: Vec::new(),
+                },
+            )
+        });
+        self.unsent
+            .extend(clients(&chunk.leases).map(<[_]>::to_vec));
         flushed.filter(|flushed| !flushed.unsent.is_empty())
     }
 }
@@ -73,20 +86,28 @@ pub(super) async fn stream(
     let start_secs = encoder.query.times[0].map(|secs| u64::from(secs) + EPOCH_SECS);
     let mut watch = handler
         .feed
-        .watch(selection, start_secs.map(|secs| From::SinceUnixMs(secs * 1000)))
+        .watch(
+            selection,
+            start_secs.map(|secs| From::SinceUnixMs(secs * 1000)),
+        )
         .with_whole_clients();
     let (mut next, mut missing) = (next_chunk(&mut watch).await, None);
     if next == Err(FeedError::TooOld) {
         watch = handler.feed.watch(selection, None).with_whole_clients();
         (next, missing) = (
             next_chunk(&mut watch).await,
-            Some((status::DATA_MISSING, "use bulk leasequery for earlier changes")),
+            Some((
+                status::DATA_MISSING,
+                "use bulk leasequery for earlier changes",
+            )),
         );
     }
     let mut chunk = match next {
         Ok(chunk) => chunk,
         Err(FeedError::NotConfigured(_)) => {
-            return connection.send_status(encoder, msg::LEASEQUERY_REPLY, NO_LINK, now_unix_secs()).await;
+            return connection
+                .send_status(encoder, msg::LEASEQUERY_REPLY, NO_LINK, now_unix_secs())
+                .await;
         }
         Err(error) => {
             handler.count(QueryOutcome::NoStore, connection.from, error);
@@ -101,13 +122,21 @@ pub(super) async fn stream(
         }
     };
     handler.count(QueryOutcome::Answered, connection.from, "");
-    let mut second = SecondBuffer { unix_secs: chunk.unix_ms / 1000, unsent: Vec::new() };
+    let mut second = SecondBuffer {
+        unix_secs: chunk.unix_ms / 1000,
+        unsent: Vec::new(),
+    };
     connection.enqueue(
         encoder,
         msg::LEASEQUERY_REPLY,
-        Content { status: missing, unix_secs: second.unix_secs, ..Content::default() },
+        Content {
+            status: missing,
+            unix_secs: second.unix_secs,
+            ..Content::default()
+        },
     )?;
-    let (mut is_catching_up, mut sent_at) = (start_secs.is_some() && missing.is_none(), Instant::now());
+    let (mut is_catching_up, mut sent_at) =
+        (start_secs.is_some() && missing.is_none(), Instant::now());
     let mut present_secs = None;
     loop {
         present_secs = present_secs.or(chunk.is_latest.then_some(chunk.unix_ms / 1000));
@@ -122,19 +151,28 @@ pub(super) async fn stream(
                 connection.enqueue(
                     encoder,
                     msg::LEASEQUERY_DATA,
-                    Content { unix_secs, client, ..Content::default() },
+                    Content {
+                        unix_secs,
+                        client,
+                        ..Content::default()
+                    },
                 )?;
             }
             sent_at = Instant::now();
         }
         let is_caught_up = is_catching_up
-            && present_secs.is_some_and(|present| second.unsent.is_empty() || present < second.unix_secs);
+            && present_secs
+                .is_some_and(|present| second.unsent.is_empty() || present < second.unix_secs);
         if is_caught_up || sent_at.elapsed() >= IDLE_TIMEOUT {
             let status = is_caught_up.then_some((status::CATCH_UP_COMPLETE, ""));
             connection.enqueue(
                 encoder,
                 msg::LEASEQUERY_DATA,
-                Content { status, unix_secs: second.unix_secs, ..Content::default() },
+                Content {
+                    status,
+                    unix_secs: second.unix_secs,
+                    ..Content::default()
+                },
             )?;
             (is_catching_up, sent_at) = (is_catching_up && !is_caught_up, Instant::now());
         }

@@ -14,8 +14,13 @@ pub(super) const EPOCH_SECS: u64 = 946_684_800;
 /// Maximum leases per Client Data option, so that it fits any message even with relay data and a name.
 pub(super) const LEASES_MAX: usize = 1024;
 /// Relay options that a requestor can request. The innermost relay's value wins.
-const RELAY_OPTIONS: [u16; 5] =
-    [opt::INTERFACE_ID, opt::REMOTE_ID, opt::SUBSCRIBER_ID, opt::RELAY_ID, opt::CLIENT_LINKLAYER_ADDR];
+const RELAY_OPTIONS: [u16; 5] = [
+    opt::INTERFACE_ID,
+    opt::REMOTE_ID,
+    opt::SUBSCRIBER_ID,
+    opt::RELAY_ID,
+    opt::CLIENT_LINKLAYER_ADDR,
+];
 
 /// A response's body.
 #[derive(Debug, Clone, Copy, Default)]
@@ -80,19 +85,26 @@ impl ResponseEncoder<'_> {
             out.status_code(code, text)?;
         }
         if self.query.requests_option(opt::LQ_BASE_TIME) {
-            let secs = u32::try_from(content.unix_secs.saturating_sub(EPOCH_SECS)).unwrap_or(u32::MAX);
+            let secs =
+                u32::try_from(content.unix_secs.saturating_sub(EPOCH_SECS)).unwrap_or(u32::MAX);
             out.option(opt::LQ_BASE_TIME, &secs.to_be_bytes())?;
         }
         if !content.links.is_empty() {
             out.option(opt::LQ_CLIENT_LINK, content.links)?;
         }
-        let Some(latest) = content.client.iter().min_by_key(|lease| lease.silent_secs) else { return Ok(()) };
+        let Some(latest) = content.client.iter().min_by_key(|lease| lease.silent_secs) else {
+            return Ok(());
+        };
         out.begin_option(opt::CLIENT_DATA)?;
         out.option(opt::CLIENT_ID, &latest.duid)?;
         for lease in content.client {
-            let Some(prefix) = prefix_of(lease) else { continue };
-            let times =
-                LeaseTimes { preferred_secs: lease.preferred_left_secs, valid_secs: lease.valid_left_secs };
+            let Some(prefix) = prefix_of(lease) else {
+                continue;
+            };
+            let times = LeaseTimes {
+                preferred_secs: lease.preferred_left_secs,
+                valid_secs: lease.valid_left_secs,
+            };
             match lease.kind() {
                 v1::IaKind::Pd => out.ia_prefix(prefix.bits(), prefix.len_bits(), times)?,
                 _ => out.ia_address(prefix.bits(), times)?,
@@ -103,7 +115,10 @@ impl ResponseEncoder<'_> {
             && let Some(name) = content.client.iter().find_map(|lease| lease.name.as_ref())
             && let Ok(encoded) = encode_name(&name.fqdn)
         {
-            out.option(opt::CLIENT_FQDN, &[&name.flags.to_be_bytes()[3..], &encoded].concat())?;
+            out.option(
+                opt::CLIENT_FQDN,
+                &[&name.flags.to_be_bytes()[3..], &encoded].concat(),
+            )?;
         }
         if let Some(relay) = &latest.relay {
             self.write_relays(relay, out)?;
@@ -116,10 +131,19 @@ impl ResponseEncoder<'_> {
     }
 
     fn write_relays(&self, relay: &v1::RelayData, out: &mut Writer<'_>) -> Result<(), EncodeError> {
-        let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else { return Ok(()) };
+        let Ok(chain) = RelayChain::decode_stored(&relay.relay_chain) else {
+            return Ok(());
+        };
         let levels = chain.levels();
-        for code in RELAY_OPTIONS.into_iter().filter(|code| self.includes_option(*code)) {
-            if let Some(data) = levels.iter().rev().find_map(|level| level.options.first(code)) {
+        for code in RELAY_OPTIONS
+            .into_iter()
+            .filter(|code| self.includes_option(*code))
+        {
+            if let Some(data) = levels
+                .iter()
+                .rev()
+                .find_map(|level| level.options.first(code))
+            {
                 out.option(code, data)?;
             }
         }

@@ -17,8 +17,10 @@ use super::query::Status;
 /// Read and write timeout (RFC 5460 §5.6).
 pub(super) const DATA_TIMEOUT: Duration = Duration::from_secs(300);
 
-pub(super) const NO_STORE: Status =
-    (status::QUERY_TERMINATED, "the lease store is unreachable; try another server");
+pub(super) const NO_STORE: Status = (
+    status::QUERY_TERMINATED,
+    "the lease store is unreachable; try another server",
+);
 
 pub(super) const NO_LINK: Status = (status::NOT_CONFIGURED, "no such link");
 
@@ -35,12 +37,16 @@ pub(super) struct ConnectionLimit {
 
 impl ConnectionLimit {
     pub(super) fn new(connections: usize) -> Self {
-        Self { free: Arc::new(Semaphore::new(connections)), evictions: Semaphore::new(0) }
+        Self {
+            free: Arc::new(Semaphore::new(connections)),
+            evictions: Semaphore::new(0),
+        }
     }
 
     /// Returns `None` if every connection is busy with a query.
     pub(super) async fn admit(&self) -> Option<OwnedSemaphorePermit> {
-        self.evictions.add_permits(usize::from(self.free.available_permits() == 0));
+        self.evictions
+            .add_permits(usize::from(self.free.available_permits() == 0));
         let permit = timeout(2 * IDLE_AFTER, Arc::clone(&self.free).acquire_owned()).await;
         self.evictions.forget_permits(1);
         permit.ok()?.ok()
@@ -89,7 +95,11 @@ impl Connection {
     ) -> io::Result<()> {
         let mut message = Vec::new();
         write(&mut Writer::new(&mut message, u16::MAX.into())).map_err(io::Error::other)?;
-        self.unsent.extend(u16::try_from(message.len()).map_err(io::Error::other)?.to_be_bytes());
+        self.unsent.extend(
+            u16::try_from(message.len())
+                .map_err(io::Error::other)?
+                .to_be_bytes(),
+        );
         self.unsent.append(&mut message);
         Ok(())
     }
@@ -125,7 +135,15 @@ impl Connection {
         status: Status,
         unix_secs: u64,
     ) -> io::Result<()> {
-        self.enqueue(encoder, kind, Content { status: Some(status), unix_secs, ..Content::default() })?;
+        self.enqueue(
+            encoder,
+            kind,
+            Content {
+                status: Some(status),
+                unix_secs,
+                ..Content::default()
+            },
+        )?;
         self.flush(DATA_TIMEOUT).await
     }
 }

@@ -81,11 +81,19 @@ pub(super) struct Handler {
 
 impl Handler {
     pub(super) fn allows(&self, address: Ipv6Addr) -> bool {
-        self.config.allow.iter().any(|allowed| allowed.contains(Prefix::address(address.to_bits())))
+        self.config
+            .allow
+            .iter()
+            .any(|allowed| allowed.contains(Prefix::address(address.to_bits())))
     }
 
     /// Counts a query. Failures are logged whenever their count reaches a power of two.
-    pub(super) fn count(&self, outcome: QueryOutcome, from: Ipv6Addr, reason: impl std::fmt::Display) {
+    pub(super) fn count(
+        &self,
+        outcome: QueryOutcome,
+        from: Ipv6Addr,
+        reason: impl std::fmt::Display,
+    ) {
         let count = self.counts.0[outcome as usize].fetch_add(1, Ordering::Relaxed) + 1;
         if outcome != QueryOutcome::Answered && count.is_power_of_two() {
             // Log reference: A leasequery was dropped. If the requestor is yours, fix the reported cause.

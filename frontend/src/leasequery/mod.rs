@@ -52,21 +52,34 @@ impl Leasequery {
             .thread_name("leasequery")
             .enable_all()
             .build();
-        let runtime = runtime.map_err(|error| format!("cannot start the leasequery thread: {error}"))?;
+        let runtime =
+            runtime.map_err(|error| format!("cannot start the leasequery thread: {error}"))?;
         let handle = runtime.handle().clone();
-        let service = Self { runtime: Some(runtime), counts: Arc::default() };
+        let service = Self {
+            runtime: Some(runtime),
+            counts: Arc::default(),
+        };
         let _guard = handle.enter();
         let feed = Feed::new(stores, security).map_err(|error| error.to_string())?;
         let (network_tx, network) = watch::channel(None);
         let limit = ConnectionLimit::new(config.connections);
-        let handler =
-            Arc::new(Handler { config, frontend, feed, limit, network, counts: Arc::clone(&service.counts) });
+        let handler = Arc::new(Handler {
+            config,
+            frontend,
+            feed,
+            limit,
+            network,
+            counts: Arc::clone(&service.counts),
+        });
         if handler.config.bulk {
-            let listener =
-                tcp::listen(address).map_err(|error| format!("cannot listen on TCP {address}: {error}"))?;
+            let listener = tcp::listen(address)
+                .map_err(|error| format!("cannot listen on TCP {address}: {error}"))?;
             handle.spawn(tcp::serve(listener, Arc::clone(&handler)));
         }
-        Ok((service, UdpQueries::new(handler, handle.clone(), network_tx, waker)))
+        Ok((
+            service,
+            UdpQueries::new(handler, handle.clone(), network_tx, waker),
+        ))
     }
 }
 

@@ -46,7 +46,12 @@ impl<'m> Query<'m> {
             Some((*query_type, link, Options::parse(rest, &mut budget).ok()?))
         });
         // RFC 7653 does not specify whether the times and Option Request go at the top level or inside the query.
-        let both = [options, parts.map(|(.., query_options)| query_options).unwrap_or_default()];
+        let both = [
+            options,
+            parts
+                .map(|(.., query_options)| query_options)
+                .unwrap_or_default(),
+        ];
         let times = [opt::LQ_START_TIME, opt::LQ_END_TIME]
             .map(|code| both.iter().find_map(|options| options.first(code)));
         let selection = match parts {
@@ -56,7 +61,9 @@ impl<'m> Query<'m> {
             _ if is_active && times[1].is_some() => {
                 Err(malformed("an active leasequery must not have an end time"))
             }
-            Some((query_type, link, query_options)) => selection(query_type, link, query_options, is_on_tcp),
+            Some((query_type, link, query_options)) => {
+                selection(query_type, link, query_options, is_on_tcp)
+            }
             None if query.is_some() => Err(malformed("malformed query option")),
             None => Ok(LeaseSelection::default()),
         };
@@ -71,7 +78,9 @@ impl<'m> Query<'m> {
     }
 
     pub(super) fn requests_option(&self, code: u16) -> bool {
-        self.requests.iter().any(|codes| codes.as_chunks::<2>().0.contains(&code.to_be_bytes()))
+        self.requests
+            .iter()
+            .any(|codes| codes.as_chunks::<2>().0.contains(&code.to_be_bytes()))
     }
 }
 
@@ -89,31 +98,59 @@ fn selection(
     query_options: Options<'_>,
     is_on_tcp: bool,
 ) -> Result<LeaseSelection, Status> {
-    let link_address = if *link == [0; 16] { Vec::new() } else { link.to_vec() };
+    let link_address = if *link == [0; 16] {
+        Vec::new()
+    } else {
+        link.to_vec()
+    };
     let required = |code, is_valid: fn(&[u8]) -> bool, reason| {
-        query_options.first(code).filter(|data| is_valid(data)).map(<[u8]>::to_vec).ok_or(malformed(reason))
+        query_options
+            .first(code)
+            .filter(|data| is_valid(data))
+            .map(<[u8]>::to_vec)
+            .ok_or(malformed(reason))
     };
     let by = match query_type {
         BY_ADDRESS => Some(By::Address(
-            required(opt::IA_ADDR, |data| data.len() >= 24, "missing or invalid IA Address")?[..16].to_vec(),
+            required(
+                opt::IA_ADDR,
+                |data| data.len() >= 24,
+                "missing or invalid IA Address",
+            )?[..16]
+                .to_vec(),
         )),
-        BY_CLIENT_ID => {
-            Some(By::Duid(required(opt::CLIENT_ID, is_duid, "missing or invalid Client ID in the query")?))
-        }
+        BY_CLIENT_ID => Some(By::Duid(required(
+            opt::CLIENT_ID,
+            is_duid,
+            "missing or invalid Client ID in the query",
+        )?)),
         BY_RELAY_ID..=BY_REMOTE_ID if !is_on_tcp => {
             return Err((status::NOT_ALLOWED, "this query type requires TCP"));
         }
-        BY_RELAY_ID => {
-            Some(By::RelayId(required(opt::RELAY_ID, |data| !data.is_empty(), "missing or empty Relay-Id")?))
+        BY_RELAY_ID => Some(By::RelayId(required(
+            opt::RELAY_ID,
+            |data| !data.is_empty(),
+            "missing or empty Relay-Id",
+        )?)),
+        BY_LINK_ADDRESS if link_address.is_empty() => {
+            return Err(malformed("missing link-address"));
         }
-        BY_LINK_ADDRESS if link_address.is_empty() => return Err(malformed("missing link-address")),
         BY_LINK_ADDRESS => None,
         BY_REMOTE_ID => Some(By::RemoteId(required(
             opt::REMOTE_ID,
             |data| data.len() >= 4,
             "missing or invalid Remote-Id",
         )?)),
-        _ => return Err((status::UNKNOWN_QUERY_TYPE, "only query types 1 to 5 are supported")),
+        _ => {
+            return Err((
+                status::UNKNOWN_QUERY_TYPE,
+                "only query types 1 to 5 are supported",
+            ));
+        }
     };
-    Ok(LeaseSelection { by, link_address, only_prefixes: false })
+    Ok(LeaseSelection {
+        by,
+        link_address,
+        only_prefixes: false,
+    })
 }

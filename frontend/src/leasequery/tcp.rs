@@ -41,7 +41,11 @@ pub(super) async fn serve(listener: TcpListener, handler: Arc<Handler>) {
         };
         let (handler, from) = (Arc::clone(&handler), *from.ip());
         if !handler.allows(from) {
-            handler.count(QueryOutcome::NotAllowed, from, "the address is not in `allow`");
+            handler.count(
+                QueryOutcome::NotAllowed,
+                from,
+                "the address is not in `allow`",
+            );
         } else if let Some(permit) = handler.limit.admit().await {
             tokio::spawn(async move {
                 if let Err(error) = handle_connection(stream, from, &handler).await {
@@ -59,7 +63,11 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
     stream.set_nodelay(true)?;
     // A router that loses power never closes its connection, and must not keep its permit.
     socket2::SockRef::from(&stream).set_tcp_user_timeout(Some(DATA_TIMEOUT))?;
-    let mut connection = Connection { stream: Box::new(stream), from, unsent: Vec::new() };
+    let mut connection = Connection {
+        stream: Box::new(stream),
+        from,
+        unsent: Vec::new(),
+    };
     let (mut first, mut chain) = (Some(connection.read(&handler.limit).await?), None);
     if let Some(&[msg::START_TLS, a, b, c, ..]) = first.as_deref() {
         (connection, chain) = start_tls(connection, TransactionId([a, b, c]), handler).await?;
@@ -77,7 +85,11 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
             result = answer_all(connection, first, handler) => result,
         },
         (Some(_), None) if !handler.config.insecure => {
-            handler.count(QueryOutcome::NotAllowed, from, "the first message must be StartTLS");
+            handler.count(
+                QueryOutcome::NotAllowed,
+                from,
+                "the first message must be StartTLS",
+            );
             Ok(())
         }
         _ => answer_all(connection, first, handler).await,
@@ -85,7 +97,11 @@ async fn handle_connection(stream: TcpStream, from: Ipv6Addr, handler: &Handler)
 }
 
 /// Answers queries until the connection ends, starting with `first` if that has already been read.
-async fn answer_all(mut connection: Connection, first: Option<Vec<u8>>, handler: &Handler) -> io::Result<()> {
+async fn answer_all(
+    mut connection: Connection,
+    first: Option<Vec<u8>>,
+    handler: &Handler,
+) -> io::Result<()> {
     let mut message = match first {
         Some(message) => message,
         None => connection.read(&handler.limit).await?,
@@ -102,32 +118,66 @@ async fn start_tls(
     id: TransactionId,
     handler: &Handler,
 ) -> io::Result<(Connection, Option<Vec<CertificateDer<'static>>>)> {
-    let acceptor = handler.config.tls.as_ref().map(tls::acceptor).and_then(|read| {
-        read.inspect_err(|reason| handler.count(QueryOutcome::NotAllowed, connection.from, reason)).ok()
-    });
+    let acceptor = handler
+        .config
+        .tls
+        .as_ref()
+        .map(tls::acceptor)
+        .and_then(|read| {
+            read.inspect_err(|reason| {
+                handler.count(QueryOutcome::NotAllowed, connection.from, reason)
+            })
+            .ok()
+        });
     connection.frame(|out| {
         out.message(msg::REPLY, id)?;
         if acceptor.is_none() {
-            out.status_code(status::TLS_CONNECTION_REFUSED, "TLS is not configured on this server")
+            out.status_code(
+                status::TLS_CONNECTION_REFUSED,
+                "TLS is not configured on this server",
+            )
         } else {
             Ok(())
         }
     })?;
     connection.flush(DATA_TIMEOUT).await?;
-    let Some(acceptor) = acceptor else { return Ok((connection, None)) };
-    let Connection { stream, from, unsent } = connection;
-    let stream = timeout(HANDSHAKE_TIMEOUT, handler.limit.while_idle(acceptor.accept(stream))).await??;
-    let stream = stream
-        .inspect_err(|error| handler.count(QueryOutcome::NotAllowed, from, format_args!("TLS: {error}")))?;
+    let Some(acceptor) = acceptor else {
+        return Ok((connection, None));
+    };
+    let Connection {
+        stream,
+        from,
+        unsent,
+    } = connection;
+    let stream = timeout(
+        HANDSHAKE_TIMEOUT,
+        handler.limit.while_idle(acceptor.accept(stream)),
+    )
+    .await??;
+    let stream = stream.inspect_err(|error| {
+        handler.count(QueryOutcome::NotAllowed, from, format_args!("TLS: {error}"))
+    })?;
     let chain = stream.get_ref().1.peer_certificates().map(<[_]>::to_vec);
-    Ok((Connection { stream: Box::new(stream), from, unsent }, chain))
+    Ok((
+        Connection {
+            stream: Box::new(stream),
+            from,
+            unsent,
+        },
+        chain,
+    ))
 }
 
 /// Answers one message. Returns whether the connection stays open.
-async fn answer(connection: &mut Connection, message: &[u8], handler: &Handler) -> io::Result<bool> {
+async fn answer(
+    connection: &mut Connection,
+    message: &[u8],
+    handler: &Handler,
+) -> io::Result<bool> {
     let query = Query::parse(message, true);
-    let Some((query, server)) =
-        query.as_ref().and_then(|query| Some((query, handler.server_duid(query.server_id)?)))
+    let Some((query, server)) = query
+        .as_ref()
+        .and_then(|query| Some((query, handler.server_duid(query.server_id)?)))
     else {
         handler.count(
             QueryOutcome::Discarded,
@@ -137,20 +187,29 @@ async fn answer(connection: &mut Connection, message: &[u8], handler: &Handler) 
         );
         return Ok(false);
     };
-    let encoder = ResponseEncoder { query, server, withheld: &handler.config.withheld };
+    let encoder = ResponseEncoder {
+        query,
+        server,
+        withheld: &handler.config.withheld,
+    };
     let is_active = message.first() == Some(&msg::ACTIVE_LEASEQUERY);
     let refusal = match &query.selection {
-        _ if is_active && !handler.config.active => {
-            (status::NOT_SUPPORTED, "active leasequery is disabled on this server")
-        }
+        _ if is_active && !handler.config.active => (
+            status::NOT_SUPPORTED,
+            "active leasequery is disabled on this server",
+        ),
         Err(status) => *status,
         Ok(selection) if is_active => {
-            return active::stream(connection, &encoder, selection, handler).await.map(|()| false);
+            return active::stream(connection, &encoder, selection, handler)
+                .await
+                .map(|()| false);
         }
         Ok(selection) => return bulk(connection, &encoder, selection, handler).await,
     };
     handler.count(QueryOutcome::Answered, connection.from, "");
-    connection.send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, now_unix_secs()).await?;
+    connection
+        .send_status(&encoder, msg::LEASEQUERY_REPLY, refusal, now_unix_secs())
+        .await?;
     Ok(!is_active)
 }
 
@@ -161,7 +220,10 @@ async fn bulk(
     handler: &Handler,
 ) -> io::Result<bool> {
     let (mut kind, mut unix_secs) = (msg::LEASEQUERY_REPLY, now_unix_secs());
-    let [start, end] = encoder.query.times.map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
+    let [start, end] = encoder
+        .query
+        .times
+        .map(|time| time.map(|secs| u64::from(secs) + EPOCH_SECS));
     let mut chunks = handler.feed.query(selection).await;
     let error = loop {
         let next = match &mut chunks {
@@ -178,25 +240,50 @@ async fn bulk(
         let is_in_period = |lease: &HeldLease| {
             // Both values are rounded down, so the true time may be one second earlier.
             let last_seen = unix_secs.saturating_sub(lease.silent_secs.into());
-            start.is_none_or(|start| start <= last_seen) && end.is_none_or(|end| last_seen <= end + 1)
+            start.is_none_or(|start| start <= last_seen)
+                && end.is_none_or(|end| last_seen <= end + 1)
         };
         for client in clients(&chunk.leases).filter(|client| client.iter().any(is_in_period)) {
-            connection.enqueue(encoder, kind, Content { unix_secs, client, ..Content::default() })?;
+            connection.enqueue(
+                encoder,
+                kind,
+                Content {
+                    unix_secs,
+                    client,
+                    ..Content::default()
+                },
+            )?;
             kind = msg::LEASEQUERY_DATA;
         }
         connection.flush(DATA_TIMEOUT).await?;
     };
-    let status = error
-        .as_ref()
-        .map(|error| if matches!(error, FeedError::NotConfigured(_)) { NO_LINK } else { NO_STORE });
+    let status = error.as_ref().map(|error| {
+        if matches!(error, FeedError::NotConfigured(_)) {
+            NO_LINK
+        } else {
+            NO_STORE
+        }
+    });
     match error {
         Some(error) if status == Some(NO_STORE) => {
             handler.count(QueryOutcome::NoStore, connection.from, error)
         }
         _ => handler.count(QueryOutcome::Answered, connection.from, ""),
     }
-    let last = if kind == msg::LEASEQUERY_REPLY { kind } else { msg::LEASEQUERY_DONE };
-    connection.enqueue(encoder, last, Content { status, unix_secs, ..Content::default() })?;
+    let last = if kind == msg::LEASEQUERY_REPLY {
+        kind
+    } else {
+        msg::LEASEQUERY_DONE
+    };
+    connection.enqueue(
+        encoder,
+        last,
+        Content {
+            status,
+            unix_secs,
+            ..Content::default()
+        },
+    )?;
     connection.flush(DATA_TIMEOUT).await?;
     Ok(status != Some(NO_STORE))
 }

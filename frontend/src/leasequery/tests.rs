@@ -7,18 +7,31 @@ use super::active::SecondBuffer;
 use super::query::Query;
 
 fn option(code: u16, data: &[u8]) -> Vec<u8> {
-    [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap().to_be_bytes(), data].concat()
+    [
+        &code.to_be_bytes(),
+        &u16::try_from(data.len()).unwrap().to_be_bytes(),
+        data,
+    ]
+    .concat()
 }
 
 fn query(query_type: u8, inside: &[u8]) -> Vec<u8> {
-    [&[14, 1, 2, 3][..], &option(1, &[0, 3, 9]), &option(44, &[&[query_type][..], &[0; 16], inside].concat())]
-        .concat()
+    [
+        &[14, 1, 2, 3][..],
+        &option(1, &[0, 3, 9]),
+        &option(44, &[&[query_type][..], &[0; 16], inside].concat()),
+    ]
+    .concat()
 }
 
 #[test]
 fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
     let status = |message: &[u8], is_on_tcp| {
-        Query::parse(message, is_on_tcp).unwrap().selection.err().map_or(0, |(code, _)| code)
+        Query::parse(message, is_on_tcp)
+            .unwrap()
+            .selection
+            .err()
+            .map_or(0, |(code, _)| code)
     };
     for (query_type, inside, on_udp, on_tcp) in [
         (1, option(5, &[1; 24]), 0, 0),
@@ -40,18 +53,38 @@ fn lq_01_lq_03_each_type_needs_its_option_and_three_need_tcp() {
         );
     }
     let whole = query(2, &[]);
-    assert!(Query::parse(&whole[..11], true).is_none(), "it has no query");
-    assert!(Query::parse(&[&whole[..4], &whole[11..]].concat(), true).is_none(), "it has no Client ID");
-    assert_eq!(status(&[&[22], &whole[1..11], &option(102, &[0; 4])].concat(), true), 8);
+    assert!(
+        Query::parse(&whole[..11], true).is_none(),
+        "it has no query"
+    );
+    assert!(
+        Query::parse(&[&whole[..4], &whole[11..]].concat(), true).is_none(),
+        "it has no Client ID"
+    );
+    assert_eq!(
+        status(
+            &[&[22], &whole[1..11], &option(102, &[0; 4])].concat(),
+            true
+        ),
+        8
+    );
 }
 
 #[test]
 fn lq_14_changes_are_flushed_when_their_second_ends() {
-    let mut second = SecondBuffer { unix_secs: 5, unsent: Vec::new() };
+    let mut second = SecondBuffer {
+        unix_secs: 5,
+        unsent: Vec::new(),
+    };
     let mut push = |unix_ms, count| {
-        let chunk =
-            LeasePiece { unix_ms, leases: vec![HeldLease::default(); count], ..LeasePiece::default() };
-        second.push(chunk).map(|flushed| (flushed.unix_secs, flushed.unsent.concat().len()))
+        let chunk = LeasePiece {
+            unix_ms,
+            leases: vec![HeldLease::default(); count],
+            ..LeasePiece::default()
+        };
+        second
+            .push(chunk)
+            .map(|flushed| (flushed.unix_secs, flushed.unsent.concat().len()))
     };
     let sent = [(5100, 2), (5999, 1), (6000, 4), (9000, 0), (10_000, 0)]
         .map(|(unix_ms, count)| push(unix_ms, count));

@@ -20,31 +20,60 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reads all PEM items of type `T`. Fails if there are none.
 fn read_pem<T: PemObject>(file: &Path, expected: &str) -> Result<Vec<T>, String> {
-    let text =
-        pem_text(std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?);
+    let text = pem_text(
+        std::fs::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?,
+    );
     let items = T::pem_slice_iter(&text).collect::<Result<Vec<T>, Error>>();
-    let items = items.and_then(|items| if items.is_empty() { Err(Error::NoItemsFound) } else { Ok(items) });
-    items.map_err(|error| format!("{}: {}", file.display(), explain_pem(&error, &text, expected)))
+    let items = items.and_then(|items| {
+        if items.is_empty() {
+            Err(Error::NoItemsFound)
+        } else {
+            Ok(items)
+        }
+    });
+    items.map_err(|error| {
+        format!(
+            "{}: {}",
+            file.display(),
+            explain_pem(&error, &text, expected)
+        )
+    })
 }
 
-fn verifier(files: &TlsFiles, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn ClientCertVerifier>, String> {
+fn verifier(
+    files: &TlsFiles,
+    provider: &Arc<CryptoProvider>,
+) -> Result<Arc<dyn ClientCertVerifier>, String> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(read_pem(&files.ca, "certificate")?);
-    let revoked =
-        files.crl.as_ref().map(|file| read_pem(file, "revocation list")).transpose()?.unwrap_or_default();
+    let revoked = files
+        .crl
+        .as_ref()
+        .map(|file| read_pem(file, "revocation list"))
+        .transpose()?
+        .unwrap_or_default();
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(provider))
         .with_crls(revoked)
         .only_check_end_entity_revocation();
-    verifier.build().map_err(|error| format!("{}: {error}", files.ca.display()))
+    verifier
+        .build()
+        .map_err(|error| format!("{}: {error}", files.ca.display()))
 }
 
 /// Resolves with the error once a changed CA or CRL rejects `chain`. Certificate expiry and unreadable files do not
 /// close a connection.
-pub(super) async fn wait_for_rejection(files: &TlsFiles, chain: &[CertificateDer<'_>]) -> rustls::Error {
+pub(super) async fn wait_for_rejection(
+    files: &TlsFiles,
+    chain: &[CertificateDer<'_>],
+) -> rustls::Error {
     let (provider, accepted_at) = (Arc::new(default_provider()), UnixTime::now());
     let mut checked = None;
     loop {
-        let changed = |file: &PathBuf| file.metadata().ok().map(|data| (data.ctime(), data.ctime_nsec()));
+        let changed = |file: &PathBuf| {
+            file.metadata()
+                .ok()
+                .map(|data| (data.ctime(), data.ctime_nsec()))
+        };
         let stamps = Some((changed(&files.ca), files.crl.as_ref().map(changed)));
         if stamps != checked
             && let (Ok(verifier), Some((leaf, intermediates))) =
@@ -67,8 +96,12 @@ pub(super) fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, String> {
         read_pem(&files.cert, "certificate")?,
         read_pem::<PrivateKeyDer<'static>>(&files.key, "private key")?.remove(0),
     );
-    let config = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config =
-        config.and_then(|config| config.with_client_cert_verifier(verifier).with_single_cert(chain, key));
+        ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+    let config = config.and_then(|config| {
+        config
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(chain, key)
+    });
     Ok(Arc::new(config.map_err(|error| format!("{}: {error}", files.cert.display()))?).into())
 }

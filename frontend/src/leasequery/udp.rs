@@ -44,7 +44,14 @@ impl UdpQueries {
         waker: Waker,
     ) -> Self {
         let (answers_tx, answers) = mpsc::channel(PENDING_MAX);
-        Self { handler, runtime, network_tx, waker, answers_tx, answers }
+        Self {
+            handler,
+            runtime,
+            network_tx,
+            waker,
+            answers_tx,
+            answers,
+        }
     }
 
     /// Consumes the datagram if it is a Leasequery. Returns whether it was.
@@ -54,7 +61,11 @@ impl UdpQueries {
         }
         let (handler, from) = (&self.handler, *packet.source.ip());
         if !handler.allows(from) {
-            handler.count(QueryOutcome::NotAllowed, from, "the address is not in `allow`");
+            handler.count(
+                QueryOutcome::NotAllowed,
+                from,
+                "the address is not in `allow`",
+            );
             return true;
         }
         let Ok(permit) = self.answers_tx.clone().try_reserve_owned() else {
@@ -63,12 +74,25 @@ impl UdpQueries {
         };
         let path = ReplyPath {
             destination: SocketAddrV6::new(from, packet.source.port(), 0, 0),
-            interface_index: if from.is_unicast_link_local() { packet.interface_index } else { 0 },
+            interface_index: if from.is_unicast_link_local() {
+                packet.interface_index
+            } else {
+                0
+            },
             source: (!packet.destination.is_multicast()).then_some(packet.destination),
         };
-        let (handler, bytes, waker) = (Arc::clone(handler), packet.bytes.to_vec(), self.waker.clone());
+        let (handler, bytes, waker) = (
+            Arc::clone(handler),
+            packet.bytes.to_vec(),
+            self.waker.clone(),
+        );
         self.runtime.spawn(async move {
-            let timed_out = |_| Err((QueryOutcome::NoStore, "timed out waiting for the store".to_owned()));
+            let timed_out = |_| {
+                Err((
+                    QueryOutcome::NoStore,
+                    "timed out waiting for the store".to_owned(),
+                ))
+            };
             match tokio::time::timeout(ANSWER_TIMEOUT, answer(&handler, &bytes, path))
                 .await
                 .unwrap_or_else(timed_out)
@@ -95,7 +119,9 @@ impl UdpQueries {
             out.push(&answer, path);
             // A direct response belongs on the client port (RFC 5007 §4.4.3, RFC 9915 §7.2). The copy above is for
             // requestors that expect it on their source port, where Kea sends it.
-            if answer.first() == Some(&msg::LEASEQUERY_REPLY) && path.destination.port() != CLIENT_PORT {
+            if answer.first() == Some(&msg::LEASEQUERY_REPLY)
+                && path.destination.port() != CLIENT_PORT
+            {
                 path.destination.set_port(CLIENT_PORT);
                 out.push(&answer, path);
             }
@@ -104,8 +130,12 @@ impl UdpQueries {
 }
 
 /// Fetches the selected unexpired leases and the store's Unix time.
-async fn leases(handler: &Handler, selection: &LeaseSelection) -> Result<(Vec<HeldLease>, u64), FeedError> {
-    let (mut chunks, mut leases, mut unix_secs) = (handler.feed.query(selection).await?, Vec::new(), 0);
+async fn leases(
+    handler: &Handler,
+    selection: &LeaseSelection,
+) -> Result<(Vec<HeldLease>, u64), FeedError> {
+    let (mut chunks, mut leases, mut unix_secs) =
+        (handler.feed.query(selection).await?, Vec::new(), 0);
     while let Some(mut chunk) = chunks.next().await? {
         retain_valid(&mut chunk.leases, selection);
         unix_secs = chunk.unix_ms / 1000;
@@ -122,21 +152,30 @@ async fn answer(
     let discarded = |reason: &str| (QueryOutcome::Discarded, reason.to_owned());
     let is_relayed = bytes.first() == Some(&msg::RELAY_FORWARD);
     let chain = is_relayed.then(|| RelayChain::decode(bytes, &mut OptionBudget::new()));
-    let chain = chain.transpose().map_err(|_| discarded("malformed relay message"))?;
+    let chain = chain
+        .transpose()
+        .map_err(|_| discarded("malformed relay message"))?;
     if let Some(chain) = &chain {
         if !handler.allows(chain.client_address()) {
             return Err((
                 QueryOutcome::NotAllowed,
-                format!("the query was relayed for {}, which is not in `allow`", chain.client_address()),
+                format!(
+                    "the query was relayed for {}, which is not in `allow`",
+                    chain.client_address()
+                ),
             ));
         }
-        path.destination.set_port(chain.reply_port(path.destination.port()));
+        path.destination
+            .set_port(chain.reply_port(path.destination.port()));
     }
     let query = Query::parse(chain.as_ref().map_or(bytes, RelayChain::payload), false);
-    let query = query
-        .ok_or_else(|| discarded("the message is malformed, or its Client ID or query option is missing"))?;
+    let query = query.ok_or_else(|| {
+        discarded("the message is malformed, or its Client ID or query option is missing")
+    })?;
     let server = handler.server_duid(query.server_id).ok_or_else(|| {
-        discarded("the query is addressed to another server, or no network configuration is loaded yet")
+        discarded(
+            "the query is addressed to another server, or no network configuration is loaded yet",
+        )
     })?;
     let found = match &query.selection {
         Err(status) => Err(*status),
@@ -147,19 +186,39 @@ async fn answer(
             Err(error) => return Err((QueryOutcome::NoStore, error.to_string())),
         },
     };
-    let (leases, unix_secs) = found.as_ref().map_or((&[][..], 0), |(leases, unix_secs)| (leases, *unix_secs));
-    let on_links: Vec<_> = leases.chunk_by(|one, other| one.link == other.link).collect();
+    let (leases, unix_secs) = found
+        .as_ref()
+        .map_or((&[][..], 0), |(leases, unix_secs)| (leases, *unix_secs));
+    let on_links: Vec<_> = leases
+        .chunk_by(|one, other| one.link == other.link)
+        .collect();
     let links: Vec<u8> = on_links
         .iter()
         .flat_map(|all| <[u8; 16]>::try_from(&all[0].link_address[..]).unwrap_or_default())
         .collect();
-    let content = Content { status: found.as_ref().err().copied(), unix_secs, ..Content::default() };
-    let content = match on_links.len() {
-        0 | 1 => Content { client: clients(leases).next().unwrap_or_default(), ..content },
-        _ => Content { links: &links, ..content },
+    let content = Content {
+        status: found.as_ref().err().copied(),
+        unix_secs,
+        ..Content::default()
     };
-    let (encoder, mut out) =
-        (ResponseEncoder { query: &query, server, withheld: &handler.config.withheld }, Vec::new());
+    let content = match on_links.len() {
+        0 | 1 => Content {
+            client: clients(leases).next().unwrap_or_default(),
+            ..content
+        },
+        _ => Content {
+            links: &links,
+            ..content
+        },
+    };
+    let (encoder, mut out) = (
+        ResponseEncoder {
+            query: &query,
+            server,
+            withheld: &handler.config.withheld,
+        },
+        Vec::new(),
+    );
     let mut writer = Writer::new(&mut out, REPLY_LEN_MAX);
     let write = |writer: &mut Writer<'_>| encoder.write(msg::LEASEQUERY_REPLY, content, writer);
     match &chain {

@@ -75,13 +75,18 @@ impl Overload {
     /// as much as receiving and processing, so three senders keep up even behind a slow firewall. There is only one
     /// engine thread, because several would need locks on limits, ranges and the update order.
     pub(super) fn send_threads_for(&self, cores: usize) -> u8 {
-        self.send_threads.unwrap_or_else(|| u8::try_from(cores / 2).unwrap_or(u8::MAX).min(3))
+        self.send_threads
+            .unwrap_or_else(|| u8::try_from(cores / 2).unwrap_or(u8::MAX).min(3))
     }
 }
 
 impl Default for Overload {
     fn default() -> Self {
-        Self { priorities: true, receive_buffer_len: RECEIVE_BUFFER_LEN, send_threads: None }
+        Self {
+            priorities: true,
+            receive_buffer_len: RECEIVE_BUFFER_LEN,
+            send_threads: None,
+        }
     }
 }
 

@@ -31,7 +31,9 @@ pub enum StartError {
     StatusSocket(#[from] StatusSocketError),
     #[error("[leasequery]: {0}")]
     Leasequery(String),
-    #[error("cannot open the sockets for neighbour lookups: {0}; allow AF_NETLINK for this process")]
+    #[error(
+        "cannot open the sockets for neighbour lookups: {0}; allow AF_NETLINK for this process"
+    )]
     Neighbours(std::io::Error),
     /// The packet thread cannot be started.
     #[error(transparent)]

@@ -76,7 +76,11 @@ impl FrontendHandle {
         self.requests.send(HandlerRequest::Status(tx)).ok()?;
         self.waker.wake();
         let (engine, counters) = rx.recv_timeout(STATUS_TIMEOUT).ok()?;
-        Some(FrontendStatus { engine, counters, session: self.session.borrow().clone() })
+        Some(FrontendStatus {
+            engine,
+            counters,
+            session: self.session.borrow().clone(),
+        })
     }
 
     /// Subscribes to the metrics, which are published every second. The initial value is `None`.
@@ -88,7 +92,9 @@ impl FrontendHandle {
     /// The leasequery counters, if leasequery is enabled.
     #[must_use]
     pub fn leasequeries(&self) -> Option<Arc<LeasequeryCounts>> {
-        self.leasequery.as_ref().map(|service| Arc::clone(&service.counts))
+        self.leasequery
+            .as_ref()
+            .map(|service| Arc::clone(&service.counts))
     }
 
     /// Resolves when the packet thread exits; [`FrontendHandle::shutdown`] then returns the cause. Needs no tokio
@@ -109,7 +115,11 @@ impl FrontendHandle {
         let (done, done_rx) = std_mpsc::sync_channel(1);
         let sent = self.requests.send(HandlerRequest::Stop(done)).is_ok();
         self.waker.wake();
-        let answer = if sent { done_rx.recv_timeout(STOP_TIMEOUT).ok() } else { None };
+        let answer = if sent {
+            done_rx.recv_timeout(STOP_TIMEOUT).ok()
+        } else {
+            None
+        };
         let packets = self.packets.take().map(PacketThread::stop);
         let (sealed, failure) = match packets {
             Some(Ok(handler)) => (handler.seal_journal(), None),

@@ -36,7 +36,8 @@ use super::unanswered::Unanswered;
 use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::link_layer::LinkLayerResolver;
 use crate::io::{
-    InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath, SendLimit,
+    InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath,
+    SendLimit,
 };
 use crate::leasequery::UdpQueries;
 use crate::session::{FromSession, SendError, SessionState, StoreSender};
@@ -142,7 +143,9 @@ pub struct EngineHandler {
 
 impl std::fmt::Debug for EngineHandler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EngineHandler").field("connection", &self.connection).finish_non_exhaustive()
+        f.debug_struct("EngineHandler")
+            .field("connection", &self.connection)
+            .finish_non_exhaustive()
     }
 }
 
@@ -225,8 +228,9 @@ impl EngineHandler {
         self.generation = Some(generation);
         let network = self.parts.engine.network().map(AsRef::as_ref);
         let found = self.parts.table.health().into_iter();
-        let interfaces =
-            found.map(|found| self.parts.interfaces[found.entry].apply(found, network)).collect();
+        let interfaces = found
+            .map(|found| self.parts.interfaces[found.entry].apply(found, network))
+            .collect();
         self.parts.engine.set_interfaces(interfaces);
         // Report at once, so that the next heartbeat carries the change.
         self.report_due = LocalTime::ZERO;
@@ -237,8 +241,10 @@ impl EngineHandler {
             match request {
                 HandlerRequest::Status(answer) => {
                     // The receiver may have stopped waiting.
-                    let _ = answer
-                        .try_send((self.parts.engine.status(now), self.parts.engine.counters().clone()));
+                    let _ = answer.try_send((
+                        self.parts.engine.status(now),
+                        self.parts.engine.counters().clone(),
+                    ));
                 }
                 HandlerRequest::Stop(done) => {
                     if self.parts.engine.has_reached_store() {
@@ -276,14 +282,28 @@ impl EngineHandler {
                     budget = budget.saturating_sub(record_count(&message));
                     self.parts.engine.apply(now, message, &mut Sink(out));
                     self.reporter.log_notifications(&self.parts.engine, now);
-                    self.clock_jumps +=
-                        u64::from(self.parts.engine.notifications().contains(&Notification::ClocksStalled));
-                    if self.parts.engine.notifications().contains(&Notification::Network) {
+                    self.clock_jumps += u64::from(
+                        self.parts
+                            .engine
+                            .notifications()
+                            .contains(&Notification::ClocksStalled),
+                    );
+                    if self
+                        .parts
+                        .engine
+                        .notifications()
+                        .contains(&Notification::Network)
+                    {
                         // An interface's link can depend on the links' prefixes.
                         self.generation = None;
                         self.refresh_interfaces();
                     }
-                    if self.parts.engine.notifications().contains(&Notification::SessionOver) {
+                    if self
+                        .parts
+                        .engine
+                        .notifications()
+                        .contains(&Notification::SessionOver)
+                    {
                         self.disconnect(now);
                     }
                 }
@@ -308,7 +328,9 @@ impl EngineHandler {
             journal.update(now, &mut self.parts.engine);
         }
         for mut message in to_store.drain(..) {
-            let Some(connection) = &self.connection else { break };
+            let Some(connection) = &self.connection else {
+                break;
+            };
             if let ToStore::Trace(report) = &mut message {
                 let wall_ms = u64::try_from(wall_time().as_millis()).unwrap_or(u64::MAX);
                 for event in &mut report.events {
@@ -341,7 +363,9 @@ impl EngineHandler {
         let relays = self.relays.list(now, &found);
         let open = self.parts.engine.interfaces_open_to_clients();
         let mut health = interface_reports(found, self.parts.engine.interfaces(), &open);
-        health.extend(unserved_link_reports(&self.parts.engine.interfaces_without_link()));
+        health.extend(unserved_link_reports(
+            &self.parts.engine.interfaces_without_link(),
+        ));
         self.parts.engine.report_health(health, relays);
     }
 
@@ -352,14 +376,18 @@ impl EngineHandler {
         self.report_due = now + REPORT_INTERVAL;
         let counts = self.parts.stats.counts();
         let withheld = counts.replies_withheld;
-        self.parts.engine.record_late_replies(withheld.saturating_sub(self.withheld_reported));
+        self.parts
+            .engine
+            .record_late_replies(withheld.saturating_sub(self.withheld_reported));
         self.withheld_reported = withheld;
         self.shed.report(&mut self.parts.engine, &counts);
-        self.send_log.log(now, &self.parts.stats.send_failures(), &counts);
+        self.send_log
+            .log(now, &self.parts.stats.send_failures(), &counts);
         RelayLog::log_ignored(&self.parts.engine.take_ignored_relays());
         let engine = &self.parts.engine;
         if self.figures.refresh(engine, now) {
-            self.reporter.log_pools(engine, now, &self.figures.get().statuses);
+            self.reporter
+                .log_pools(engine, now, &self.figures.get().statuses);
         }
         let mut budget = engine.survival_budget_with(now, self.figures.get());
         if let SessionState::Searching { problem } = &*self.parts.session.borrow()
@@ -373,7 +401,8 @@ impl EngineHandler {
         self.reporter.log_dropped_reconfigures(engine);
         self.reporter.log_unserved(engine, &budget);
         self.survival_log.log(&budget);
-        self.link_log.log(&mut self.parts.engine, now, &budget.crowded);
+        self.link_log
+            .log(&mut self.parts.engine, now, &budget.crowded);
         self.publish(Arc::new(budget), counts);
     }
 
@@ -394,7 +423,11 @@ impl EngineHandler {
             invariant_violations: engine.violations().count,
         };
         let mut report = metrics.report();
-        report.add_problems(self.unanswered.problems(now, &metrics.counters, &engine.ignored_relays(now)));
+        report.add_problems(self.unanswered.problems(
+            now,
+            &metrics.counters,
+            &engine.ignored_relays(now),
+        ));
         self.parts.report.send_replace(report);
         self.parts.metrics.send_replace(Some(Arc::new(metrics)));
     }
@@ -402,7 +435,11 @@ impl EngineHandler {
     /// Advances the lease scan for the survival budget, if due.
     fn scan(&mut self, now: LocalTime) {
         if now >= self.scan_due {
-            let delay = if self.parts.engine.scan(now) { SCAN_INTERVAL } else { REPORT_INTERVAL };
+            let delay = if self.parts.engine.scan(now) {
+                SCAN_INTERVAL
+            } else {
+                REPORT_INTERVAL
+            };
             self.scan_due = now + delay;
         }
     }
@@ -412,7 +449,12 @@ impl PacketHandler for EngineHandler {
     const IS_SERVER: bool = true;
 
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
-        if self.parts.queries.as_ref().is_some_and(|queries| queries.try_handle(packet)) {
+        if self
+            .parts
+            .queries
+            .as_ref()
+            .is_some_and(|queries| queries.try_handle(packet))
+        {
             return;
         }
         self.begin_round(now);
@@ -427,19 +469,29 @@ impl PacketHandler for EngineHandler {
         if let Some(resolver) = &mut self.parts.link_layers
             && self.parts.engine.needs_link_layer(&datagram)
         {
-            let Some(resolved) = resolver.resolve(now, datagram) else { return };
+            let Some(resolved) = resolver.resolve(now, datagram) else {
+                return;
+            };
             datagram = resolved;
         }
         self.parts.engine.handle(now, &datagram, &mut Sink(out));
         let relayed = self.parts.engine.counters().relayed;
         if relayed != self.relayed {
             self.relayed = relayed;
-            if self.relays.record(now, datagram.source, packet.interface_index) {
+            if self
+                .relays
+                .record(now, datagram.source, packet.interface_index)
+            {
                 // Report promptly, so that the partner learns which frontends this relay reaches.
                 self.has_new_relay = true;
                 let network = self.parts.engine.network().map(AsRef::as_ref);
                 let (source, index) = (datagram.source, packet.interface_index);
-                self.relay_log.log_if_unlisted(source, index, self.parts.engine.interfaces(), network);
+                self.relay_log.log_if_unlisted(
+                    source,
+                    index,
+                    self.parts.engine.interfaces(),
+                    network,
+                );
             }
         }
     }
@@ -448,12 +500,26 @@ impl PacketHandler for EngineHandler {
         self.begin_round(now);
         self.refresh_interfaces();
         self.handle_requests(now);
-        for message in self.parts.link_layers.iter_mut().flat_map(|resolver| resolver.take_ready(now)) {
-            self.parts.engine.handle(now, &message.packet(), &mut Sink(out));
+        for message in self
+            .parts
+            .link_layers
+            .iter_mut()
+            .flat_map(|resolver| resolver.take_ready(now))
+        {
+            self.parts
+                .engine
+                .handle(now, &message.packet(), &mut Sink(out));
         }
         self.receive_from_store(now, out);
-        if let Some(version) = self.parts.journal.as_ref().and_then(JournalFiles::take_synced) {
-            self.parts.engine.working_set_synced(now, version, &mut Sink(out));
+        if let Some(version) = self
+            .parts
+            .journal
+            .as_ref()
+            .and_then(JournalFiles::take_synced)
+        {
+            self.parts
+                .engine
+                .working_set_synced(now, version, &mut Sink(out));
         }
         self.parts.engine.tick(now, &mut Sink(out));
         if let Some(queries) = &mut self.parts.queries {
@@ -470,24 +536,42 @@ impl PacketHandler for EngineHandler {
         {
             let reached = self.parts.engine.has_reached_store();
             // The receiver may have stopped waiting.
-            let _ =
-                done.try_send(if reached { StopOutcome::Acknowledged } else { StopOutcome::NeverConnected });
+            let _ = done.try_send(if reached {
+                StopOutcome::Acknowledged
+            } else {
+                StopOutcome::NeverConnected
+            });
         }
         self.batch_started = false;
         self.last_tick = now;
     }
 
     fn send_limit(&self) -> SendLimit {
-        SendLimit { before: self.parts.engine.send_before(), clocks: Some(self.clocks) }
+        SendLimit {
+            before: self.parts.engine.send_before(),
+            clocks: Some(self.clocks),
+        }
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
         if self.more_from_session {
             return Some(LocalTime::ZERO);
         }
-        let engine = self.parts.engine.next_deadline().map(|due| due.max(self.last_tick + TICK_INTERVAL_MIN));
-        let delayed = self.parts.link_layers.as_ref().and_then(LinkLayerResolver::next_deadline);
-        [self.report_due, self.scan_due].into_iter().chain(engine).chain(delayed).min()
+        let engine = self
+            .parts
+            .engine
+            .next_deadline()
+            .map(|due| due.max(self.last_tick + TICK_INTERVAL_MIN));
+        let delayed = self
+            .parts
+            .link_layers
+            .as_ref()
+            .and_then(LinkLayerResolver::next_deadline);
+        [self.report_due, self.scan_due]
+            .into_iter()
+            .chain(engine)
+            .chain(delayed)
+            .min()
     }
 }
 
@@ -514,7 +598,10 @@ impl ReplySink for Sink<'_> {
     fn commit(&mut self, to: ReplyTo) {
         let destination = std::net::SocketAddrV6::new(to.address, to.port, 0, 0);
         // The outbox counts a refused reply, and the packet loop reads that count.
-        let _ =
-            self.0.commit(ReplyPath { destination, interface_index: to.interface_index, source: to.source });
+        let _ = self.0.commit(ReplyPath {
+            destination,
+            interface_index: to.interface_index,
+            source: to.source,
+        });
     }
 }

@@ -23,7 +23,12 @@ pub(super) fn interface_reports(
     configured: &[Interface],
     open_to_clients: &[String],
 ) -> Vec<ReportedHealth> {
-    let link_of = |name: &str| configured.iter().find(|i| i.name == name).and_then(|i| i.link.clone());
+    let link_of = |name: &str| {
+        configured
+            .iter()
+            .find(|i| i.name == name)
+            .and_then(|i| i.link.clone())
+    };
     let reports = interfaces.into_iter().map(|health| ReportedHealth {
         present: health.state != InterfaceState::Absent,
         // A missing link-local address or multicast group is reported as no carrier, because clients get no answer
@@ -40,7 +45,9 @@ pub(super) fn interface_reports(
 
 /// Reports each link that is unserved because of a mistyped `link` as having no carrier, so that the leader shows it
 /// and the partner takes over. These are separate entries, because the interface itself works and may serve relays.
-pub(super) fn unserved_link_reports(unserved: &[UnservedInterface]) -> impl Iterator<Item = ReportedHealth> {
+pub(super) fn unserved_link_reports(
+    unserved: &[UnservedInterface],
+) -> impl Iterator<Item = ReportedHealth> {
     unserved.iter().filter_map(|interface| {
         Some(ReportedHealth {
             name: interface.interface.clone(),
@@ -70,7 +77,8 @@ impl RecentRelays {
         }
         let has_room = self.last_seen.len() < RELAYS_MAX;
         if has_room {
-            self.last_seen.insert(relay.to_bits(), (now, interface_index));
+            self.last_seen
+                .insert(relay.to_bits(), (now, interface_index));
         }
         has_room
     }
@@ -78,7 +86,9 @@ impl RecentRelays {
     /// Removes relays that have timed out or whose interface is down, and returns the rest sorted by address.
     pub(super) fn list(&mut self, now: LocalTime, interfaces: &[InterfaceHealth]) -> Vec<u128> {
         let is_down = |index: u32| {
-            let mut same = interfaces.iter().filter(|i| i.index.is_some_and(|i| i.get() == index));
+            let mut same = interfaces
+                .iter()
+                .filter(|i| i.index.is_some_and(|i| i.get() == index));
             same.any(|i| i.state != InterfaceState::Up)
         };
         self.last_seen.retain(|_, (at, interface_index)| {
@@ -102,7 +112,10 @@ mod tests {
     fn relays_are_bounded_and_forgotten_a_minute_after_their_last_message() {
         let mut relays = RecentRelays::default();
         for number in 0..2_000 {
-            assert_eq!(relays.record(at(0), Ipv6Addr::from_bits(number), 1), number < RELAYS_MAX as u128);
+            assert_eq!(
+                relays.record(at(0), Ipv6Addr::from_bits(number), 1),
+                number < RELAYS_MAX as u128
+            );
         }
         assert_eq!(relays.list(at(1), &[]).len(), RELAYS_MAX);
         assert!(!relays.record(at(30_000), Ipv6Addr::from_bits(7), 1));
@@ -119,13 +132,20 @@ mod tests {
         };
         let reports: Vec<ReportedHealth> =
             unserved_link_reports(&[unserved(Some("flat")), unserved(None)]).collect();
-        assert!(matches!(&reports[..], [only] if only.link == "flat" && !only.carrier), "{reports:?}");
+        assert!(
+            matches!(&reports[..], [only] if only.link == "flat" && !only.carrier),
+            "{reports:?}"
+        );
     }
 
     #[test]
     fn fo_206_carrier_loss_removes_relays() {
         let interface = |state| InterfaceHealth {
-            config: InterfaceConfig { name: "up0".into(), clients: false, site: true },
+            config: InterfaceConfig {
+                name: "up0".into(),
+                clients: false,
+                site: true,
+            },
             entry: 0,
             addresses: Vec::new(),
             index: NonZeroU32::new(2),
@@ -140,7 +160,13 @@ mod tests {
         relays.record(at(0), Ipv6Addr::from_bits(5), 1);
         relays.record(at(0), Ipv6Addr::from_bits(7), 2);
         assert_eq!(relays.list(at(1), &[interface(InterfaceState::Up)]), [5, 7]);
-        assert_eq!(relays.list(at(2), &[interface(InterfaceState::NoCarrier)]), [5]);
-        assert!(relays.record(at(3), Ipv6Addr::from_bits(7), 2), "added again");
+        assert_eq!(
+            relays.list(at(2), &[interface(InterfaceState::NoCarrier)]),
+            [5]
+        );
+        assert!(
+            relays.record(at(3), Ipv6Addr::from_bits(7), 2),
+            "added again"
+        );
     }
 }

@@ -28,8 +28,13 @@ const SECRET_LEN: usize = 16;
 const FILE_LEN: usize = SECRET_LEN + 8;
 
 /// File systems that can drop a live process's lock. The last two are CIFS and SMB2.
-const NETWORK_FILE_SYSTEMS: [FsType; 5] =
-    [NFS_SUPER_MAGIC, AFS_SUPER_MAGIC, SMB_SUPER_MAGIC, FsType(0xff53_4d42), FsType(0xfe53_4d42)];
+const NETWORK_FILE_SYSTEMS: [FsType; 5] = [
+    NFS_SUPER_MAGIC,
+    AFS_SUPER_MAGIC,
+    SMB_SUPER_MAGIC,
+    FsType(0xff53_4d42),
+    FsType(0xfe53_4d42),
+];
 
 /// Why the lock could not be acquired.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +48,10 @@ pub enum HostLockError {
     Held { path: PathBuf },
     /// The file cannot be used.
     #[error("{}", describe_file_error(path, source))]
-    File { path: PathBuf, source: std::io::Error },
+    File {
+        path: PathBuf,
+        source: std::io::Error,
+    },
     /// The file is on a network file system, where a lock proves nothing.
     #[error(
         "{} is on a network file system, where locks are unreliable; set `lock_file` to a path on a local \
@@ -67,7 +75,9 @@ pub enum HostLockError {
 
 fn describe_file_error(path: &Path, error: &std::io::Error) -> String {
     let (file, user) = (path.display(), this_user());
-    let dir = path.parent().map_or_else(|| "/".into(), |dir| dir.display().to_string());
+    let dir = path
+        .parent()
+        .map_or_else(|| "/".into(), |dir| dir.display().to_string());
     match error.kind() {
         ErrorKind::NotFound => {
             format!(
@@ -82,7 +92,9 @@ fn describe_file_error(path: &Path, error: &std::io::Error) -> String {
             )
         }
         ErrorKind::ReadOnlyFilesystem => {
-            format!("{file} is on a file system that is read-only for this process; change `lock_file`")
+            format!(
+                "{file} is on a file system that is read-only for this process; change `lock_file`"
+            )
         }
         _ => format!("cannot use {file}: {error}"),
     }
@@ -111,8 +123,15 @@ impl HostLock {
         })
     }
 
-    fn lock_file(path: &Path, flags: i32, is_ours: fn(&Metadata) -> bool) -> Result<Self, HostLockError> {
-        let file_error = |source| HostLockError::File { path: path.to_owned(), source };
+    fn lock_file(
+        path: &Path,
+        flags: i32,
+        is_ours: fn(&Metadata) -> bool,
+    ) -> Result<Self, HostLockError> {
+        let file_error = |source| HostLockError::File {
+            path: path.to_owned(),
+            source,
+        };
         let file = OpenOptions::new()
             .read(true)
             .write(true)
@@ -124,20 +143,29 @@ impl HostLock {
             .map_err(file_error)?;
         let metadata = file.metadata().map_err(file_error)?;
         if !is_ours(&metadata) {
-            return Err(HostLockError::Foreign { path: path.to_owned() });
+            return Err(HostLockError::Foreign {
+                path: path.to_owned(),
+            });
         }
         if is_on_network(&file).map_err(file_error)? {
-            return Err(HostLockError::Network { path: path.to_owned() });
+            return Err(HostLockError::Network {
+                path: path.to_owned(),
+            });
         }
-        let mut file = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, error)| {
-            if error == nix::errno::Errno::EWOULDBLOCK {
-                HostLockError::Held { path: path.to_owned() }
-            } else {
-                file_error(error.into())
-            }
-        })?;
+        let mut file =
+            Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, error)| {
+                if error == nix::errno::Errno::EWOULDBLOCK {
+                    HostLockError::Held {
+                        path: path.to_owned(),
+                    }
+                } else {
+                    file_error(error.into())
+                }
+            })?;
         let Some((secret, count)) = increment_count(&mut file).map_err(file_error)? else {
-            return Err(HostLockError::NotALock { path: path.to_owned() });
+            return Err(HostLockError::NotALock {
+                path: path.to_owned(),
+            });
         };
         // Hash the device and inode, so that a copy of the file (in another container, say) is a different lock.
         let mut hash = SipHasher13::new_with_key(&secret);
@@ -146,7 +174,11 @@ impl HostLock {
         let boot_id = boot_id().map_err(HostLockError::BootId)?;
         Ok(Self {
             _file: file,
-            proof: HostProof { boot_id, lock_id: hash.finish128().as_bytes(), generation: count },
+            proof: HostProof {
+                boot_id,
+                lock_id: hash.finish128().as_bytes(),
+                generation: count,
+            },
         })
     }
 
@@ -174,7 +206,9 @@ fn increment_count(file: &mut File) -> std::io::Result<Option<([u8; SECRET_LEN],
         getrandom::fill(&mut secret).map_err(|error| std::io::Error::other(error.to_string()))?;
         (secret, 0)
     } else {
-        let Some(parsed) = parse_contents(&contents) else { return Ok(None) };
+        let Some(parsed) = parse_contents(&contents) else {
+            return Ok(None);
+        };
         parsed
     };
     let count = previous.saturating_add(1);
@@ -212,11 +246,20 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("fe-a.lock");
         let first = HostLock::acquire(&path).unwrap();
-        assert!(matches!(HostLock::acquire(&path), Err(HostLockError::Held { .. })));
+        assert!(matches!(
+            HostLock::acquire(&path),
+            Err(HostLockError::Held { .. })
+        ));
         let proof = first.proof();
         drop(first);
         let next = HostLock::acquire(&path).unwrap().proof();
-        assert_eq!(next, HostProof { generation: proof.generation + 1, ..proof });
+        assert_eq!(
+            next,
+            HostProof {
+                generation: proof.generation + 1,
+                ..proof
+            }
+        );
     }
 
     #[test]
@@ -235,30 +278,45 @@ mod tests {
     fn unrelated_files_are_preserved_and_old_lock_files_accepted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notes.txt");
-        for contents in
-            ["x", "exactly sixteen.", "exactly 24 octets long.\n", "a longer text than any lock file\n"]
-        {
+        for contents in [
+            "x",
+            "exactly sixteen.",
+            "exactly 24 octets long.\n",
+            "a longer text than any lock file\n",
+        ] {
             std::fs::write(&path, contents).unwrap();
             let refused = HostLock::acquire(&path).unwrap_err().to_string();
-            assert!(refused.contains("notes.txt is not a frontend lock file"), "{refused}");
+            assert!(
+                refused.contains("notes.txt is not a frontend lock file"),
+                "{refused}"
+            );
             assert_eq!(std::fs::read_to_string(&path).unwrap(), contents);
         }
         // 16 random bytes and the acquisition count.
         let released = [&[0xa7; SECRET_LEN][..], &41_u64.to_be_bytes()].concat();
         std::fs::write(&path, &released).unwrap();
         assert_eq!(HostLock::acquire(&path).unwrap().proof().generation, 42);
-        assert_eq!(std::fs::read(&path).unwrap()[..SECRET_LEN], released[..SECRET_LEN]);
+        assert_eq!(
+            std::fs::read(&path).unwrap()[..SECRET_LEN],
+            released[..SECRET_LEN]
+        );
         std::fs::write(&path, [0; FILE_LEN]).unwrap();
         assert_eq!(HostLock::acquire(&path).unwrap().proof().generation, 1);
     }
 
     #[test]
     fn creation_error_includes_path_and_fix() {
-        let error = HostLock::acquire(Path::new("/proc/no/such/folder/lock")).unwrap_err().to_string();
-        assert!(error.contains("/proc/no/such/folder/lock") && error.contains("does not exist"), "{error}");
+        let error = HostLock::acquire(Path::new("/proc/no/such/folder/lock"))
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("/proc/no/such/folder/lock") && error.contains("does not exist"),
+            "{error}"
+        );
         let denied = describe_file_error(Path::new("/run/x"), &ErrorKind::PermissionDenied.into());
         assert!(
-            denied.starts_with("user ") && denied.contains("cannot write to /run/x; make that user"),
+            denied.starts_with("user ")
+                && denied.contains("cannot write to /run/x; make that user"),
             "{denied}"
         );
     }

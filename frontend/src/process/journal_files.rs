@@ -11,7 +11,9 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use leasehold_frontend_core::engine::Engine;
-use leasehold_frontend_core::engine::leases::{self, JOURNAL_LEN_MAX, JournalWrite, WorkingSetWrite};
+use leasehold_frontend_core::engine::leases::{
+    self, JOURNAL_LEN_MAX, JournalWrite, WorkingSetWrite,
+};
 use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use nix::fcntl::{Flock, FlockArg};
@@ -119,7 +121,9 @@ impl JournalFiles {
             // The thread runs until this sender is dropped.
             let _ = syncer.writes.send(write);
         }
-        let Some(write) = engine.journal_write(now) else { return };
+        let Some(write) = engine.journal_write(now) else {
+            return;
+        };
         let started = clock::now();
         let result = self.write(write);
         let is_slow = clock::now().saturating_since(started) > SLOW_WRITE;
@@ -135,8 +139,11 @@ impl JournalFiles {
         let is_erased = self.write(JournalWrite::Erase).is_ok();
         engine.journal_failed(now, is_erased);
         if !std::mem::replace(&mut self.is_failing, true) {
-            let held =
-                if is_erased { "" } else { ". It cannot be erased either, so Replies wait for the store" };
+            let held = if is_erased {
+                ""
+            } else {
+                ". It cannot be erased either, so Replies wait for the store"
+            };
             // Log reference: The journal cannot be written, and is retried every minute. Until then, a crash closes
             // this frontend's ranges. Check the disk, or set `lock_file` to a path on another one.
             tracing::warn!(
@@ -149,7 +156,9 @@ impl JournalFiles {
 
     /// Makes the journal outlast a reboot, or erases it after a clean stop. Returns whether there is a sealed journal.
     pub(super) fn seal(&mut self, engine: &mut Engine) -> io::Result<bool> {
-        let Some(write) = engine.seal_journal() else { return Ok(false) };
+        let Some(write) = engine.seal_journal() else {
+            return Ok(false);
+        };
         self.write(write)?;
         let is_sealed = write != JournalWrite::Erase;
         if is_sealed {
@@ -188,7 +197,11 @@ impl JournalFiles {
 
     fn erase(&mut self) -> io::Result<()> {
         // Succeeds on a read-only file system if the journal was erased earlier.
-        if self.journal.metadata().is_ok_and(|metadata| metadata.len() == 0) {
+        if self
+            .journal
+            .metadata()
+            .is_ok_and(|metadata| metadata.len() == 0)
+        {
             return Ok(());
         }
         self.journal.set_len(0)?;
@@ -207,7 +220,9 @@ impl Syncer {
             let mut is_failing = false;
             while let Ok(write) = requested.recv() {
                 while !replace(&file, &write.bytes, &path, &mut is_failing) {
-                    if requested.recv_timeout(SYNC_RETRY) == Err(mpsc::RecvTimeoutError::Disconnected) {
+                    if requested.recv_timeout(SYNC_RETRY)
+                        == Err(mpsc::RecvTimeoutError::Disconnected)
+                    {
                         return;
                     }
                 }
@@ -216,7 +231,9 @@ impl Syncer {
                 waker.wake();
             }
         };
-        std::thread::Builder::new().name("working-set".to_owned()).spawn(run)?;
+        std::thread::Builder::new()
+            .name("working-set".to_owned())
+            .spawn(run)?;
         Ok(Self { writes, synced })
     }
 }
@@ -230,16 +247,29 @@ fn replace(file: &File, bytes: &[u8], path: &Path, is_failing: &mut bool) -> boo
     if !std::mem::replace(is_failing, true) {
         // Log reference: The working set cannot be synced. Until it can, a power cut closes this frontend's ranges,
         // and new leases may depend on the store. Check the disk, or set `lock_file` to a path on another one.
-        tracing::warn!(event = "working_set_failed", "cannot sync {}: {error}", path.display());
+        tracing::warn!(
+            event = "working_set_failed",
+            "cannot sync {}: {error}",
+            path.display()
+        );
     }
     file.set_len(0).and_then(|()| file.sync_all()).is_ok()
 }
 
 /// Opens, locks and reads a file. Its directory may be writable by other users.
 fn open_locked(path: &Path) -> Result<(Flock<File>, Vec<u8>), OpenError> {
-    let failed = |source| OpenError::File { path: path.to_owned(), source };
+    let failed = |source| OpenError::File {
+        path: path.to_owned(),
+        source,
+    };
     let mut options = OpenOptions::new();
-    options.read(true).write(true).create(true).truncate(false).mode(0o600).custom_flags(libc::O_NOFOLLOW);
+    options
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(0o600)
+        .custom_flags(libc::O_NOFOLLOW);
     let file = options.open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
     if !metadata.is_file() || metadata.uid() != geteuid().as_raw() {
@@ -248,11 +278,14 @@ fn open_locked(path: &Path) -> Result<(Flock<File>, Vec<u8>), OpenError> {
     if is_on_network(&file).map_err(failed)? {
         return Err(OpenError::Network(path.to_owned()));
     }
-    let file =
-        Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| failed(errno.into()))?;
+    let file = Flock::lock(file, FlockArg::LockExclusiveNonblock)
+        .map_err(|(_, errno)| failed(errno.into()))?;
     let mut bytes = Vec::new();
     // The limit leaves room for the file's end.
-    (&*file).take(JOURNAL_LEN_MAX + 1024).read_to_end(&mut bytes).map_err(failed)?;
+    (&*file)
+        .take(JOURNAL_LEN_MAX + 1024)
+        .read_to_end(&mut bytes)
+        .map_err(failed)?;
     Ok((file, bytes))
 }
 

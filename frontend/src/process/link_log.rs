@@ -68,30 +68,40 @@ impl LinkLog {
     }
 
     /// Filters refused clients by the per-link rate limit.
-    fn refused_due(&mut self, now: LocalTime, mut refused: Vec<ClientAtLimit>) -> Vec<ClientAtLimit> {
-        self.at_limit.retain(|_, last_logged| now < *last_logged + LOG_INTERVAL);
+    fn refused_due(
+        &mut self,
+        now: LocalTime,
+        mut refused: Vec<ClientAtLimit>,
+    ) -> Vec<ClientAtLimit> {
+        self.at_limit
+            .retain(|_, last_logged| now < *last_logged + LOG_INTERVAL);
         refused.retain(|client| !self.at_limit.contains_key(&client.link));
-        self.at_limit.extend(refused.iter().map(|client| (client.link, now)));
+        self.at_limit
+            .extend(refused.iter().map(|client| (client.link, now)));
         refused
     }
 
     /// The links to log: newly crowded, newly full, or last logged at least [`LOG_INTERVAL`] ago.
     fn due<'l>(&mut self, now: LocalTime, crowded: &'l [CrowdedLink]) -> Vec<&'l CrowdedLink> {
-        self.crowded.retain(|_, (_, last_logged)| now < *last_logged + LOG_INTERVAL);
+        self.crowded
+            .retain(|_, (_, last_logged)| now < *last_logged + LOG_INTERVAL);
         let due = crowded.iter().filter(|link| {
             let last_logged = self.crowded.get(&link.link);
             last_logged.is_none_or(|(was_full, _)| link.is_full() && !was_full)
         });
         let due: Vec<_> = due.collect();
         for link in &due {
-            self.crowded.insert(link.link.clone(), (link.is_full(), now));
+            self.crowded
+                .insert(link.link.clone(), (link.is_full(), now));
         }
         due
     }
 }
 
 fn link_name(network: Option<&Network>, link: LinkId) -> &str {
-    network.and_then(|network| network.link(link)).map_or("", |link| link.name.as_str())
+    network
+        .and_then(|network| network.link(link))
+        .map_or("", |link| link.name.as_str())
 }
 
 /// Logs a registration without identifying the client. `leasehold registrations` shows the client while the
@@ -145,7 +155,11 @@ mod tests {
     }
 
     fn lan(leases: u32) -> [CrowdedLink; 1] {
-        [CrowdedLink { link: "lan".into(), leases, max: 100 }]
+        [CrowdedLink {
+            link: "lan".into(),
+            leases,
+            max: 100,
+        }]
     }
 
     #[test]
@@ -173,10 +187,23 @@ mod tests {
         let mut log = LinkLog::default();
         let at_limit = |link| {
             let duid = leasehold_proto::types::Duid::new(&[0, 3, 0, 1, 7]).expect("a DUID");
-            ClientAtLimit { link: LinkId(link), duid, max: 8 }
+            ClientAtLimit {
+                link: LinkId(link),
+                duid,
+                max: 8,
+            }
         };
-        assert_eq!(log.refused_due(at(0), vec![at_limit(1), at_limit(2)]).len(), 2);
-        assert_eq!(log.refused_due(at(599), vec![at_limit(1), at_limit(3)]), [at_limit(3)]);
-        assert_eq!(log.refused_due(at(601), vec![at_limit(1), at_limit(3)]), [at_limit(1)]);
+        assert_eq!(
+            log.refused_due(at(0), vec![at_limit(1), at_limit(2)]).len(),
+            2
+        );
+        assert_eq!(
+            log.refused_due(at(599), vec![at_limit(1), at_limit(3)]),
+            [at_limit(3)]
+        );
+        assert_eq!(
+            log.refused_due(at(601), vec![at_limit(1), at_limit(3)]),
+            [at_limit(1)]
+        );
     }
 }

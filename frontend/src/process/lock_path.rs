@@ -28,9 +28,9 @@ pub(super) fn default_paths(
     environment: Environment<'_>,
 ) -> Vec<PathBuf> {
     let name = format!("leasehold-{cluster}-{frontend}.lock");
-    let dirs = [Some(PathBuf::from(LOCK_DIR))]
-        .into_iter()
-        .chain([STATE_DIRS, SESSION_DIR].map(|variable| dirs(environment, variable).into_iter().next()));
+    let dirs = [Some(PathBuf::from(LOCK_DIR))].into_iter().chain(
+        [STATE_DIRS, SESSION_DIR].map(|variable| dirs(environment, variable).into_iter().next()),
+    );
     dirs.flatten().map(|dir| dir.join(&name)).collect()
 }
 
@@ -46,7 +46,10 @@ pub(super) fn default_journal_base(lock: &Path, environment: Environment<'_>) ->
 /// Why `path` will be removed when the process exits, or `None` if it appears to be persistent.
 pub(super) fn why_ephemeral(path: &Path, environment: Environment<'_>) -> Option<&'static str> {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    if dirs(environment, RUNTIME_DIRS).iter().any(|dir| path.starts_with(dir)) {
+    if dirs(environment, RUNTIME_DIRS)
+        .iter()
+        .any(|dir| path.starts_with(dir))
+    {
         return Some(
             "it is in the unit's RuntimeDirectory, which systemd removes whenever the unit stops; unset or \
              change `lock_file`, or set RuntimeDirectoryPreserve=restart in the unit",
@@ -62,7 +65,11 @@ pub(super) fn why_ephemeral(path: &Path, environment: Environment<'_>) -> Option
 
 fn dirs(environment: Environment<'_>, variable: &str) -> Vec<PathBuf> {
     let value = environment(variable).unwrap_or_default();
-    value.split(':').filter(|dir| dir.starts_with('/')).map(PathBuf::from).collect()
+    value
+        .split(':')
+        .filter(|dir| dir.starts_with('/'))
+        .map(PathBuf::from)
+        .collect()
 }
 
 /// Describes the current user for error messages.
@@ -85,9 +92,16 @@ mod tests {
             _ => None,
         };
         let paths = default_paths("home", &frontend, &unit);
-        let expected = ["/run/lock/leasehold-home-fe-a.lock", "/var/lib/leasehold/leasehold-home-fe-a.lock"];
+        let expected = [
+            "/run/lock/leasehold-home-fe-a.lock",
+            "/var/lib/leasehold/leasehold-home-fe-a.lock",
+        ];
         assert_eq!(paths, expected.map(PathBuf::from));
-        assert!(paths.iter().all(|path| why_ephemeral(path, &unit).is_none()));
+        assert!(
+            paths
+                .iter()
+                .all(|path| why_ephemeral(path, &unit).is_none())
+        );
         assert_eq!(default_paths("home", &frontend, &|_| None).len(), 1);
         assert_eq!(default_journal_base(&paths[0], &unit), paths[1]);
         assert_eq!(default_journal_base(&paths[0], &|_| None), paths[0]);
@@ -107,6 +121,10 @@ mod tests {
         );
         assert!(reason("/tmp/fe-a.lock").is_some_and(|reason| reason.contains("PrivateTmp")));
         assert_eq!(reason("/run/leasehold-other/fe-a.lock"), None);
-        assert_eq!(why_ephemeral(Path::new("/tmp/fe-a.lock"), &|_| None), None, "not under systemd");
+        assert_eq!(
+            why_ephemeral(Path::new("/tmp/fe-a.lock"), &|_| None),
+            None,
+            "not under systemd"
+        );
     }
 }

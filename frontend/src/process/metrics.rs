@@ -41,17 +41,32 @@ pub struct FrontendMetrics {
 impl FrontendMetrics {
     /// The heartbeat payload: metrics for `leasehold top` and problems for `leasehold status`.
     pub(super) fn report(&self) -> ProcessInfo {
-        let mut report = ProcessInfo { activity: Some(self.activity()), ..ProcessInfo::default() };
-        report.add_problems(self.crowded_links().map(|text| Warning::new(WarningCode::LinkLimit, text)));
-        report
-            .add_problems(self.unknown_renewals().map(|text| Warning::new(WarningCode::UnknownLeases, text)));
-        report.add_problems(self.shared_lines().map(|text| Warning::new(WarningCode::SharedLine, text)));
+        let mut report = ProcessInfo {
+            activity: Some(self.activity()),
+            ..ProcessInfo::default()
+        };
+        report.add_problems(
+            self.crowded_links()
+                .map(|text| Warning::new(WarningCode::LinkLimit, text)),
+        );
+        report.add_problems(
+            self.unknown_renewals()
+                .map(|text| Warning::new(WarningCode::UnknownLeases, text)),
+        );
+        report.add_problems(
+            self.shared_lines()
+                .map(|text| Warning::new(WarningCode::SharedLine, text)),
+        );
         report
     }
 
     fn shared_lines(&self) -> Option<String> {
         let (first, others) = self.engine.leases.shared_by_line.split_first()?;
-        let others = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        let others = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" (and {} more)", others.len())
+        };
         Some(format!(
             "two clients take turns renewing {first}{others}, because `identify_by` puts them on one line. Disconnect \
              one, or choose an identifier that tells them apart"
@@ -60,7 +75,11 @@ impl FrontendMetrics {
 
     /// A large network always has a few confused clients, so up to 1% of its leases are ignored.
     fn unknown_renewals(&self) -> Option<String> {
-        let LeasesStatus { unknown_renewals, known_leases, .. } = self.engine.leases;
+        let LeasesStatus {
+            unknown_renewals,
+            known_leases,
+            ..
+        } = self.engine.leases;
         (unknown_renewals > known_leases / 100).then(|| {
             format!(
                 "clients are renewing unknown leases ({unknown_renewals} recently). If the store has lost \
@@ -72,8 +91,9 @@ impl FrontendMetrics {
     /// Describes only the fullest link, because the store accepts few problems per process.
     fn crowded_links(&self) -> Option<String> {
         let crowded = &self.budget.crowded;
-        let fullest =
-            crowded.iter().max_by_key(|link| u64::from(link.leases) * 1000 / u64::from(link.max.max(1)))?;
+        let fullest = crowded
+            .iter()
+            .max_by_key(|link| u64::from(link.leases) * 1000 / u64::from(link.max.max(1)))?;
         let others = match crowded.len() {
             1 => String::new(),
             all => {
@@ -97,7 +117,8 @@ impl FrontendMetrics {
             answer_times: self.answer_times.counts.to_vec(),
             reserve_pool: scarcest.map(|pool| pool.name.clone()).unwrap_or_default(),
             reserve: scarcest.map_or(0, |pool| pool.new_leases),
-            reserve_lasts_ms: scarcest.and_then(|pool| pool.time_left().as_millis().try_into().ok()),
+            reserve_lasts_ms: scarcest
+                .and_then(|pool| pool.time_left().as_millis().try_into().ok()),
         }
     }
 }
@@ -112,15 +133,31 @@ impl BacklogAge {
     /// Takes a sample and returns the age.
     pub(super) fn update(&mut self, now: LocalTime, status: &LeasesStatus) -> Duration {
         let all_reported = status.dirty_leases + status.updates_in_flight == 0;
-        self.sample(now, status.updates_queued, if all_reported { u64::MAX } else { status.updates_decided })
+        self.sample(
+            now,
+            status.updates_queued,
+            if all_reported {
+                u64::MAX
+            } else {
+                status.updates_decided
+            },
+        )
     }
 
     fn sample(&mut self, now: LocalTime, queued: u64, decided: u64) -> Duration {
-        if self.samples.len() < SAMPLES_MAX && self.samples.back().is_none_or(|(end, _)| *end < queued) {
+        if self.samples.len() < SAMPLES_MAX
+            && self.samples.back().is_none_or(|(end, _)| *end < queued)
+        {
             self.samples.push_back((queued, now));
         }
-        while self.samples.pop_front_if(|(end, _)| *end <= decided).is_some() {}
-        self.samples.front().map_or(Duration::ZERO, |(_, at)| now.saturating_since(*at))
+        while self
+            .samples
+            .pop_front_if(|(end, _)| *end <= decided)
+            .is_some()
+        {}
+        self.samples
+            .front()
+            .map_or(Duration::ZERO, |(_, at)| now.saturating_since(*at))
     }
 }
 
@@ -131,7 +168,14 @@ mod tests {
     #[test]
     fn age_tracks_oldest_pending_update() {
         let mut backlog = BacklogAge::default();
-        let samples = [(0, 5, 5), (1, 9, 5), (2, 12, 5), (7, 12, 8), (8, 12, 9), (9, 12, 12)];
+        let samples = [
+            (0, 5, 5),
+            (1, 9, 5),
+            (2, 12, 5),
+            (7, 12, 8),
+            (8, 12, 9),
+            (9, 12, 12),
+        ];
         let ages = samples.map(|(secs, queued, decided)| {
             backlog.sample(LocalTime::from_millis(secs * 1000), queued, decided)
         });

@@ -76,10 +76,16 @@ impl FrontendProcess {
             Some(key) => hash_key = key,
             None => getrandom::fill(&mut hash_key).map_err(StartError::Entropy)?,
         }
-        let Overload { priorities, receive_buffer_len, .. } = config.overload;
+        let Overload {
+            priorities,
+            receive_buffer_len,
+            ..
+        } = config.overload;
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let socket =
-            Arc::new(ServerSocket::open(&SocketConfig { local: config.listen, receive_buffer_len })?);
+        let socket = Arc::new(ServerSocket::open(&SocketConfig {
+            local: config.listen,
+            receive_buffer_len,
+        })?);
         check_receive_buffer(&socket, receive_buffer_len);
         log_startup_warnings(&config);
         let waker = Waker::new()?;
@@ -91,14 +97,22 @@ impl FrontendProcess {
             clients: interface.link.is_some() && receives_multicast,
             site: interface.relays && receives_multicast,
         });
-        let monitor = InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
+        let monitor =
+            InterfaceMonitor::start(Arc::clone(&socket), interfaces.collect(), waker.clone())?;
         let table = monitor.table();
-        let has_clients = config.interfaces.iter().any(|interface| interface.link.is_some());
-        let link_layers =
-            has_clients.then(LinkLayerResolver::open).transpose().map_err(StartError::Neighbours)?;
+        let has_clients = config
+            .interfaces
+            .iter()
+            .any(|interface| interface.link.is_some());
+        let link_layers = has_clients
+            .then(LinkLayerResolver::open)
+            .transpose()
+            .map_err(StartError::Neighbours)?;
         let (status_listener, status_file) = match &config.status_socket {
             None => (None, None),
-            Some(path) => status_socket::open(path).map(|(listener, file)| (Some(listener), Some(file)))?,
+            Some(path) => {
+                status_socket::open(path).map(|(listener, file)| (Some(listener), Some(file)))?
+            }
         };
         let address = socket.local_addr();
         let start = |leasequery| {
@@ -109,8 +123,13 @@ impl FrontendProcess {
                 waker.clone(),
             )
         };
-        let (leasequery, queries) =
-            config.leasequery.clone().map(start).transpose().map_err(StartError::Leasequery)?.unzip();
+        let (leasequery, queries) = config
+            .leasequery
+            .clone()
+            .map(start)
+            .transpose()
+            .map_err(StartError::Leasequery)?
+            .unzip();
         let stats = Arc::new(PacketStats::default());
         let (session_inbox, from_session) = inbox(waker.clone());
         let (requests, requests_rx) = std::sync::mpsc::channel();
@@ -255,8 +274,11 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
         match acquire(&lock_path) {
             Ok(lock) => {
                 let is_new = lock.proof().generation == 1;
-                let why_ephemeral =
-                    if is_new { lock_path::why_ephemeral(&lock_path, &environment) } else { None };
+                let why_ephemeral = if is_new {
+                    lock_path::why_ephemeral(&lock_path, &environment)
+                } else {
+                    None
+                };
                 match why_ephemeral {
                     // Log reference: The lock file was just created, in a directory that systemd may remove.
                     // This is expected on the first start. If it recurs, set `lock_file` to a path that
@@ -268,7 +290,11 @@ fn acquire_lock(config: &FrontendConfig) -> Option<(HostLock, PathBuf)> {
                         lock_path.display()
                     ),
                     None => {
-                        tracing::info!(event = "lock_file_held", "acquired lock file {}", lock_path.display())
+                        tracing::info!(
+                            event = "lock_file_held",
+                            "acquired lock file {}",
+                            lock_path.display()
+                        )
                     }
                 }
                 return Some((lock, lock_path));
@@ -312,7 +338,10 @@ fn open_journal(
         Err(error) => {
             // Log reference: The frontend keeps no journal, so a crash will close its ranges and may lose leases. Set
             // `lock_file` to a path on a local disk, in a directory that the frontend can write to.
-            tracing::warn!(event = "no_journal", "keeping no journal, so a crash will close ranges: {error}");
+            tracing::warn!(
+                event = "no_journal",
+                "keeping no journal, so a crash will close ranges: {error}"
+            );
             None
         }
     }
@@ -327,7 +356,11 @@ fn log_startup_warnings(config: &FrontendConfig) {
     if let Some(warning) = config.security.insecurity_warning() {
         tracing::warn!(event = "security_open", "{warning}");
     }
-    if config.interfaces.iter().any(|interface| interface.link.is_some()) {
+    if config
+        .interfaces
+        .iter()
+        .any(|interface| interface.link.is_some())
+    {
         match NeighboursMax::read() {
             Ok(limit) => {
                 if let Some(warning) = limit.warning() {
@@ -366,7 +399,9 @@ fn validate_config(config: &FrontendConfig) -> Result<(), StartError> {
     for store in &config.stores {
         endpoint(store)?;
     }
-    let Security::Mutual(tls) = &config.security else { return Ok(()) };
+    let Security::Mutual(tls) = &config.security else {
+        return Ok(());
+    };
     let material = tls.current();
     let found = material.identity();
     let is_match = found.cluster() == config.cluster
@@ -375,7 +410,15 @@ fn validate_config(config: &FrontendConfig) -> Result<(), StartError> {
     if is_match {
         Ok(())
     } else {
-        let wanted = format!("leasehold://{}/{}/{}", config.cluster, Role::Frontend, config.frontend);
-        Err(StartError::WrongCertificate { wanted, found: found.to_string() })
+        let wanted = format!(
+            "leasehold://{}/{}/{}",
+            config.cluster,
+            Role::Frontend,
+            config.frontend
+        );
+        Err(StartError::WrongCertificate {
+            wanted,
+            found: found.to_string(),
+        })
     }
 }

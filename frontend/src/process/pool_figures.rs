@@ -39,7 +39,11 @@ impl LatestFigures {
         }
         let figures = engine.pool_figures(now);
         let due = now + PAUSE_PER_POOL * u32::try_from(figures.statuses.len()).unwrap_or(u32::MAX);
-        *self = Self { figures, due, circumstances };
+        *self = Self {
+            figures,
+            due,
+            circumstances,
+        };
         true
     }
 

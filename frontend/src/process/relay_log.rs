@@ -36,7 +36,10 @@ impl RelayLog {
     ) {
         let has_relay_list = network.is_some_and(|network| !network.relays.is_empty());
         let name = interface_name(interface_index);
-        if has_relay_list || listed.is_empty() || listed.iter().any(|interface| interface.name == name) {
+        if has_relay_list
+            || listed.is_empty()
+            || listed.iter().any(|interface| interface.name == name)
+        {
             return;
         }
         if self.unlisted.len() < LOGGED_MAX && self.unlisted.insert((interface_index, relay)) {
@@ -61,8 +64,10 @@ pub(super) fn describe(relay: &IgnoredRelay) -> String {
 
 /// The interface's name, or its index if it no longer exists.
 fn interface_name(index: u32) -> String {
-    if_indextoname(index)
-        .map_or_else(|_| format!("index {index}"), |name| name.to_string_lossy().into_owned())
+    if_indextoname(index).map_or_else(
+        |_| format!("index {index}"),
+        |name| name.to_string_lossy().into_owned(),
+    )
 }
 
 fn add_interface_hint(interface: &str) -> String {
@@ -112,15 +117,47 @@ mod tests {
         let relay = "2001:db8:ff::7".parse().unwrap();
         let link_address = "2001:db8:9::1".parse().unwrap();
         for (reason, remedy) in [
-            (IgnoreReason::Refused(RelayRefusal::ClientsOnly), "`relays = true`"),
-            (IgnoreReason::Refused(RelayRefusal::UnlistedInterface), "name = \"eth7\" and relays = true"),
-            (IgnoreReason::Refused(RelayRefusal::UnlistedRelay), "add it there"),
-            (IgnoreReason::NoLink { link_address }, "link-address 2001:db8:9::1"),
-            (IgnoreReason::NoLink { link_address: Ipv6Addr::UNSPECIFIED }, "link-address ::"),
-            (IgnoreReason::NoLink { link_address: "fe80::1".parse().unwrap() }, "[[link.select]]"),
+            (
+                IgnoreReason::Refused(RelayRefusal::ClientsOnly),
+                "`relays = true`",
+            ),
+            (
+                IgnoreReason::Refused(RelayRefusal::UnlistedInterface),
+                "name = \"eth7\" and relays = true",
+            ),
+            (
+                IgnoreReason::Refused(RelayRefusal::UnlistedRelay),
+                "add it there",
+            ),
+            (
+                IgnoreReason::NoLink { link_address },
+                "link-address 2001:db8:9::1",
+            ),
+            (
+                IgnoreReason::NoLink {
+                    link_address: Ipv6Addr::UNSPECIFIED,
+                },
+                "link-address ::",
+            ),
+            (
+                IgnoreReason::NoLink {
+                    link_address: "fe80::1".parse().unwrap(),
+                },
+                "[[link.select]]",
+            ),
         ] {
-            let message = ignored_message(&IgnoredRelay { interface_index: 7, relay, reason }, "eth7");
-            assert!(message.contains("relay 2001:db8:ff::7") && message.contains("eth7"), "{message}");
+            let message = ignored_message(
+                &IgnoredRelay {
+                    interface_index: 7,
+                    relay,
+                    reason,
+                },
+                "eth7",
+            );
+            assert!(
+                message.contains("relay 2001:db8:ff::7") && message.contains("eth7"),
+                "{message}"
+            );
             assert!(message.contains(remedy), "{message}");
         }
     }

@@ -52,7 +52,9 @@ impl Reporter {
         for notification in engine.notifications() {
             match notification {
                 Notification::Network => {
-                    let Some(network) = engine.network() else { continue };
+                    let Some(network) = engine.network() else {
+                        continue;
+                    };
                     let (version, pools) = (network.version, network.pools.len());
                     tracing::info!(
                         event = "network_in_use",
@@ -80,10 +82,16 @@ impl Reporter {
                         );
                     }
                 }
-                Notification::Liveness { frontend, live: true } if frontend == me => {
+                Notification::Liveness {
+                    frontend,
+                    live: true,
+                } if frontend == me => {
                     tracing::info!(event = "serving", "{me} is serving clients");
                 }
-                Notification::Liveness { frontend, live: false } if frontend == me => {
+                Notification::Liveness {
+                    frontend,
+                    live: false,
+                } if frontend == me => {
                     let status = engine.status_with(now, Arc::default()).leases;
                     tracing::info!(
                         event = "not_serving",
@@ -93,7 +101,11 @@ impl Reporter {
                 }
                 Notification::Links { frontend, down, up } => {
                     let network = engine.network().map(AsRef::as_ref);
-                    let who = if frontend == me { "this frontend" } else { "the partner" };
+                    let who = if frontend == me {
+                        "this frontend"
+                    } else {
+                        "the partner"
+                    };
                     let relationships = network.map_or(&[][..], |network| &network.relationships);
                     let consequence = if frontend != me {
                         "this frontend is taking over those clients"
@@ -121,11 +133,20 @@ impl Reporter {
                         );
                     }
                 }
-                Notification::Liveness { frontend, live: true } => {
+                Notification::Liveness {
+                    frontend,
+                    live: true,
+                } => {
                     self.serving.insert(frontend.clone());
-                    tracing::info!(event = "partner_serving", "{me}'s partner {frontend} is serving clients");
+                    tracing::info!(
+                        event = "partner_serving",
+                        "{me}'s partner {frontend} is serving clients"
+                    );
                 }
-                Notification::Liveness { frontend, live: false } => {
+                Notification::Liveness {
+                    frontend,
+                    live: false,
+                } => {
                     self.takeovers += u64::from(self.serving.remove(frontend));
                     let status = engine.status_with(now, Arc::default()).leases;
                     let consequence = if status.is_draining {
@@ -154,7 +175,9 @@ impl Reporter {
                 ),
                 // Log reference: The other process with this frontend's name has stopped, and this process is
                 // resuming service. No action is needed.
-                Notification::SessionOver if engine.status_with(now, Arc::default()).leases.is_superseded => {
+                Notification::SessionOver
+                    if engine.status_with(now, Arc::default()).leases.is_superseded =>
+                {
                     tracing::warn!(
                         event = "name_back",
                         "the other process named {me} has stopped serving; this process is resuming service"
@@ -203,7 +226,10 @@ impl Reporter {
                      `leasehold frontend undrain {me}` to resume"
                 ),
                 Notification::Draining { on: false } => {
-                    tracing::info!(event = "undrained", "{me} was undrained and is serving again")
+                    tracing::info!(
+                        event = "undrained",
+                        "{me} was undrained and is serving again"
+                    )
                 }
                 Notification::Reconfigure(order) => tracing::info!(
                     event = "reconfigure_ordered",
@@ -244,7 +270,10 @@ impl Reporter {
             self.has_logged_violation = true;
             // Log reference: A frontend found an inconsistency in its copy of the leases. It keeps running. Restart it
             // while the store is reachable, and report a bug with this message.
-            tracing::error!(event = "lease_table_inconsistent", "internal error: {violation}");
+            tracing::error!(
+                event = "lease_table_inconsistent",
+                "internal error: {violation}"
+            );
         }
     }
 
@@ -281,7 +310,9 @@ impl Reporter {
     /// Warns if new clients go unanswered because the store has granted no ranges.
     pub(super) fn log_unserved(&mut self, engine: &Engine, budget: &SurvivalBudget) {
         let unserved = engine.counters().discarded(Discard::RangesDry);
-        let is_due = self.unserved_logged_at.is_none_or(|at| budget.as_of >= at + UNSERVED_LOG_INTERVAL);
+        let is_due = self
+            .unserved_logged_at
+            .is_none_or(|at| budget.as_of >= at + UNSERVED_LOG_INTERVAL);
         if unserved > self.unserved
             && is_due
             && budget.store == StoreReachability::Reachable
@@ -300,25 +331,47 @@ impl Reporter {
     pub(super) fn log_pools(&mut self, engine: &Engine, now: LocalTime, pools: &[PoolStatus]) {
         let status = engine.status_with(now, Arc::default()).leases;
         let network: Option<&Network> = engine.network().map(AsRef::as_ref);
-        let name =
-            |id: PoolId| network.and_then(|n| n.pool(id)).map_or_else(|| id.to_string(), |p| p.name.clone());
+        let name = |id: PoolId| {
+            network
+                .and_then(|n| n.pool(id))
+                .map_or_else(|| id.to_string(), |p| p.name.clone())
+        };
         let pools_where = |predicate: fn(&PoolStatus) -> bool| -> BTreeSet<PoolId> {
-            pools.iter().filter(|pool| predicate(pool)).map(|pool| pool.pool).collect()
+            pools
+                .iter()
+                .filter(|pool| predicate(pool))
+                .map(|pool| pool.pool)
+                .collect()
         };
         let exhausted = pools_where(|pool| pool.is_exhausted);
         // Skip pools that were removed from the configuration.
-        for pool in self.exhausted.difference(&exhausted).filter_map(|id| network?.pool(*id)) {
-            tracing::info!(event = "pool_has_room", "pool {} has free capacity again", pool.name);
+        for pool in self
+            .exhausted
+            .difference(&exhausted)
+            .filter_map(|id| network?.pool(*id))
+        {
+            tracing::info!(
+                event = "pool_has_room",
+                "pool {} has free capacity again",
+                pool.name
+            );
         }
         self.exhausted.retain(|pool| exhausted.contains(pool));
-        let newly_exhausted: Vec<PoolId> =
-            exhausted.difference(&self.exhausted).copied().take(EXHAUSTED_LOGGED_MAX).collect();
+        let newly_exhausted: Vec<PoolId> = exhausted
+            .difference(&self.exhausted)
+            .copied()
+            .take(EXHAUSTED_LOGGED_MAX)
+            .collect();
         for pool in newly_exhausted {
             if let Some(usage) = engine.pool_usage(now, pool) {
                 // Log reference: This frontend cannot serve new clients from a pool. The pool is full, or its
                 // free addresses are granted to the partner or closed until earlier leases expire. Check
                 // `leasehold pools`, and enlarge the pool or add another if it is full.
-                tracing::warn!(event = "pool_dry", "{}", exhaustion_message(&name(pool), usage));
+                tracing::warn!(
+                    event = "pool_dry",
+                    "{}",
+                    exhaustion_message(&name(pool), usage)
+                );
             }
             self.exhausted.insert(pool);
         }
@@ -326,8 +379,11 @@ impl Reporter {
         // While the store is reachable, autonomy ends only if this frontend is drained or leaves the relationship,
         // which is logged separately.
         let is_outage = !status.is_connected && engine.is_configured();
-        let ended =
-            if is_outage { autonomy_ended(&self.autonomous, &autonomous, network) } else { Vec::new() };
+        let ended = if is_outage {
+            autonomy_ended(&self.autonomous, &autonomous, network)
+        } else {
+            Vec::new()
+        };
         for pool in ended {
             // Log reference: A pool's autonomy has expired. No new leases are assigned, and renewals are
             // limited to the lifetime acknowledged by the store. Bring the store back, or run
@@ -352,7 +408,11 @@ impl Reporter {
 
     /// Logs the interface warnings that are new since the last call.
     pub(super) fn log_warnings(&mut self, budget: &SurvivalBudget) {
-        for warning in budget.warnings.iter().filter(|warning| !self.warnings.contains(warning)) {
+        for warning in budget
+            .warnings
+            .iter()
+            .filter(|warning| !self.warnings.contains(warning))
+        {
             // Log reference: An interface's `link` is not defined in the network file, or clients on the
             // interface can pose as relays. In the first case, correct the link name. In the second, move
             // relays to a separate interface or list them under `[server] relays`.
@@ -363,13 +423,18 @@ impl Reporter {
 }
 
 fn is_in_relationship(network: &Network, frontend: &FrontendId) -> bool {
-    network.relationships.iter().any(|relationship| relationship.has_partner(frontend))
+    network
+        .relationships
+        .iter()
+        .any(|relationship| relationship.has_partner(frontend))
 }
 
 /// Why the store has marked this frontend as not serving.
 fn why_not_serving(engine: &Engine, status: &LeasesStatus) -> &'static str {
     match engine.network() {
-        Some(network) if !is_in_relationship(network, engine.frontend()) => "it is not in any relationship",
+        Some(network) if !is_in_relationship(network, engine.frontend()) => {
+            "it is not in any relationship"
+        }
         _ if status.is_stopping => "it is shutting down",
         _ if status.is_draining => "it is drained",
         _ if status.is_superseded => "a newer process is running under its name",
@@ -381,7 +446,10 @@ fn why_not_serving(engine: &Engine, status: &LeasesStatus) -> &'static str {
 fn link_names(network: Option<&Network>, links: &[LinkId]) -> String {
     let name = |id: &LinkId| {
         let link = network.and_then(|network| network.link(*id));
-        link.map_or_else(|| format!("removed link {}", id.0), |link| link.name.clone())
+        link.map_or_else(
+            || format!("removed link {}", id.0),
+            |link| link.name.clone(),
+        )
     };
     links.iter().map(name).collect::<Vec<_>>().join(", ")
 }
@@ -397,7 +465,12 @@ fn requested_message(message_type: u8) -> &'static str {
 
 /// Explains why no range is available: the pool is full, or its free ranges are temporarily unavailable.
 fn exhaustion_message(pool: &str, usage: PoolUsage) -> String {
-    let PoolUsage { taken, ended, size, retry_in } = usage;
+    let PoolUsage {
+        taken,
+        ended,
+        size,
+        retry_in,
+    } = usage;
     if usage.is_full() && ended > 0 {
         return format!(
             "pool {pool} is exhausted ({taken} of {size}) and cannot serve new clients: {ended} leases \
@@ -410,7 +483,11 @@ fn exhaustion_message(pool: &str, usage: PoolUsage) -> String {
              the pool larger or shorten its lifetimes"
         );
     }
-    let retry_in = format_millis(u64::try_from(retry_in.as_millis()).unwrap_or(u64::MAX).max(1000));
+    let retry_in = format_millis(
+        u64::try_from(retry_in.as_millis())
+            .unwrap_or(u64::MAX)
+            .max(1000),
+    );
     format!(
         "pool {pool} has no range available for this frontend yet ({taken} of {size} in use): the rest is \
          granted to the partner or closed until earlier leases expire. Retrying in {retry_in} if a client \
@@ -425,7 +502,11 @@ fn autonomy_ended(
     network: Option<&Network>,
 ) -> Vec<PoolId> {
     let is_configured = |id: &PoolId| network.is_some_and(|network| network.pool(*id).is_some());
-    before.difference(now).copied().filter(is_configured).collect()
+    before
+        .difference(now)
+        .copied()
+        .filter(is_configured)
+        .collect()
 }
 
 #[cfg(test)]
@@ -434,12 +515,29 @@ mod tests {
 
     #[test]
     fn distinguishes_full_pool_from_unavailable_ranges() {
-        let usage = |taken| PoolUsage { taken, ended: 0, size: 6, retry_in: Duration::from_secs(5) };
+        let usage = |taken| PoolUsage {
+            taken,
+            ended: 0,
+            size: 6,
+            retry_in: Duration::from_secs(5),
+        };
         assert!(exhaustion_message("homes", usage(6)).starts_with("pool homes is full (6 of 6)"));
-        let closed = exhaustion_message("homes", PoolUsage { ended: 4, ..usage(6) });
-        assert!(closed.contains("4 leases have ended") && !closed.contains("larger"), "{closed}");
+        let closed = exhaustion_message(
+            "homes",
+            PoolUsage {
+                ended: 4,
+                ..usage(6)
+            },
+        );
+        assert!(
+            closed.contains("4 leases have ended") && !closed.contains("larger"),
+            "{closed}"
+        );
         let waiting = exhaustion_message("homes", usage(2));
-        assert!(waiting.contains("Retrying in 5s") && !waiting.contains("full"), "{waiting}");
+        assert!(
+            waiting.contains("Retrying in 5s") && !waiting.contains("full"),
+            "{waiting}"
+        );
     }
 
     #[test]

@@ -23,11 +23,16 @@ impl Throttle {
     /// Returns the failures since the last line, if a new line is due.
     fn poll(&mut self, now: LocalTime, count: u64) -> Option<u64> {
         let since = count.saturating_sub(self.count);
-        let is_due = self.at.is_none_or(|at| now.saturating_since(at) >= LOG_INTERVAL);
+        let is_due = self
+            .at
+            .is_none_or(|at| now.saturating_since(at) >= LOG_INTERVAL);
         if since == 0 || !is_due {
             return None;
         }
-        *self = Self { count, at: Some(now) };
+        *self = Self {
+            count,
+            at: Some(now),
+        };
         Some(since)
     }
 }
@@ -42,7 +47,10 @@ impl SendLog {
     /// Logs new failures, subject to the rate limit.
     pub(super) fn log(&mut self, now: LocalTime, failures: &[SendFailures], counts: &PacketCounts) {
         for failure in failures {
-            let throttle = self.failed.entry((failure.errno as i32, failure.explicit_source)).or_default();
+            let throttle = self
+                .failed
+                .entry((failure.errno as i32, failure.explicit_source))
+                .or_default();
             if let Some(lost) = throttle.poll(now, failure.count) {
                 let error = std::io::Error::from(failure.errno);
                 // Log reference: The kernel could not send responses, usually because of a missing route, a
@@ -104,7 +112,10 @@ fn remedy(failure: &SendFailures) -> String {
 
 fn capitalise(text: &str) -> String {
     let mut letters = text.chars();
-    letters.next().map(|first| first.to_uppercase().chain(letters).collect()).unwrap_or_default()
+    letters
+        .next()
+        .map(|first| first.to_uppercase().chain(letters).collect())
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -124,10 +135,17 @@ mod tests {
 
     #[test]
     fn distinguishes_full_neighbour_table_from_removed_address() {
-        let failure = |errno, explicit_source| SendFailures { errno, explicit_source, count: 1 };
+        let failure = |errno, explicit_source| SendFailures {
+            errno,
+            explicit_source,
+            count: 1,
+        };
         for errno in [Errno::EINVAL, Errno::ENOBUFS] {
             let text = remedy(&failure(errno, false));
-            assert!(text.contains("gc_thresh3") && text.contains(". Raise"), "{text}");
+            assert!(
+                text.contains("gc_thresh3") && text.contains(". Raise"),
+                "{text}"
+            );
         }
         assert!(remedy(&failure(Errno::EINVAL, true)).contains("was removed from this machine"));
     }

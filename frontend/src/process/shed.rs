@@ -13,13 +13,20 @@ pub(super) struct ShedReporter {
 impl ShedReporter {
     /// Reports the drops since the last call.
     pub(super) fn report(&mut self, engine: &mut Engine, counts: &PacketCounts) {
-        let since = |count: fn(&PacketCounts) -> u64| count(counts).saturating_sub(count(&self.reported));
+        let since =
+            |count: fn(&PacketCounts) -> u64| count(counts).saturating_sub(count(&self.reported));
         let overload = since(|counts| counts.datagrams_shed_full);
         let stale = since(|counts| counts.datagrams_shed_stale);
         let by_kernel = since(|counts| counts.datagrams_dropped_by_kernel);
         engine.shed(Discard::Overload, overload);
-        engine.shed(Discard::WaitedTooLong, stale + since(|counts| counts.datagrams_too_old));
-        engine.shed(Discard::Superseded, since(|counts| counts.datagrams_superseded));
+        engine.shed(
+            Discard::WaitedTooLong,
+            stale + since(|counts| counts.datagrams_too_old),
+        );
+        engine.shed(
+            Discard::Superseded,
+            since(|counts| counts.datagrams_superseded),
+        );
         if overload + stale + by_kernel > 0 {
             // Log reference: The frontend dropped messages in the last second, starting with those from new
             // clients. This is expected when a whole network comes back online, and clients retransmit. Add

@@ -27,7 +27,11 @@ impl SurvivalLog {
                         budget.summary()
                     );
                 }
-                Notice::AutonomyBelow { pool, percent, left } => {
+                Notice::AutonomyBelow {
+                    pool,
+                    percent,
+                    left,
+                } => {
                     let left = duration_text(left);
                     // Log reference: The store is unreachable and a pool has less than 50, 20 or 5 % of its
                     // autonomy left. Bring the store back within the time shown.
@@ -40,7 +44,9 @@ impl SurvivalLog {
                 // Log reference: The store is unreachable and this frontend has exhausted its reserve in a
                 // pool, so it cannot serve new clients from that pool. Bring the store back. Raise `reserve`
                 // to prepare for future outages.
-                Notice::FreeBelow { pool, percent: 0, .. } => tracing::warn!(
+                Notice::FreeBelow {
+                    pool, percent: 0, ..
+                } => tracing::warn!(
                     event = "reserve_empty",
                     "store unreachable: this frontend's reserve in pool {pool} is exhausted; new clients \
                      cannot be served from this pool"
@@ -48,14 +54,22 @@ impl SurvivalLog {
                 // Log reference: The store is unreachable and less than 25 or 5 % of this frontend's
                 // addresses or prefixes in a pool are free. Bring the store back. Raise `reserve` to prepare
                 // for future outages.
-                Notice::FreeBelow { pool, percent, free } => tracing::warn!(
+                Notice::FreeBelow {
+                    pool,
+                    percent,
+                    free,
+                } => tracing::warn!(
                     event = "reserve_low",
                     "store unreachable: this frontend's reserve in pool {pool} is down to {free} (less \
                      than {percent} % of its ranges)"
                 ),
                 Notice::Recovered { lasted } => {
                     let lasted = duration_text(lasted);
-                    tracing::info!(event = "store_in_reach", lasted, "the store is reachable again");
+                    tracing::info!(
+                        event = "store_in_reach",
+                        lasted,
+                        "the store is reachable again"
+                    );
                 }
             }
         }

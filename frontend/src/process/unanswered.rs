@@ -51,7 +51,11 @@ const REASONS: [(&[Discard], WarningCode, &str); 7] = [
         WarningCode::ClientsRefused,
         "many clients are refused by the network file, for their classes, their DUIDs or a missing Reconfigure Accept",
     ),
-    (&[Discard::LookupRefused], WarningCode::ClientsRefused, "many clients are refused by a lookup"),
+    (
+        &[Discard::LookupRefused],
+        WarningCode::ClientsRefused,
+        "many clients are refused by a lookup",
+    ),
 ];
 
 #[derive(Default)]
@@ -76,16 +80,22 @@ impl Unanswered {
         let mut texts = Vec::from_iter(relays.iter().take(RELAYS_SHOWN).map(relay_log::describe));
         if relays.len() > RELAYS_SHOWN {
             texts.push(
-                "more relays are ignored; look for `relay_unanswered` in the frontend's log".to_owned(),
+                "more relays are ignored; look for `relay_unanswered` in the frontend's log"
+                    .to_owned(),
             );
         }
-        let mut problems =
-            Vec::from_iter(texts.into_iter().map(|text| Warning::new(WarningCode::RelayIgnored, text)));
+        let mut problems = Vec::from_iter(
+            texts
+                .into_iter()
+                .map(|text| Warning::new(WarningCode::RelayIgnored, text)),
+        );
         let start = &self.starts[0];
         let all = counters.packets - start.packets;
         for (reasons, code, text) in REASONS {
-            let count: u64 =
-                reasons.iter().map(|reason| counters.discarded(*reason) - start.discarded(*reason)).sum();
+            let count: u64 = reasons
+                .iter()
+                .map(|reason| counters.discarded(*reason) - start.discarded(*reason))
+                .sum();
             if count >= DISCARDS_MIN.max(all / 10) {
                 problems.push(Warning::new(code, text.to_owned()));
             }
@@ -101,14 +111,22 @@ mod tests {
     #[test]
     fn a_reason_is_reported_while_it_affects_many_messages() {
         let (mut unanswered, mut counters) = (Unanswered::default(), Counters::default());
-        let reported =
-            [(0, 0, 0), (1, 19, 19), (2, 1, 1), (61, 0, 0), (122, 0, 0), (123, 1000, 99), (124, 20, 20)].map(
-                |(secs, packets, limited)| {
-                    counters.packets += packets;
-                    counters.discards[Discard::RateLimited.index()] += limited;
-                    unanswered.problems(LocalTime::from_millis(secs * 1000), &counters, &[]).len()
-                },
-            );
+        let reported = [
+            (0, 0, 0),
+            (1, 19, 19),
+            (2, 1, 1),
+            (61, 0, 0),
+            (122, 0, 0),
+            (123, 1000, 99),
+            (124, 20, 20),
+        ]
+        .map(|(secs, packets, limited)| {
+            counters.packets += packets;
+            counters.discards[Discard::RateLimited.index()] += limited;
+            unanswered
+                .problems(LocalTime::from_millis(secs * 1000), &counters, &[])
+                .len()
+        });
         assert_eq!(reported, [0, 0, 1, 1, 0, 0, 1]);
     }
 }

@@ -14,7 +14,10 @@ use super::state::{SessionConfig, SessionState};
 const PROBE_DELAY: Duration = Duration::from_secs(3);
 
 /// Waits for the first session, then checks the other addresses. Returns what was logged, for tests.
-pub(super) async fn probe(config: &SessionConfig, mut state: watch::Receiver<SessionState>) -> Vec<String> {
+pub(super) async fn probe(
+    config: &SessionConfig,
+    mut state: watch::Receiver<SessionState>,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     let is_connected = |state: &SessionState| matches!(state, SessionState::Connected { .. });
     if config.stores.len() < 2 || state.wait_for(is_connected).await.is_err() {

@@ -50,7 +50,10 @@ const WINDOW_LEN: u32 = 16 << 20;
 
 /// Bytes in flight at 1 Gbit/s and 100 ms.
 const BANDWIDTH_DELAY_PRODUCT: u32 = 1_000_000_000 / 8 / 10;
-const _: () = assert!(WINDOW_LEN >= BANDWIDTH_DELAY_PRODUCT, "flow control would throttle a distant load");
+const _: () = assert!(
+    WINDOW_LEN >= BANDWIDTH_DELAY_PRODUCT,
+    "flow control would throttle a distant load"
+);
 
 /// Why a connection closed or failed.
 #[derive(Debug, thiserror::Error)]
@@ -107,7 +110,11 @@ pub(super) async fn run_connection(
         Ok(client) => run_stream(client, config, store, inbox, state, &mut peer).await,
         Err(reason) => reason,
     };
-    ConnectionResult { uptime: peer.welcomed_at.map(|at| at.elapsed()), reason, stores: peer.stores }
+    ConnectionResult {
+        uptime: peer.welcomed_at.map(|at| at.elapsed()),
+        reason,
+        stores: peer.stores,
+    }
 }
 
 pub(super) type Client = FrontendSessionClient<tonic::transport::Channel>;
@@ -121,7 +128,10 @@ pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, 
         .initial_connection_window_size(WINDOW_LEN);
     let connector = connector(&config.security, expected).with_timeout(CONNECT_TIMEOUT);
     // The connector has its own time limit. This one is for the HTTP/2 preface that follows.
-    let connecting = timeout(CONNECT_TIMEOUT * 2, endpoint.connect_with_connector(connector));
+    let connecting = timeout(
+        CONNECT_TIMEOUT * 2,
+        endpoint.connect_with_connector(connector),
+    );
     let channel = connecting
         .await
         .map_err(|_| CloseReason::Timeout(CONNECT_TIMEOUT * 2))?
@@ -170,21 +180,33 @@ async fn forward_messages(
     // The transport keeps the outgoing half of the stream open even after the incoming half ends. Close it when this
     // function returns, or the store would keep a stale connection.
     let (_stop_guard, stopped) = oneshot::channel::<()>();
-    let (security, report, mut process_due) =
-        (config.security.clone(), config.report.clone(), Instant::now());
-    let outgoing = ReceiverStream::new(queue).take_until(stopped).map(move |message| {
-        watchdog.record_sent(&message, Instant::now());
-        let mut raw = v1::FrontendMessage::from(&message);
-        if let Some(v1::frontend_message::Body::Heartbeat(heartbeat)) = &mut raw.body
-            && Instant::now() >= process_due
-        {
-            process_due = Instant::now() + PROCESS_INFO_INTERVAL;
-            let v1::ProcessInfo { activity, coded_problems, .. } = report.borrow().clone();
-            let own = v1::ProcessInfo { activity, ..process_info(&security) };
-            heartbeat.process.insert(own).add_problems(coded_problems);
-        }
-        raw
-    });
+    let (security, report, mut process_due) = (
+        config.security.clone(),
+        config.report.clone(),
+        Instant::now(),
+    );
+    let outgoing = ReceiverStream::new(queue)
+        .take_until(stopped)
+        .map(move |message| {
+            watchdog.record_sent(&message, Instant::now());
+            let mut raw = v1::FrontendMessage::from(&message);
+            if let Some(v1::frontend_message::Body::Heartbeat(heartbeat)) = &mut raw.body
+                && Instant::now() >= process_due
+            {
+                process_due = Instant::now() + PROCESS_INFO_INTERVAL;
+                let v1::ProcessInfo {
+                    activity,
+                    coded_problems,
+                    ..
+                } = report.borrow().clone();
+                let own = v1::ProcessInfo {
+                    activity,
+                    ..process_info(&security)
+                };
+                heartbeat.process.insert(own).add_problems(coded_problems);
+            }
+            raw
+        });
     let call = timeout(WELCOME_TIMEOUT, client.session(outgoing));
     let mut incoming = call
         .await
@@ -226,9 +248,14 @@ async fn forward_messages(
                     "connected to the store at {store}{}",
                     if resumed { "; session resumed" } else { "" }
                 );
-                state.send_replace(SessionState::Connected { address: store.to_owned(), epoch });
+                state.send_replace(SessionState::Connected {
+                    address: store.to_owned(),
+                    epoch,
+                });
             }
-            FromStore::JournalRequest(_) if !std::mem::replace(&mut peer.has_requested_journal, true) => {
+            FromStore::JournalRequest(_)
+                if !std::mem::replace(&mut peer.has_requested_journal, true) =>
+            {
                 tracing::info!(
                     event = "journal_accepted",
                     "reporting the updates in the journal of the previous process"
@@ -270,7 +297,9 @@ impl CommitWatchdog {
     }
 
     fn record_received(&self, message: &FromStore, now: Instant) {
-        let FromStore::Entry(entry) = message else { return };
+        let FromStore::Entry(entry) = message else {
+            return;
+        };
         let mut outcomes = entry.events.iter().filter_map(|event| match event {
             StoreEvent::Batch(outcome) => Some(outcome.sequence),
             _ => None,
@@ -282,7 +311,9 @@ impl CommitWatchdog {
     }
 
     fn stalled(&self, now: Instant) -> bool {
-        self.lock().due_since.is_some_and(|since| now.duration_since(since) > COMMIT_TIMEOUT)
+        self.lock()
+            .due_since
+            .is_some_and(|since| now.duration_since(since) > COMMIT_TIMEOUT)
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, WatchdogState> {
@@ -302,10 +333,16 @@ fn status_message(status: &Status) -> String {
 fn refusal_message(refused: &Refused) -> String {
     match (refused.detail.as_str(), refused.reason) {
         ("", RefusalReason::NotLeader) => "the node is not the leader".to_owned(),
-        ("", RefusalReason::Superseded) => "a newer process is running under this frontend's name".to_owned(),
+        ("", RefusalReason::Superseded) => {
+            "a newer process is running under this frontend's name".to_owned()
+        }
         ("", RefusalReason::UnknownSession) => "unknown session".to_owned(),
-        ("", RefusalReason::Protocol) => "protocol error; check that the versions are compatible".to_owned(),
-        ("", RefusalReason::Forbidden) => "this frontend's certificate is not authorised".to_owned(),
+        ("", RefusalReason::Protocol) => {
+            "protocol error; check that the versions are compatible".to_owned()
+        }
+        ("", RefusalReason::Forbidden) => {
+            "this frontend's certificate is not authorised".to_owned()
+        }
         (detail, _) => detail.to_owned(),
     }
 }
@@ -314,7 +351,9 @@ fn refusal_message(refused: &Refused) -> String {
 pub(super) fn describe_close(reason: &CloseReason) -> String {
     let text = reason.to_string();
     // tonic's prefix is of no use to an operator.
-    text.trim_start_matches("transport error: ").trim_end_matches('.').to_owned()
+    text.trim_start_matches("transport error: ")
+        .trim_end_matches('.')
+        .to_owned()
 }
 
 /// Formats an error with its sources, since the outermost is just "transport error".
@@ -365,7 +404,10 @@ mod tests {
             extended: true,
             refused: Vec::new(),
         };
-        FromStore::Entry(StreamEntry { index: LogIndex(sequence), events: vec![StoreEvent::Batch(outcome)] })
+        FromStore::Entry(StreamEntry {
+            index: LogIndex(sequence),
+            events: vec![StoreEvent::Batch(outcome)],
+        })
     }
 
     #[test]
@@ -373,18 +415,30 @@ mod tests {
         let commits = CommitWatchdog::default();
         let start = Instant::now();
         let at = |secs: u64| start + Duration::from_secs(secs);
-        assert!(!commits.stalled(at(100)), "nothing was sent, nothing is due");
+        assert!(
+            !commits.stalled(at(100)),
+            "nothing was sent, nothing is due"
+        );
         commits.record_sent(&batch(1), at(100));
         commits.record_sent(&batch(2), at(103));
         assert!(!commits.stalled(at(105)));
         assert!(commits.stalled(at(106)));
         commits.record_received(
-            &FromStore::HeartbeatAck { log_index: LogIndex(9), successor_ended: false },
+            &FromStore::HeartbeatAck {
+                log_index: LogIndex(9),
+                successor_ended: false,
+            },
             at(106),
         );
-        assert!(commits.stalled(at(106)), "an answer to a heartbeat commits nothing");
+        assert!(
+            commits.stalled(at(106)),
+            "an answer to a heartbeat commits nothing"
+        );
         commits.record_received(&outcome(1), at(106));
-        assert!(!commits.stalled(at(111)), "one outcome shows that the other will come");
+        assert!(
+            !commits.stalled(at(111)),
+            "one outcome shows that the other will come"
+        );
         assert!(commits.stalled(at(112)));
         commits.record_received(&outcome(2), at(112));
         assert!(!commits.stalled(at(200)));

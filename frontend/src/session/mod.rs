@@ -25,6 +25,8 @@ mod task;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use queues::{FromSession, INBOX_MESSAGES_MAX, Inbox, SEND_QUEUE_MAX, SendError, StoreSender, inbox};
+pub use queues::{
+    FromSession, INBOX_MESSAGES_MAX, Inbox, SEND_QUEUE_MAX, SendError, StoreSender, inbox,
+};
 pub use state::{SessionConfig, SessionState};
 pub use task::maintain;

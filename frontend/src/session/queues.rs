@@ -66,7 +66,13 @@ pub(super) struct OutgoingQueue {
 pub(super) fn send_queue() -> (StoreSender, OutgoingQueue) {
     let (sender, queue) = mpsc::channel(SEND_QUEUE_MAX);
     let (close_guard, closed) = oneshot::channel();
-    (StoreSender { queue: sender, _close_guard: close_guard }, OutgoingQueue { queue, closed })
+    (
+        StoreSender {
+            queue: sender,
+            _close_guard: close_guard,
+        },
+        OutgoingQueue { queue, closed },
+    )
 }
 
 /// Sends events to the packet thread. Cheap to clone.

@@ -82,7 +82,11 @@ impl LeaderSearch {
             return Step::Try(store.clone());
         }
         let is_electing = self.answered && self.refused_by.is_empty();
-        let bound = if is_electing { PAUSE_MAX_ELECTING } else { PAUSE_MAX };
+        let bound = if is_electing {
+            PAUSE_MAX_ELECTING
+        } else {
+            PAUSE_MAX
+        };
         let pause = self.pause.min(bound);
         self.pause = (self.pause * 2).min(PAUSE_MAX);
         self.start_round();
@@ -106,7 +110,9 @@ impl LeaderSearch {
     /// Records that the last node tried is not the leader, and follows its redirect, if any.
     pub(super) fn not_leader(&mut self, leader_address: Option<&str>) {
         self.answered = true;
-        let Some(address) = leader_address else { return };
+        let Some(address) = leader_address else {
+            return;
+        };
         if self.trust_peers || self.stores.iter().any(|store| store == address) {
             self.redirect_to(address.to_owned());
         }
@@ -180,7 +186,9 @@ mod tests {
         for _ in 0..10 {
             let round: Vec<_> = (0..3).map(|_| next_node(&mut search).unwrap()).collect();
             assert_eq!(round, ["a:1", "b:1", "c:1"]);
-            let Step::Pause(pause) = search.step(u32::MAX) else { panic!("a round of four") };
+            let Step::Pause(pause) = search.step(u32::MAX) else {
+                panic!("a round of four")
+            };
             pauses.push(pause);
         }
         assert_eq!(pauses[0], PAUSE_MIN);
@@ -206,7 +214,11 @@ mod tests {
             }
             tries += 1;
         }
-        assert_eq!(tries, 3 + REDIRECTS_MAX, "every node plus the redirect limit");
+        assert_eq!(
+            tries,
+            3 + REDIRECTS_MAX,
+            "every node plus the redirect limit"
+        );
     }
 
     #[test]
@@ -216,7 +228,11 @@ mod tests {
         plain.not_leader(Some("evil:1"));
         assert_eq!(next_node(&mut plain).unwrap(), "b:1");
         plain.not_leader(Some("a:1"));
-        assert_eq!(next_node(&mut plain).unwrap(), "a:1", "a configured node may be named by anybody");
+        assert_eq!(
+            next_node(&mut plain).unwrap(),
+            "a:1",
+            "a configured node may be named by anybody"
+        );
     }
 
     #[test]
@@ -273,7 +289,9 @@ mod tests {
                 assert!(next_node(&mut search).is_some());
                 search.not_leader(None);
             });
-            let Step::Pause(pause) = search.step(u32::MAX) else { panic!("a round of four") };
+            let Step::Pause(pause) = search.step(u32::MAX) else {
+                panic!("a round of four")
+            };
             assert!(pause <= PAUSE_MAX_ELECTING);
         }
     }

@@ -55,7 +55,9 @@ async fn reconnect_loop(config: &SessionConfig, inbox: Inbox, state: watch::Send
         }
         failures.record(&store, &result);
         // Include every node's error: the leader's refusal is more useful than a follower's "not the leader".
-        state.send_replace(SessionState::Searching { problem: Some(failures.summary()) });
+        state.send_replace(SessionState::Searching {
+            problem: Some(failures.summary()),
+        });
         update_search(&mut search, &store, &result);
     }
 }
@@ -120,7 +122,10 @@ impl FailureLog {
     /// Logs the problems if a line is due. Called between rounds, when every node was tried.
     fn log_if_due(&mut self) {
         let Some(since) = self.since else { return };
-        if self.logged_at.is_some_and(|at| at.elapsed() < WARN_INTERVAL) {
+        if self
+            .logged_at
+            .is_some_and(|at| at.elapsed() < WARN_INTERVAL)
+        {
             return;
         }
         self.logged_at = Some(Instant::now());
@@ -138,7 +143,10 @@ impl FailureLog {
 
     /// Lists the latest error for each address.
     fn summary(&self) -> String {
-        let problems = self.problems.iter().map(|(address, problem)| format!("{address}: {problem}"));
+        let problems = self
+            .problems
+            .iter()
+            .map(|(address, problem)| format!("{address}: {problem}"));
         problems.collect::<Vec<_>>().join("; ")
     }
 }

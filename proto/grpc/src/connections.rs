@@ -21,7 +21,10 @@ pub struct Connections {
 impl Connections {
     #[must_use]
     pub fn new(security: &Security) -> Self {
-        Self { security: security.clone(), channels: Arc::default() }
+        Self {
+            security: security.clone(),
+            channels: Arc::default(),
+        }
     }
 
     /// Connects lazily, in the tokio runtime of the first caller. Fails if the address is invalid.
@@ -30,11 +33,18 @@ impl Connections {
         if let Some(channel) = channels.get(address) {
             return Ok(channel.clone());
         }
-        let cluster = self.security.identity().map(|own| own.cluster().to_owned()).unwrap_or_default();
+        let cluster = self
+            .security
+            .identity()
+            .map(|own| own.cluster().to_owned())
+            .unwrap_or_default();
         let channel = endpoint(address)?
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
-            .connect_with_connector_lazy(connector(&self.security, ExpectedServer::any_store(cluster)));
+            .connect_with_connector_lazy(connector(
+                &self.security,
+                ExpectedServer::any_store(cluster),
+            ));
         channels.insert(address.to_owned(), channel.clone());
         Ok(channel)
     }

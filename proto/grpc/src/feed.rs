@@ -67,18 +67,35 @@ impl Feed {
         connections: Connections,
         caller: OnBehalfOf,
     ) -> Result<Self, TlsError> {
-        let feed = Self { nodes: Arc::default(), connections, caller, last: Arc::default() };
-        let nodes = addresses.iter().map(|address| feed.connect(address)).collect::<Result<_, _>>()?;
-        Ok(Self { nodes: Arc::new(Mutex::new(nodes)), ..feed })
+        let feed = Self {
+            nodes: Arc::default(),
+            connections,
+            caller,
+            last: Arc::default(),
+        };
+        let nodes = addresses
+            .iter()
+            .map(|address| feed.connect(address))
+            .collect::<Result<_, _>>()?;
+        Ok(Self {
+            nodes: Arc::new(Mutex::new(nodes)),
+            ..feed
+        })
     }
 
     fn connect(&self, address: &str) -> Result<Node, TlsError> {
         let channel = StoreChannel::new(self.connections.get(address)?, self.caller.clone());
-        Ok((address.to_owned(), LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX)))
+        Ok((
+            address.to_owned(),
+            LeasesClient::new(channel).max_decoding_message_size(CHUNK_LEN_MAX),
+        ))
     }
 
     fn nodes(&self) -> Vec<Node> {
-        self.nodes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.nodes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Adds the store nodes that this process has learned of. Returns whether any were new.
@@ -95,8 +112,11 @@ impl Feed {
     pub async fn query(&self, selection: &LeaseSelection) -> Result<Chunks, FeedError> {
         let call = |stale| {
             self.first_chunk(CHUNK_TIMEOUT, move |mut node| {
-                let request =
-                    QueryLeasesRequest { selection: Some(selection.clone()), stale, with_info: false };
+                let request = QueryLeasesRequest {
+                    selection: Some(selection.clone()),
+                    stale,
+                    with_info: false,
+                };
                 async move { node.query(request).await }
             })
         };
@@ -104,7 +124,10 @@ impl Feed {
             Err(FeedError::Unavailable(_)) => call(true).await?,
             answer => answer?,
         };
-        Ok(Chunks { first: Some(first), rest })
+        Ok(Chunks {
+            first: Some(first),
+            rest,
+        })
     }
 
     /// Watches the selected leases for changes, starting now if `from` is `None`.
@@ -112,13 +135,19 @@ impl Feed {
     pub fn watch(&self, selection: &LeaseSelection, from: Option<From>) -> Watch {
         Watch {
             feed: self.clone(),
-            request: WatchLeasesRequest { selection: Some(selection.clone()), from, ..Default::default() },
+            request: WatchLeasesRequest {
+                selection: Some(selection.clone()),
+                from,
+                ..Default::default()
+            },
             stream: None,
         }
     }
 
     /// Looks for new nodes only if all known ones fail, because that reads a file.
-    async fn first_chunk<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
+    async fn first_chunk<
+        F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>,
+    >(
         &self,
         chunk_timeout: Duration,
         call: impl Fn(LeasesClient<StoreChannel>) -> F,
@@ -131,7 +160,9 @@ impl Feed {
     }
 
     /// Tries each node once, starting with the one that last responded.
-    async fn try_nodes<F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>>(
+    async fn try_nodes<
+        F: Future<Output = Result<tonic::Response<Streaming<LeasePiece>>, Status>>,
+    >(
         &self,
         chunk_timeout: Duration,
         call: impl Fn(LeasesClient<StoreChannel>) -> F,
@@ -141,9 +172,13 @@ impl Feed {
         for at in (first..first + nodes.len()).map(|at| at % nodes.len()) {
             let (address, node) = &nodes[at];
             let opened = async {
-                let mut stream =
-                    timeout(NODE_TIMEOUT, call(node.clone())).await.map_err(|_| timed_out())??.into_inner();
-                let chunk = timeout(chunk_timeout, stream.message()).await.map_err(|_| timed_out())??;
+                let mut stream = timeout(NODE_TIMEOUT, call(node.clone()))
+                    .await
+                    .map_err(|_| timed_out())??
+                    .into_inner();
+                let chunk = timeout(chunk_timeout, stream.message())
+                    .await
+                    .map_err(|_| timed_out())??;
                 Ok::<_, Status>((chunk.ok_or_else(timed_out)?, stream))
             };
             match opened.await {
@@ -158,7 +193,9 @@ impl Feed {
                     return Err(FeedError::Unauthenticated(status.message().to_owned()));
                 }
                 Err(status) if status.code() == Code::Unimplemented => {
-                    errors.push(format!("{address}: the node runs an older release; upgrade it"));
+                    errors.push(format!(
+                        "{address}: the node runs an older release; upgrade it"
+                    ));
                 }
                 Err(status) => {
                     is_too_old |= status.code() == Code::OutOfRange;
@@ -166,7 +203,11 @@ impl Feed {
                 }
             }
         }
-        Err(if is_too_old { FeedError::TooOld } else { FeedError::Unavailable(errors.join("; ")) })
+        Err(if is_too_old {
+            FeedError::TooOld
+        } else {
+            FeedError::Unavailable(errors.join("; "))
+        })
     }
 }
 
@@ -190,7 +231,9 @@ impl Chunks {
         if self.first.is_some() {
             return Ok(self.first.take());
         }
-        let chunk = timeout(CHUNK_TIMEOUT, self.rest.message()).await.unwrap_or_else(|_| Err(timed_out()));
+        let chunk = timeout(CHUNK_TIMEOUT, self.rest.message())
+            .await
+            .unwrap_or_else(|_| Err(timed_out()));
         chunk.map_err(|status| FeedError::Unavailable(status.message().to_owned()))
     }
 }
@@ -225,7 +268,11 @@ impl Watch {
     pub async fn next(&mut self) -> Result<LeasePiece, FeedError> {
         let mut chunk = None;
         if let Some(stream) = &mut self.stream {
-            chunk = timeout(NODE_TIMEOUT, stream.message()).await.ok().and_then(Result::ok).flatten();
+            chunk = timeout(NODE_TIMEOUT, stream.message())
+                .await
+                .ok()
+                .and_then(Result::ok)
+                .flatten();
             if chunk.is_none() {
                 self.stream = None;
                 self.feed.last.fetch_add(1, Ordering::Relaxed);

@@ -36,10 +36,15 @@ impl StagedFile {
         let mut has_owner = true;
         if let Some(model) = model {
             has_owner = fchown(temp.as_file(), Some(model.uid()), Some(model.gid())).is_ok();
-            temp.as_file().set_permissions(Permissions::from_mode(model.mode() & 0o777))?;
+            temp.as_file()
+                .set_permissions(Permissions::from_mode(model.mode() & 0o777))?;
         }
         temp.as_file().sync_all()?;
-        Ok(Self { temp, file, has_owner })
+        Ok(Self {
+            temp,
+            file,
+            has_owner,
+        })
     }
 
     pub fn commit(self) -> io::Result<()> {
@@ -54,5 +59,7 @@ pub fn sync_parent(file: &Path) -> io::Result<()> {
 }
 
 fn parent(file: &Path) -> &Path {
-    file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    file.parent()
+        .filter(|dir| !dir.as_os_str().is_empty())
+        .unwrap_or(Path::new("."))
 }

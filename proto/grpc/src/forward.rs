@@ -35,7 +35,9 @@ pub enum Credential {
 impl Credential {
     /// Fails with `Unauthenticated` unless the text has the form of an API token.
     pub fn token(text: &str) -> Result<Self, Status> {
-        api_token_hash(text).map(Self::Token).map_err(|error| Status::unauthenticated(error.to_string()))
+        api_token_hash(text)
+            .map(Self::Token)
+            .map_err(|error| Status::unauthenticated(error.to_string()))
     }
 }
 
@@ -69,16 +71,28 @@ impl Forwarded {
             return Ok(None);
         }
         let parse = || {
-            let bytes = MetadataMap::from_headers(headers.clone()).get_bin(METADATA_KEY)?.to_bytes().ok()?;
-            let ForwardedCaller { token_hash, chain, address } = ForwardedCaller::decode(bytes).ok()?;
+            let bytes = MetadataMap::from_headers(headers.clone())
+                .get_bin(METADATA_KEY)?
+                .to_bytes()
+                .ok()?;
+            let ForwardedCaller {
+                token_hash,
+                chain,
+                address,
+            } = ForwardedCaller::decode(bytes).ok()?;
             let credential = if chain.is_empty() {
                 Credential::Token(token_hash.try_into().ok()?)
             } else {
                 Credential::Certificate(chain.into_iter().map(CertificateDer::from).collect())
             };
-            Some(Self { credential, address: address.parse().ok()? })
+            Some(Self {
+                credential,
+                address: address.parse().ok()?,
+            })
         };
-        parse().map(Some).ok_or_else(|| Status::unauthenticated(format!("invalid {METADATA_KEY} metadata")))
+        parse()
+            .map(Some)
+            .ok_or_else(|| Status::unauthenticated(format!("invalid {METADATA_KEY} metadata")))
     }
 }
 
@@ -91,10 +105,15 @@ pub struct OnBehalfOf(Option<BinaryMetadataValue>);
 
 impl From<&Forwarded> for OnBehalfOf {
     fn from(client: &Forwarded) -> Self {
-        let mut caller = ForwardedCaller { address: client.address.to_string(), ..Default::default() };
+        let mut caller = ForwardedCaller {
+            address: client.address.to_string(),
+            ..Default::default()
+        };
         match &client.credential {
             Credential::Token(hash) => caller.token_hash = hash.to_vec(),
-            Credential::Certificate(chain) => caller.chain = chain.iter().map(|der| der.to_vec()).collect(),
+            Credential::Certificate(chain) => {
+                caller.chain = chain.iter().map(|der| der.to_vec()).collect()
+            }
         }
         let mut value = BinaryMetadataValue::from_bytes(&caller.encode_to_vec());
         value.set_sensitive(true);
@@ -105,7 +124,9 @@ impl From<&Forwarded> for OnBehalfOf {
 impl Interceptor for OnBehalfOf {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(value) = &self.0 {
-            request.metadata_mut().insert_bin(METADATA_KEY, value.clone());
+            request
+                .metadata_mut()
+                .insert_bin(METADATA_KEY, value.clone());
         }
         Ok(request)
     }
@@ -129,11 +150,19 @@ impl<F: Future<Output = Status>> Body for UntilRevoked<F> {
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Some((body, revoked)) = &mut self.0 else { return Poll::Ready(None) };
-        let Poll::Ready(status) = revoked.as_mut().poll(cx) else { return Pin::new(body).poll_frame(cx) };
+        let Some((body, revoked)) = &mut self.0 else {
+            return Poll::Ready(None);
+        };
+        let Poll::Ready(status) = revoked.as_mut().poll(cx) else {
+            return Pin::new(body).poll_frame(cx);
+        };
         self.0 = None;
         let mut trailers = HeaderMap::new();
-        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
+        Poll::Ready(Some(
+            status
+                .add_header(&mut trailers)
+                .map(|()| Frame::trailers(trailers)),
+        ))
     }
 
     fn is_end_stream(&self) -> bool {

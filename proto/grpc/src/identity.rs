@@ -35,7 +35,13 @@ pub enum Role {
 
 impl Role {
     /// All roles, in display order.
-    pub const ALL: [Self; 5] = [Self::Store, Self::Frontend, Self::Admin, Self::Operator, Self::Viewer];
+    pub const ALL: [Self; 5] = [
+        Self::Store,
+        Self::Frontend,
+        Self::Admin,
+        Self::Operator,
+        Self::Viewer,
+    ];
     /// Roles with read access.
     pub const READERS: [Self; 3] = [Self::Admin, Self::Operator, Self::Viewer];
     /// Roles that may perform routine operations.
@@ -72,7 +78,9 @@ impl FromStr for Role {
         Self::ALL
             .into_iter()
             .find(|role| role.as_str() == text)
-            .ok_or_else(|| IdentityError::UnknownRole { given: text.to_owned() })
+            .ok_or_else(|| IdentityError::UnknownRole {
+                given: text.to_owned(),
+            })
     }
 }
 
@@ -93,10 +101,16 @@ pub enum IdentityError {
     Unreadable { detail: String },
     #[error("the certificate has no leasehold:// identity; issue one with `leasehold certs issue`")]
     Missing,
-    #[error("the certificate has more than one leasehold:// identity; issue one certificate per node")]
+    #[error(
+        "the certificate has more than one leasehold:// identity; issue one certificate per node"
+    )]
     Ambiguous,
     #[error("{peer} belongs to cluster `{theirs}`, but this is cluster `{ours}`")]
-    WrongCluster { ours: String, theirs: String, peer: String },
+    WrongCluster {
+        ours: String,
+        theirs: String,
+        peer: String,
+    },
     #[error("connected to {found}, but expected {wanted}")]
     UnexpectedServer {
         /// The expected identity. `*` stands for any name.
@@ -123,7 +137,11 @@ impl Identity {
         let (cluster, name) = (cluster.into(), name.into());
         check_name("cluster name", &cluster)?;
         check_name(if role.is_node() { "node name" } else { "name" }, &name)?;
-        Ok(Self { cluster, role, name })
+        Ok(Self {
+            cluster,
+            role,
+            name,
+        })
     }
 
     #[must_use]
@@ -147,7 +165,11 @@ impl Identity {
     pub fn viewer(&self) -> Self {
         let mut name = format!("{}.{}", self.role, self.name);
         name.truncate(MAX_NAME_LENGTH);
-        Self { cluster: self.cluster.clone(), role: Role::Viewer, name }
+        Self {
+            cluster: self.cluster.clone(),
+            role: Role::Viewer,
+            name,
+        }
     }
 
     /// The node that this viewer belongs to, and is revoked with.
@@ -157,18 +179,27 @@ impl Identity {
             return None;
         }
         let (role, name) = self.name.split_once('.')?;
-        Self::new(self.cluster.as_str(), role.parse::<Role>().ok().filter(|role| role.is_node())?, name).ok()
+        Self::new(
+            self.cluster.as_str(),
+            role.parse::<Role>().ok().filter(|role| role.is_node())?,
+            name,
+        )
+        .ok()
     }
 }
 
 /// Checks that a name consists of 1 to 63 lowercase letters, digits, `-` or `.`. `what` labels the name in the error.
 pub fn check_name(what: &'static str, name: &str) -> Result<(), IdentityError> {
-    let is_allowed =
-        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.');
+    let is_allowed = |byte: u8| {
+        byte.is_ascii_lowercase() || byte.is_ascii_digit() || matches!(byte, b'-' | b'.')
+    };
     if (1..=MAX_NAME_LENGTH).contains(&name.len()) && name.bytes().all(is_allowed) {
         return Ok(());
     }
-    Err(IdentityError::BadName { what, given: name.to_owned() })
+    Err(IdentityError::BadName {
+        what,
+        given: name.to_owned(),
+    })
 }
 
 impl fmt::Display for Identity {
@@ -181,7 +212,9 @@ impl FromStr for Identity {
     type Err = IdentityError;
 
     fn from_str(text: &str) -> Result<Self, IdentityError> {
-        let malformed = || IdentityError::Malformed { given: text.to_owned() };
+        let malformed = || IdentityError::Malformed {
+            given: text.to_owned(),
+        };
         let mut parts = text.strip_prefix(SCHEME).ok_or_else(malformed)?.split('/');
         let (Some(cluster), Some(role), Some(name), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
@@ -193,7 +226,9 @@ impl FromStr for Identity {
 }
 
 /// Extracts the identity from a certificate's URI names, ignoring other schemes. There must be exactly one.
-pub fn identity_from_uris<'a>(uris: impl IntoIterator<Item = &'a str>) -> Result<Identity, IdentityError> {
+pub fn identity_from_uris<'a>(
+    uris: impl IntoIterator<Item = &'a str>,
+) -> Result<Identity, IdentityError> {
     let mut ours = uris.into_iter().filter(|uri| uri.starts_with(SCHEME));
     let first = ours.next().ok_or(IdentityError::Missing)?;
     if ours.next().is_some() {
@@ -251,7 +286,10 @@ pub struct PeerInfo {
 /// authorisation use [`require_role`], which distinguishes the two cases.
 #[must_use]
 pub fn caller<T>(request: &Request<T>) -> Option<&Identity> {
-    request.extensions().get::<PeerInfo>().and_then(|peer| peer.caller.identity())
+    request
+        .extensions()
+        .get::<PeerInfo>()
+        .and_then(|peer| peer.caller.identity())
 }
 
 /// Authorises a request by the caller's role. Always passes on plaintext loopback.
@@ -260,7 +298,9 @@ pub fn caller<T>(request: &Request<T>) -> Option<&Identity> {
 /// `Unauthenticated` if the request bypassed `tls::listen`, or `PermissionDenied` if the role is not allowed.
 pub fn require_role<T>(request: &Request<T>, allowed: &[Role]) -> Result<Caller, Status> {
     let Some(peer) = request.extensions().get::<PeerInfo>() else {
-        return Err(Status::unauthenticated("the connection is not authenticated"));
+        return Err(Status::unauthenticated(
+            "the connection is not authenticated",
+        ));
     };
     match peer.caller.identity() {
         Some(identity) if !allowed.contains(&identity.role()) => {
@@ -282,7 +322,12 @@ mod tests {
         let mut request = Request::new(());
         if let Some(caller) = caller {
             let address = "[::1]:9".parse().unwrap();
-            request.extensions_mut().insert(PeerInfo { address, caller, serial: None, chain: [].into() });
+            request.extensions_mut().insert(PeerInfo {
+                address,
+                caller,
+                serial: None,
+                chain: [].into(),
+            });
         }
         request
     }
@@ -297,7 +342,10 @@ mod tests {
             let identity = Identity::new("berlin", role, "node-1.a").unwrap();
             assert_eq!(identity.to_string().parse::<Identity>().unwrap(), identity);
         }
-        assert_eq!(Identity::new("c", Role::Frontend, "a").unwrap().to_string(), "leasehold://c/frontend/a");
+        assert_eq!(
+            Identity::new("c", Role::Frontend, "a").unwrap().to_string(),
+            "leasehold://c/frontend/a"
+        );
     }
 
     #[test]
@@ -305,11 +353,17 @@ mod tests {
         let long = "a".repeat(MAX_NAME_LENGTH + 1);
         for bad in ["", "A", "a b", "a_b", "ü", "a/b", "*", long.as_str()] {
             assert!(
-                matches!(Identity::new("c", Role::Store, bad), Err(IdentityError::BadName { .. })),
+                matches!(
+                    Identity::new("c", Role::Store, bad),
+                    Err(IdentityError::BadName { .. })
+                ),
                 "{bad}"
             );
             assert!(
-                matches!(Identity::new(bad, Role::Store, "n"), Err(IdentityError::BadName { .. })),
+                matches!(
+                    Identity::new(bad, Role::Store, "n"),
+                    Err(IdentityError::BadName { .. })
+                ),
                 "{bad}"
             );
         }
@@ -318,13 +372,29 @@ mod tests {
 
     #[test]
     fn malformed_identities_are_refused() {
-        for bad in
-            ["", "http://c/store/n", "leasehold://c/store", "leasehold://c/store/n/", "leasehold:/c/store/n"]
-        {
-            assert!(matches!(bad.parse::<Identity>(), Err(IdentityError::Malformed { .. })), "{bad}");
+        for bad in [
+            "",
+            "http://c/store/n",
+            "leasehold://c/store",
+            "leasehold://c/store/n/",
+            "leasehold:/c/store/n",
+        ] {
+            assert!(
+                matches!(
+                    bad.parse::<Identity>(),
+                    Err(IdentityError::Malformed { .. })
+                ),
+                "{bad}"
+            );
         }
-        assert!(matches!("leasehold://c/king/n".parse::<Identity>(), Err(IdentityError::UnknownRole { .. })));
-        assert_eq!(identity_from_uris(["https://x"]), Err(IdentityError::Missing));
+        assert!(matches!(
+            "leasehold://c/king/n".parse::<Identity>(),
+            Err(IdentityError::UnknownRole { .. })
+        ));
+        assert_eq!(
+            identity_from_uris(["https://x"]),
+            Err(IdentityError::Missing)
+        );
         assert_eq!(
             identity_from_uris(["leasehold://c/store/a", "leasehold://c/store/b"]),
             Err(IdentityError::Ambiguous)
@@ -338,16 +408,26 @@ mod tests {
         assert!(require_role(&admin, &[Role::Admin, Role::Viewer]).is_ok());
         let refused = require_role(&admin, &[Role::Store]).unwrap_err();
         assert_eq!(refused.code(), tonic::Code::PermissionDenied);
-        assert!(refused.message().contains("admin/eve") && refused.message().contains("store"), "{refused}");
+        assert!(
+            refused.message().contains("admin/eve") && refused.message().contains("store"),
+            "{refused}"
+        );
     }
 
     #[test]
     fn plaintext_passes_but_missing_peer_info_is_refused() {
         let plain = request(Some(Caller::InsecureLoopback));
         assert_eq!(caller(&plain), None);
-        assert!(require_role(&plain, &[Role::Store]).unwrap().require_self(Role::Store, "x").is_ok());
+        assert!(
+            require_role(&plain, &[Role::Store])
+                .unwrap()
+                .require_self(Role::Store, "x")
+                .is_ok()
+        );
         assert_eq!(
-            require_role(&request(None), &[Role::Store]).unwrap_err().code(),
+            require_role(&request(None), &[Role::Store])
+                .unwrap_err()
+                .code(),
             tonic::Code::Unauthenticated
         );
     }

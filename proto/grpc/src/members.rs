@@ -19,9 +19,16 @@ fn file_of(cert: &Path) -> PathBuf {
 #[must_use]
 pub fn load(cert: &Path) -> Vec<StoreMember> {
     let text = fs::read_to_string(file_of(cert)).unwrap_or_default();
-    let lines = text.lines().map(|line| line.split_once(' ').unwrap_or((line, "")));
+    let lines = text
+        .lines()
+        .map(|line| line.split_once(' ').unwrap_or((line, "")));
     let valid = lines.filter(|(address, _)| endpoint(address).is_ok());
-    valid.map(|(address, name)| StoreMember { name: name.to_owned(), address: address.to_owned() }).collect()
+    valid
+        .map(|(address, name)| StoreMember {
+            name: name.to_owned(),
+            address: address.to_owned(),
+        })
+        .collect()
 }
 
 /// Saves the list unless it is empty or unchanged. Blocks.
@@ -29,7 +36,10 @@ pub fn save(cert: &Path, members: &[StoreMember]) {
     if members.is_empty() || load(cert) == members {
         return;
     }
-    let lines: Vec<String> = members.iter().map(|node| format!("{} {}\n", node.address, node.name)).collect();
+    let lines: Vec<String> = members
+        .iter()
+        .map(|node| format!("{} {}\n", node.address, node.name))
+        .collect();
     if let Err(error) = files::replace(&file_of(cert), &lines.concat()) {
         tracing::debug!(%error, "cannot save the list of store nodes");
     }
@@ -38,7 +48,10 @@ pub fn save(cert: &Path, members: &[StoreMember]) {
 /// Like [`save`], for clients, which do not need the names.
 pub fn save_addresses(cert: &Path, mut addresses: Vec<String>) {
     addresses.sort();
-    let members = addresses.into_iter().map(|address| StoreMember { name: String::new(), address });
+    let members = addresses.into_iter().map(|address| StoreMember {
+        name: String::new(),
+        address,
+    });
     save(cert, &members.collect::<Vec<_>>());
 }
 
@@ -46,10 +59,12 @@ pub fn save_addresses(cert: &Path, mut addresses: Vec<String>) {
 #[must_use]
 pub fn addresses(configured: &[String], security: &Security) -> Vec<String> {
     let mut all = configured.to_vec();
-    let Some(files) = security.files() else { return all };
+    let Some(files) = security.files() else {
+        return all;
+    };
     // A profile learns only when it is used, so also consult the nodes that `init` or `join` put beside it.
-    let local =
-        ["store", "frontend"].map(|role| load(&files.cert.with_file_name(format!("../{role}/cert.pem"))));
+    let local = ["store", "frontend"]
+        .map(|role| load(&files.cert.with_file_name(format!("../{role}/cert.pem"))));
     for member in [load(&files.cert), local.concat()].concat() {
         if !all.contains(&member.address) {
             all.push(member.address);

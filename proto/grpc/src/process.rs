@@ -15,8 +15,15 @@ pub fn process_info(security: &Security) -> ProcessInfo {
         version: VERSION.to_owned(),
         unix_ms: unix_ms(),
         accepts_signer: true,
-        authority: material.as_ref().and_then(|material| material.ca()).unwrap_or_default().to_owned(),
-        trusted: material.as_ref().map(|material| material.trusted().to_vec()).unwrap_or_default(),
+        authority: material
+            .as_ref()
+            .and_then(|material| material.ca())
+            .unwrap_or_default()
+            .to_owned(),
+        trusted: material
+            .as_ref()
+            .map(|material| material.trusted().to_vec())
+            .unwrap_or_default(),
         ..ProcessInfo::default()
     };
     info.add_problems(security.warnings());
@@ -36,16 +43,23 @@ impl CertificateHealth {
     #[must_use]
     pub fn of(security: &Security) -> Option<Self> {
         let material = security.material()?;
-        let is_overdue =
-            security.warnings().iter().any(|warning| warning.code() == WarningCode::RenewalFailing);
+        let is_overdue = security
+            .warnings()
+            .iter()
+            .any(|warning| warning.code() == WarningCode::RenewalFailing);
         let renews = material.renew_at_unix_secs().is_some() && !is_overdue;
-        Some(Self { until_unix_secs: material.not_after_unix_secs(), renews })
+        Some(Self {
+            until_unix_secs: material.not_after_unix_secs(),
+            renews,
+        })
     }
 }
 
 /// Wall-clock time in milliseconds since the Unix epoch.
 #[must_use]
 pub fn unix_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rcgen::{
-    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair, KeyUsagePurpose,
-    SanType, SubjectPublicKeyInfo, date_time_ymd,
+    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair,
+    KeyUsagePurpose, SanType, SubjectPublicKeyInfo, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -29,8 +29,9 @@ pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> Cert
     name.push(DnType::CommonName, common_name);
     let mut params = CertificateParams::default();
     params.distinguished_name = name;
-    [params.not_before, params.not_after] = validity
-        .map(|secs| date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(secs).unwrap_or(0)));
+    [params.not_before, params.not_after] = validity.map(|secs| {
+        date_time_ymd(1970, 1, 1) + Duration::from_secs(u64::try_from(secs).unwrap_or(0))
+    });
     params
 }
 
@@ -38,14 +39,28 @@ pub fn base_params(cluster: &str, common_name: &str, validity: [i64; 2]) -> Cert
 #[must_use]
 pub fn hosts_of(address: &str) -> Vec<String> {
     const LOOPBACK: [&str; 3] = ["localhost", "::1", "127.0.0.1"];
-    let Some((host, _)) = address.rsplit_once(':') else { return Vec::new() };
-    let host = host.trim_matches(['[', ']', '.']).split('%').next().unwrap_or_default();
-    if LOOPBACK.contains(&host) { LOOPBACK.map(str::to_owned).into() } else { vec![host.to_owned()] }
+    let Some((host, _)) = address.rsplit_once(':') else {
+        return Vec::new();
+    };
+    let host = host
+        .trim_matches(['[', ']', '.'])
+        .split('%')
+        .next()
+        .unwrap_or_default();
+    if LOOPBACK.contains(&host) {
+        LOOPBACK.map(str::to_owned).into()
+    } else {
+        vec![host.to_owned()]
+    }
 }
 
 /// Adds the first few of `names` that are valid host names.
 pub fn add_host_names(hosts: &mut Vec<String>, names: &[String]) {
-    for name in names.iter().take(8).map(|name| name.trim_end_matches('.').to_lowercase()) {
+    for name in names
+        .iter()
+        .take(8)
+        .map(|name| name.trim_end_matches('.').to_lowercase())
+    {
         if rustls::pki_types::DnsName::try_from(name.as_str()).is_ok() && !hosts.contains(&name) {
             hosts.push(name);
         }
@@ -60,21 +75,32 @@ pub fn holder_params(
     validity: [i64; 2],
     origin: Option<&Origin>,
 ) -> Result<CertificateParams, rcgen::Error> {
-    let mut params =
-        base_params(identity.cluster(), &format!("{} {}", identity.role(), identity.name()), validity);
+    let mut params = base_params(
+        identity.cluster(),
+        &format!("{} {}", identity.role(), identity.name()),
+        validity,
+    );
     params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into()?)];
     if identity.role() == Role::Store {
-        params.subject_alt_names.push(SanType::DnsName(STORE_HOST_NAME.try_into()?));
-        params.subject_alt_names.extend(CertificateParams::new(hosts)?.subject_alt_names);
+        params
+            .subject_alt_names
+            .push(SanType::DnsName(STORE_HOST_NAME.try_into()?));
+        params
+            .subject_alt_names
+            .extend(CertificateParams::new(hosts)?.subject_alt_names);
     }
     if let Some(origin) = origin {
-        params.subject_alt_names.push(SanType::URI(origin.to_uri().try_into()?));
+        params
+            .subject_alt_names
+            .push(SanType::URI(origin.to_uri().try_into()?));
     }
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     if identity.role().is_node() {
-        params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        params
+            .extended_key_usages
+            .push(ExtendedKeyUsagePurpose::ServerAuth);
     }
     // rcgen would derive the serial number from the key, which does not change on renewal.
     let mut serial = [0x40; 17];
@@ -85,7 +111,10 @@ pub fn holder_params(
 
 /// A PKCS #10 request, which proves possession of the key.
 pub fn signing_request(key: &KeyPair) -> Result<Vec<u8>, rcgen::Error> {
-    Ok(CertificateParams::default().serialize_request(key)?.der().to_vec())
+    Ok(CertificateParams::default()
+        .serialize_request(key)?
+        .der()
+        .to_vec())
 }
 
 /// Verifies a PKCS #10 request and returns its SubjectPublicKeyInfo. Everything else in it is ignored.
@@ -94,7 +123,9 @@ pub fn requested_key(csr: &[u8]) -> Option<Vec<u8>> {
     let (_, request) = X509CertificationRequest::from_der(csr).ok()?;
     request.verify_signature().ok()?;
     let key = request.certification_request_info.subject_pki.raw;
-    SubjectPublicKeyInfo::from_der(key).is_ok().then(|| key.to_vec())
+    SubjectPublicKeyInfo::from_der(key)
+        .is_ok()
+        .then(|| key.to_vec())
 }
 
 /// Text that is not a usable signer.
@@ -114,7 +145,10 @@ pub enum LoadSignerError {
     #[error("cannot use {}: {error}", .path.display())]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("cannot use {}: {error}; replace it with `leasehold certs signer`", .path.display())]
-    Invalid { path: PathBuf, error: ParseSignerError },
+    Invalid {
+        path: PathBuf,
+        error: ParseSignerError,
+    },
 }
 
 /// Why a certificate was not signed.
@@ -143,22 +177,31 @@ impl Signer {
         match fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Ok(file) if file.permissions().mode() & 0o007 != 0 => {
-                return Err(LoadSignerError::Exposed { path: path.to_owned() });
+                return Err(LoadSignerError::Exposed {
+                    path: path.to_owned(),
+                });
             }
             _ => {}
         }
-        let text = fs::read_to_string(path)
-            .map_err(|error| LoadSignerError::Unreadable { path: path.to_owned(), error })?;
+        let text = fs::read_to_string(path).map_err(|error| LoadSignerError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })?;
         Self::parse(&text, cas)
             .map(Some)
-            .map_err(|error| LoadSignerError::Invalid { path: path.to_owned(), error })
+            .map_err(|error| LoadSignerError::Invalid {
+                path: path.to_owned(),
+                error,
+            })
     }
 
     /// Checks that the key matches the certificate, and that one of `cas` issued it.
     pub fn parse(text: &str, cas: &[CertificateDer<'_>]) -> Result<Self, ParseSignerError> {
         const INVALID: ParseSignerError = ParseSignerError::Malformed;
         let certificate = text.split_inclusive("-----END CERTIFICATE-----").next();
-        let certificate = certificate.filter(|first| !first.contains("PRIVATE KEY")).ok_or(INVALID)?;
+        let certificate = certificate
+            .filter(|first| !first.contains("PRIVATE KEY"))
+            .ok_or(INVALID)?;
         let der = CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(|_| INVALID)?;
         let (_, own) = X509Certificate::from_der(&der).map_err(|_| INVALID)?;
         let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| INVALID)?;
@@ -166,7 +209,9 @@ impl Signer {
         if !own.is_ca() || *own.public_key().subject_public_key.data != *key.public_key_raw() {
             return Err(INVALID);
         }
-        let mut cas = cas.iter().filter_map(|ca| X509Certificate::from_der(ca).ok());
+        let mut cas = cas
+            .iter()
+            .filter_map(|ca| X509Certificate::from_der(ca).ok());
         if !cas.any(|(_, ca)| own.verify_signature(Some(ca.public_key())).is_ok()) {
             return Err(ParseSignerError::Untrusted);
         }
@@ -174,7 +219,10 @@ impl Signer {
             text: text.to_owned(),
             ca: own.issuer().to_string(),
             certificate: certificate.to_owned(),
-            validity: [own.validity().not_before.timestamp(), own.validity().not_after.timestamp()],
+            validity: [
+                own.validity().not_before.timestamp(),
+                own.validity().not_after.timestamp(),
+            ],
             issuer: Issuer::from_ca_cert_der(&der, key).map_err(|_| INVALID)?,
         })
     }
@@ -194,7 +242,10 @@ impl Signer {
             return Err(SignError::OutsideValidity);
         }
         let sign = || {
-            let validity = [now_unix_secs - BACKDATE_SECS, until.min(now_unix_secs + lifetime_secs)];
+            let validity = [
+                now_unix_secs - BACKDATE_SECS,
+                until.min(now_unix_secs + lifetime_secs),
+            ];
             holder_params(identity, hosts, validity, Some(origin))?
                 .signed_by(&SubjectPublicKeyInfo::from_der(key)?, &self.issuer)
         };

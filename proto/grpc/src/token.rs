@@ -18,7 +18,9 @@ const ID_LEN: usize = 5;
 /// Text that is not a token of the expected kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
-    #[error("the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed")]
+    #[error(
+        "the token is incomplete or mistyped; copy the whole line that `leasehold token create` printed"
+    )]
     Mistyped,
     #[error("this is a join token; create an API token with `leasehold token create --api`")]
     UnexpectedJoinToken,
@@ -60,8 +62,13 @@ pub fn api_token_hash(text: &str) -> Result<[u8; 32], TokenError> {
     if text.starts_with(PREFIX) {
         return Err(TokenError::UnexpectedJoinToken);
     }
-    let secret = text.strip_prefix(API_PREFIX).and_then(|rest| BASE64URL_NOPAD.decode(rest.as_bytes()).ok());
-    secret.filter(|secret| secret.len() == 32).map(|secret| sha256(&secret)).ok_or(TokenError::Mistyped)
+    let secret = text
+        .strip_prefix(API_PREFIX)
+        .and_then(|rest| BASE64URL_NOPAD.decode(rest.as_bytes()).ok());
+    secret
+        .filter(|secret| secret.len() == 32)
+        .map(|secret| sha256(&secret))
+        .ok_or(TokenError::Mistyped)
 }
 
 impl Token {
@@ -101,11 +108,20 @@ impl FromStr for Token {
 
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = format!("{},{}", self.name.as_deref().unwrap_or_default(), self.store.join(","));
+        let names = format!(
+            "{},{}",
+            self.name.as_deref().unwrap_or_default(),
+            self.store.join(",")
+        );
         let mut bytes = [&self.ca_hash[..], &self.secret[..], names.as_bytes()].concat();
         let checksum = sha256(&bytes);
         bytes.extend(&checksum[..CHECKSUM_LEN]);
-        write!(f, "{PREFIX}{}-{}", self.role, BASE64URL_NOPAD.encode(&bytes))
+        write!(
+            f,
+            "{PREFIX}{}-{}",
+            self.role,
+            BASE64URL_NOPAD.encode(&bytes)
+        )
     }
 }
 
@@ -123,7 +139,13 @@ mod tests {
     fn only_a_complete_token_parses() {
         for name in [None, Some("fe-b".to_owned())] {
             let store = vec!["[2001:db8::1]:7547".to_owned(), "dhcp2:7547".to_owned()];
-            let token = Token { role: Role::Frontend, name, store, ca_hash: [1; 32], secret: [2; 16] };
+            let token = Token {
+                role: Role::Frontend,
+                name,
+                store,
+                ca_hash: [1; 32],
+                secret: [2; 16],
+            };
             let text = token.to_string();
             assert_eq!(format!("{text}\r\n").parse(), Ok(token));
             assert!((0..text.len()).all(|end| text[..end].parse::<Token>().is_err()));

@@ -10,8 +10,11 @@ const METADATA_KEY: &str = "leasehold-reason";
 
 // Releases up to 0.2.0 neither send nor read the code, and rely on these phrases. The store's messages must keep them, or
 // a released client could repeat a change.
-const ELECTION_PREFIXES: [&str; 3] =
-    ["no store node leads", "the store's leader changes", "the store nodes did not agree in time"];
+const ELECTION_PREFIXES: [&str; 3] = [
+    "no store node leads",
+    "the store's leader changes",
+    "the store nodes did not agree in time",
+];
 const OUTCOME_UNKNOWN_PHRASES: [&str; 2] = ["look before asking again", "this store node stops"];
 
 /// The reasons that affect retries.
@@ -34,8 +37,14 @@ impl Unavailable {
     /// An `UNAVAILABLE` status with this reason.
     pub fn status(self, message: impl Into<String>) -> Status {
         let mut status = Status::unavailable(message);
-        debug_assert_eq!(Self::of(&status), Some(self), "released clients would misread {status}");
-        status.metadata_mut().insert(METADATA_KEY, AsciiMetadataValue::from_static(self.code()));
+        debug_assert_eq!(
+            Self::of(&status),
+            Some(self),
+            "released clients would misread {status}"
+        );
+        status
+            .metadata_mut()
+            .insert(METADATA_KEY, AsciiMetadataValue::from_static(self.code()));
         status
     }
 
@@ -46,10 +55,16 @@ impl Unavailable {
         match status.metadata().get(METADATA_KEY) {
             Some(code) if code == Self::Election.code() => Some(Self::Election),
             Some(_) => Some(Self::OutcomeUnknown),
-            None if OUTCOME_UNKNOWN_PHRASES.iter().any(|phrase| text.contains(phrase)) => {
+            None if OUTCOME_UNKNOWN_PHRASES
+                .iter()
+                .any(|phrase| text.contains(phrase)) =>
+            {
                 Some(Self::OutcomeUnknown)
             }
-            None => ELECTION_PREFIXES.iter().any(|prefix| text.starts_with(prefix)).then_some(Self::Election),
+            None => ELECTION_PREFIXES
+                .iter()
+                .any(|prefix| text.starts_with(prefix))
+                .then_some(Self::Election),
         }
     }
 }
@@ -61,9 +76,10 @@ mod tests {
     #[test]
     fn the_code_takes_precedence_over_the_text() {
         let (election, unknown) = (ELECTION_PREFIXES[0], OUTCOME_UNKNOWN_PHRASES[0]);
-        for (reason, text, other) in
-            [(Unavailable::Election, election, unknown), (Unavailable::OutcomeUnknown, unknown, election)]
-        {
+        for (reason, text, other) in [
+            (Unavailable::Election, election, unknown),
+            (Unavailable::OutcomeUnknown, unknown, election),
+        ] {
             let sent = reason.status(text);
             let reworded = Status::with_metadata(sent.code(), other, sent.metadata().clone());
             assert_eq!(Unavailable::of(&reworded), Some(reason));

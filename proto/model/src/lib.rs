@@ -3,7 +3,11 @@
 //! Start with [`network`], the validated configuration. It consists of [`pool`]s, [`host`]s, [`options`] and class
 //! [`expression`]s. [`session`] is the protocol that carries it and the leases between a frontend and the store.
 
-#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    clippy::disallowed_types
+)]
 
 pub mod expression;
 pub mod host;

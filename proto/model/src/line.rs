@@ -45,7 +45,10 @@ impl Line {
     /// The line of a lease that was imported from Kea, and that its client has not renewed yet.
     #[must_use]
     pub fn of_pseudo_duid(duid: &[u8]) -> Option<Self> {
-        Some(Self { value: duid.strip_prefix(&PSEUDO_DUID_TYPE)?.into(), scope: SmallVec::new() })
+        Some(Self {
+            value: duid.strip_prefix(&PSEUDO_DUID_TYPE)?.into(),
+            scope: SmallVec::new(),
+        })
     }
 }
 
@@ -81,34 +84,43 @@ impl IdentifyBy {
         if let Some(named) = Self::named(text) {
             return Ok(named);
         }
-        let (expression, uses) = ValueExpression::parse(text, &[]).map_err(IdentifyByError::Syntax)?;
+        let (expression, uses) =
+            ValueExpression::parse(text, &[]).map_err(IdentifyByError::Syntax)?;
         let inputs = expression.inputs();
         if uses.size > SIZE_MAX {
             return Err(IdentifyByError::TooLarge);
         }
-        if inputs.contains(&Input::Unrecorded) || inputs.contains(&Input::RelayOption(RELAY_MESSAGE)) {
+        if inputs.contains(&Input::Unrecorded)
+            || inputs.contains(&Input::RelayOption(RELAY_MESSAGE))
+        {
             return Err(IdentifyByError::Unrecorded);
         }
         if inputs.is_empty() {
             return Err(IdentifyByError::Constant);
         }
-        Ok(Self { source: Source::Expression(expression), inputs })
+        Ok(Self {
+            source: Source::Expression(expression),
+            inputs,
+        })
     }
 
     /// The setting for `interface_id`, `remote_id` or `subscriber_id`.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         let (_, code, _) = IDENTIFIERS.into_iter().find(|(known, ..)| *known == name)?;
-        Some(Self { source: Source::Option(code), inputs: [Input::RelayOption(code)].into() })
+        Some(Self {
+            source: Source::Option(code),
+            inputs: [Input::RelayOption(code)].into(),
+        })
     }
 
     /// Whether the host stands for a line: the key names no machine, and contains everything that the setting reads.
     #[must_use]
     pub fn covers(&self, key: &HostKey) -> bool {
         let is_in_key = |input: &Input| {
-            IDENTIFIERS
-                .iter()
-                .any(|(_, code, field)| *input == Input::RelayOption(*code) && field.is_in(key.shape()))
+            IDENTIFIERS.iter().any(|(_, code, field)| {
+                *input == Input::RelayOption(*code) && field.is_in(key.shape())
+            })
         };
         key.is_port() && self.inputs.iter().all(is_in_key)
     }
@@ -127,7 +139,11 @@ impl IdentifyBy {
     pub fn line(&self, relay: RelayData<'_>, duid: &[u8]) -> Option<Line> {
         let levels = levels_of(relay.relay_chain);
         let value: SmallVec<_> = match &self.source {
-            Source::Option(code) => levels.iter().rev().find_map(|level| identifier(level, *code))?.into(),
+            Source::Option(code) => levels
+                .iter()
+                .rev()
+                .find_map(|level| identifier(level, *code))?
+                .into(),
             Source::Expression(expression) => self.evaluate(expression, &levels, duid)?.into(),
         };
         if value.is_empty() {
@@ -136,12 +152,21 @@ impl IdentifyBy {
         let mut scope = SmallVec::new();
         // An Interface-Id means something only to the relay that added it (RFC 9915 §21.18).
         if self.inputs.iter().eq(&[Input::RelayOption(INTERFACE_ID)]) {
-            scope.extend_from_slice(&relay.relay_source.map_or([0; 16], |(address, _)| address.octets()));
-            let last = levels.iter().rposition(|level| identifier(level, INTERFACE_ID).is_some())?;
+            scope.extend_from_slice(
+                &relay
+                    .relay_source
+                    .map_or([0; 16], |(address, _)| address.octets()),
+            );
+            let last = levels
+                .iter()
+                .rposition(|level| identifier(level, INTERFACE_ID).is_some())?;
             for (at, level) in levels[..=last].iter().enumerate() {
                 scope.extend_from_slice(&level.link_address);
-                let codes: &[u16] =
-                    if at < last { &[RELAY_ID, REMOTE_ID, INTERFACE_ID] } else { &[RELAY_ID, REMOTE_ID] };
+                let codes: &[u16] = if at < last {
+                    &[RELAY_ID, REMOTE_ID, INTERFACE_ID]
+                } else {
+                    &[RELAY_ID, REMOTE_ID]
+                };
                 for code in codes {
                     let id = identifier(level, *code).unwrap_or_default();
                     scope.extend_from_slice(&id.len().to_le_bytes()[..2]);
@@ -163,15 +188,26 @@ impl IdentifyBy {
         for input in &self.inputs {
             if let Input::RelayOption(code) = input {
                 reads_options = true;
-                has_option |= relays.iter().any(|level| identifier(level, *code).is_some());
+                has_option |= relays
+                    .iter()
+                    .any(|level| identifier(level, *code).is_some());
             }
         }
-        if reads_options && !has_option || relays.is_empty() && !self.inputs.contains(&Input::Duid) {
+        if reads_options && !has_option || relays.is_empty() && !self.inputs.contains(&Input::Duid)
+        {
             return None;
         }
-        let options =
-            [&CLIENT_ID.to_be_bytes(), &u16::try_from(duid.len()).ok()?.to_be_bytes(), duid].concat();
-        let facts = Facts { options: &options, relays, ..Facts::default() };
+        let options = [
+            &CLIENT_ID.to_be_bytes(),
+            &u16::try_from(duid.len()).ok()?.to_be_bytes(),
+            duid,
+        ]
+        .concat();
+        let facts = Facts {
+            options: &options,
+            relays,
+            ..Facts::default()
+        };
         let mut evaluator = Evaluator::new(&facts);
         if !evaluator.has_all_parts(expression) {
             return None;
@@ -187,7 +223,11 @@ pub(crate) fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
         && let Some((link_address, rest)) = rest.split_first_chunk()
         && let Some((peer_address, options)) = rest.split_first_chunk()
     {
-        let level = RelayFacts { link_address: *link_address, peer_address: *peer_address, options };
+        let level = RelayFacts {
+            link_address: *link_address,
+            peer_address: *peer_address,
+            options,
+        };
         chain = level.option(RELAY_MESSAGE).unwrap_or_default();
         levels.push(level);
     }
@@ -196,7 +236,11 @@ pub(crate) fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
 
 /// A relay option, unless it is empty.
 fn identifier<'a>(level: &RelayFacts<'a>, code: u16) -> Option<&'a [u8]> {
-    let len_min = if code == REMOTE_ID { ENTERPRISE_LEN + 1 } else { 1 };
+    let len_min = if code == REMOTE_ID {
+        ENTERPRISE_LEN + 1
+    } else {
+        1
+    };
     level.option(code).filter(|value| value.len() >= len_min)
 }
 
@@ -210,9 +254,16 @@ mod tests {
     /// Each level is the byte that fills its link-address, and its options.
     fn chain(levels: &[Level<'_>]) -> Vec<u8> {
         let option = |code: u16, data: &[u8]| {
-            [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap().to_be_bytes(), data].concat()
+            [
+                &code.to_be_bytes(),
+                &u16::try_from(data.len()).unwrap().to_be_bytes(),
+                data,
+            ]
+            .concat()
         };
-        let Some(((link, options), inner)) = levels.split_first() else { return Vec::new() };
+        let Some(((link, options), inner)) = levels.split_first() else {
+            return Vec::new();
+        };
         let mut bytes = [&[12, 0][..], &[*link; 16], &[7; 16]].concat();
         bytes.extend(options.iter().flat_map(|(code, data)| option(*code, data)));
         if !inner.is_empty() {
@@ -223,7 +274,11 @@ mod tests {
 
     fn line(setting: &str, levels: &[Level<'_>]) -> Option<Line> {
         let relay_source = Some((Ipv6Addr::LOCALHOST, 547));
-        let relay = RelayData { relay_chain: &chain(levels), relay_source, ..RelayData::NONE };
+        let relay = RelayData {
+            relay_chain: &chain(levels),
+            relay_source,
+            ..RelayData::NONE
+        };
         IdentifyBy::parse(setting).unwrap().line(relay, b"duid")
     }
 
@@ -236,9 +291,19 @@ mod tests {
                 line(setting, &[(2, port.1)]),
                 line(setting, &[(1, &[(18, b"vlan1")]), port]),
                 line(setting, &[(1, &[(18, b"vlan2")]), port]),
-                line(setting, &[(1, &[(18, b"vlan2")]), (0, &[(18, b"p1"), (37, b"0000olt")])]),
+                line(
+                    setting,
+                    &[
+                        (1, &[(18, b"vlan2")]),
+                        (0, &[(18, b"p1"), (37, b"0000olt")]),
+                    ],
+                ),
             ];
-            assert!(lines.iter().all(|line| line.as_ref().is_some_and(|line| *line.value == *b"p1")));
+            assert!(
+                lines
+                    .iter()
+                    .all(|line| line.as_ref().is_some_and(|line| *line.value == *b"p1"))
+            );
             assert_eq!(BTreeSet::from(lines).len(), 5);
         }
     }
@@ -246,17 +311,26 @@ mod tests {
     #[test]
     fn other_identifiers_are_unique_on_the_link() {
         let options = &[(18, &b"p1"[..]), (37, b"0000olt"), (38, b"alice")];
-        for setting in
-            ["remote_id", "subscriber_id", "concat(relay6[0].option[37].hex, relay6[0].option[18].hex)"]
-        {
+        for setting in [
+            "remote_id",
+            "subscriber_id",
+            "concat(relay6[0].option[37].hex, relay6[0].option[18].hex)",
+        ] {
             assert!(line(setting, &[(1, options)]).is_some());
-            assert_eq!(line(setting, &[(1, options)]), line(setting, &[(2, options)]));
+            assert_eq!(
+                line(setting, &[(1, options)]),
+                line(setting, &[(2, options)])
+            );
         }
     }
 
     #[test]
     fn a_message_without_the_identifier_has_no_line() {
-        for setting in ["interface_id", "remote_id", "concat('port ', relay6[0].option[18].hex)"] {
+        for setting in [
+            "interface_id",
+            "remote_id",
+            "concat('port ', relay6[0].option[18].hex)",
+        ] {
             assert_eq!(line(setting, &[]), None);
             assert_eq!(line(setting, &[(1, &[(18, b""), (37, b"0000")])]), None);
         }
@@ -267,17 +341,25 @@ mod tests {
     fn an_expression_needs_all_the_options_that_it_uses() {
         let (node, port) = ((37, &b"0000olt"[..]), (18, &b"p1"[..]));
         let both = "relay6[0].option[37].hex + '/' + relay6[0].option[18].hex";
-        assert_eq!(*line(both, &[(1, &[node, port])]).unwrap().value, *b"0000olt/p1");
+        assert_eq!(
+            *line(both, &[(1, &[node, port])]).unwrap().value,
+            *b"0000olt/p1"
+        );
         assert_eq!(line(both, &[(1, &[node])]), None);
         assert_eq!(line(both, &[(1, &[port]), (2, &[node])]), None);
-        let either =
-            "ifelse(relay6[0].option[37].exists, relay6[0].option[37].hex, relay6[0].option[18].hex)";
+        let either = "ifelse(relay6[0].option[37].exists, relay6[0].option[37].hex, relay6[0].option[18].hex)";
         assert_eq!(*line(either, &[(1, &[port])]).unwrap().value, *b"p1");
     }
 
     #[test]
     fn expressions_read_only_what_leases_record() {
-        for setting in ["interface-id", "'all'", "option[16].hex", "pkt.src", "ifelse(known, duid, '')"] {
+        for setting in [
+            "interface-id",
+            "'all'",
+            "option[16].hex",
+            "pkt.src",
+            "ifelse(known, duid, '')",
+        ] {
             assert!(IdentifyBy::parse(setting).is_err(), "{setting}");
         }
     }

@@ -50,14 +50,25 @@ impl AnswerKeys {
         };
         let Some(Line { value, scope }) = line else {
             let is_forged = link.identify_by.is_some() && duid.starts_with(&PSEUDO_DUID_TYPE);
-            return (!is_forged).then(|| Self { key: key_of(duid, &[]), alias: None });
+            return (!is_forged).then(|| Self {
+                key: key_of(duid, &[]),
+                alias: None,
+            });
         };
-        let mut pseudo_duid = [&PSEUDO_DUID_TYPE, &value[..value.len().min(VALUE_LEN_MAX)]].concat();
+        let mut pseudo_duid =
+            [&PSEUDO_DUID_TYPE, &value[..value.len().min(VALUE_LEN_MAX)]].concat();
         if !scope.is_empty() || value.len() > VALUE_LEN_MAX {
-            pseudo_duid.extend(SipHasher13::new().hash(&[&scope[..], value].concat()).as_bytes());
+            pseudo_duid.extend(
+                SipHasher13::new()
+                    .hash(&[&scope[..], value].concat())
+                    .as_bytes(),
+            );
         }
         let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
-        Some(Self { key: key_of(&pseudo_duid, &[]), alias: has_alias.then(|| key_of(duid, value)) })
+        Some(Self {
+            key: key_of(&pseudo_duid, &[]),
+            alias: has_alias.then(|| key_of(duid, value)),
+        })
     }
 
     /// The keys of the client with this relay data, which is that of a lease or a query.
@@ -102,9 +113,21 @@ pub fn port_of_query(query: &v1::HostQuery) -> Vec<u8> {
 pub fn evaluate(query: &v1::HostQuery, expression: &ValueExpression) -> Vec<u8> {
     let relays = levels_of(query.relay.as_ref().map_or(&[], |relay| &relay.relay_chain));
     let duid_len = u16::try_from(query.duid.len()).unwrap_or(0).to_be_bytes();
-    let options = [&CLIENT_ID.to_be_bytes(), &duid_len, &query.duid[..], &query.options].concat();
+    let options = [
+        &CLIENT_ID.to_be_bytes(),
+        &duid_len,
+        &query.duid[..],
+        &query.options,
+    ]
+    .concat();
     let mac = query.mac.as_slice().try_into().ok();
-    let facts = Facts { options: &options, relays: &relays, link: &query.link, mac, ..Facts::default() };
+    let facts = Facts {
+        options: &options,
+        relays: &relays,
+        link: &query.link,
+        mac,
+        ..Facts::default()
+    };
     let mut evaluator = Evaluator::new(&facts);
     if !evaluator.has_all_parts(expression) {
         return Vec::new();

@@ -34,10 +34,20 @@ pub enum GeometryError {
 
 impl Geometry {
     /// Creates a geometry from the first and last address or prefix. For addresses, `length_bits` is 128.
-    pub fn new(first: u128, last: u128, length_bits: u32, range_bits: u32) -> Result<Self, GeometryError> {
-        let length =
-            u8::try_from(length_bits).ok().filter(|l| (1..=128).contains(l)).ok_or(GeometryError::Length)?;
-        let range = u8::try_from(range_bits).ok().filter(|b| *b <= 32).ok_or(GeometryError::RangeBits)?;
+    pub fn new(
+        first: u128,
+        last: u128,
+        length_bits: u32,
+        range_bits: u32,
+    ) -> Result<Self, GeometryError> {
+        let length = u8::try_from(length_bits)
+            .ok()
+            .filter(|l| (1..=128).contains(l))
+            .ok_or(GeometryError::Length)?;
+        let range = u8::try_from(range_bits)
+            .ok()
+            .filter(|b| *b <= 32)
+            .ok_or(GeometryError::RangeBits)?;
         let unit_bits = 128 - u32::from(length);
         let host_mask = (1u128 << unit_bits) - 1;
         if first & host_mask != 0 || last & host_mask != 0 {
@@ -45,7 +55,12 @@ impl Geometry {
         }
         let span = last.checked_sub(first).ok_or(GeometryError::Reversed)?;
         let last_slot = u64::try_from(span >> unit_bits).map_err(|_| GeometryError::TooLarge)?;
-        Ok(Self { first, last_slot, length_bits: length, range_bits: range })
+        Ok(Self {
+            first,
+            last_slot,
+            length_bits: length,
+            range_bits: range,
+        })
     }
 
     /// The default range size, as log2.
@@ -67,7 +82,8 @@ impl Geometry {
     /// Whether the geometries differ at most in their end, so that shared slots map to the same addresses.
     #[must_use]
     pub fn eq_ignoring_end(&self, other: &Self) -> bool {
-        (self.first, self.length_bits, self.range_bits) == (other.first, other.length_bits, other.range_bits)
+        (self.first, self.length_bits, self.range_bits)
+            == (other.first, other.length_bits, other.range_bits)
     }
 
     /// The number of slots minus one.
@@ -117,9 +133,14 @@ impl Geometry {
     /// Panics if the slot is out of bounds.
     #[must_use]
     pub fn prefix_at(&self, slot: u64) -> Prefix {
-        assert!(slot <= self.last_slot, "index {slot} exceeds the pool's last index, {}", self.last_slot);
+        assert!(
+            slot <= self.last_slot,
+            "index {slot} exceeds the pool's last index, {}",
+            self.last_slot
+        );
         let bits = self.first + (u128::from(slot) << (128 - u32::from(self.length_bits)));
-        Prefix::containing(bits, u32::from(self.length_bits)).expect("length was validated in Geometry::new")
+        Prefix::containing(bits, u32::from(self.length_bits))
+            .expect("length was validated in Geometry::new")
     }
 
     /// The index of the range that contains `slot`.
@@ -155,9 +176,14 @@ impl Geometry {
     #[must_use]
     pub fn slots_between(&self, first: u128, last: u128) -> Option<(u64, u64)> {
         let (first, last) = (first.max(self.first), last.min(self.last_bits()));
-        let slot =
-            |bits: u128| u64::try_from((bits - self.first) >> (128 - u32::from(self.length_bits))).ok();
-        if first <= last { slot(first).zip(slot(last)) } else { None }
+        let slot = |bits: u128| {
+            u64::try_from((bits - self.first) >> (128 - u32::from(self.length_bits))).ok()
+        };
+        if first <= last {
+            slot(first).zip(slot(last))
+        } else {
+            None
+        }
     }
 
     /// Whether two pools share an address.
@@ -246,7 +272,9 @@ impl Pool {
     #[must_use]
     pub fn longest_promise(&self, autonomy: Duration, mclt: Duration) -> Duration {
         let t1 = t1_t2(self.preferred_bounds.1, self.timers).0.as_duration();
-        [t1, self.valid_bounds.1.as_duration(), mclt].into_iter().fold(autonomy, Duration::saturating_add)
+        [t1, self.valid_bounds.1.as_duration(), mclt]
+            .into_iter()
+            .fold(autonomy, Duration::saturating_add)
     }
 
     /// Whether it is a pool of at least [`LARGE_SLOTS`] addresses.
@@ -258,8 +286,13 @@ impl Pool {
     /// The ranges that overlap with an address or prefix of any length.
     #[must_use]
     pub fn ranges_at(&self, prefix: Prefix) -> Option<std::ops::RangeInclusive<RangeId>> {
-        let (first, last) = self.geometry.slots_between(prefix.bits(), prefix.last_bits())?;
-        let range = |slot| RangeId { pool: self.id, index: self.geometry.range_index_of(slot) };
+        let (first, last) = self
+            .geometry
+            .slots_between(prefix.bits(), prefix.last_bits())?;
+        let range = |slot| RangeId {
+            pool: self.id,
+            index: self.geometry.range_index_of(slot),
+        };
         Some(range(first)..=range(last))
     }
 
@@ -267,18 +300,28 @@ impl Pool {
     #[must_use]
     pub fn desired(&self, hint: LifetimeHint) -> (Lifetime, Lifetime) {
         let clamp = |value: Option<Lifetime>, default: Lifetime, bounds: (Lifetime, Lifetime)| {
-            let min = if hint.is_limit { Lifetime::ZERO } else { bounds.0 };
+            let min = if hint.is_limit {
+                Lifetime::ZERO
+            } else {
+                bounds.0
+            };
             value.map_or(default, |value| value.clamp(min, bounds.1))
         };
         let valid = clamp(hint.valid, self.valid, self.valid_bounds);
-        (clamp(hint.preferred, self.preferred, self.preferred_bounds).min(valid), valid)
+        (
+            clamp(hint.preferred, self.preferred, self.preferred_bounds).min(valid),
+            valid,
+        )
     }
 
     /// The range that contains `prefix`, or `None` if it is not in this pool.
     #[must_use]
     pub fn range_of(&self, prefix: Prefix) -> Option<RangeId> {
         let slot = self.geometry.slot_of(prefix)?;
-        Some(RangeId { pool: self.id, index: self.geometry.range_index_of(slot) })
+        Some(RangeId {
+            pool: self.id,
+            index: self.geometry.range_index_of(slot),
+        })
     }
 }
 
@@ -305,9 +348,21 @@ mod tests {
 
     #[test]
     fn a_whole_slash_64_counts_without_overflow() {
-        let g = Geometry::new(bits("2001:db8::"), bits("2001:db8::ffff:ffff:ffff:ffff"), 128, 32).unwrap();
-        assert_eq!((g.last_slot(), g.last_range_index()), (u64::MAX, (1 << 32) - 1));
-        assert_eq!(g.slots_of((1 << 32) - 1), Some((0xffff_ffff_0000_0000, u64::MAX)));
+        let g = Geometry::new(
+            bits("2001:db8::"),
+            bits("2001:db8::ffff:ffff:ffff:ffff"),
+            128,
+            32,
+        )
+        .unwrap();
+        assert_eq!(
+            (g.last_slot(), g.last_range_index()),
+            (u64::MAX, (1 << 32) - 1)
+        );
+        assert_eq!(
+            g.slots_of((1 << 32) - 1),
+            Some((0xffff_ffff_0000_0000, u64::MAX))
+        );
         assert_eq!(g.last_bits(), bits("2001:db8::ffff:ffff:ffff:ffff"));
     }
 
@@ -322,14 +377,20 @@ mod tests {
     #[test]
     fn fo_211_a_pool_of_one_address_is_one_range() {
         let g = Geometry::new(5, 5, 128, Geometry::default_range_bits(IaKind::Na, 0)).unwrap();
-        assert_eq!((g.last_slot(), g.last_range_index(), g.range_bits()), (0, 0, 0));
+        assert_eq!(
+            (g.last_slot(), g.last_range_index(), g.range_bits()),
+            (0, 0, 0)
+        );
     }
 
     #[test]
     fn invalid_geometries_are_refused() {
         assert_eq!(Geometry::new(6, 5, 128, 0), Err(GeometryError::Reversed));
         assert_eq!(Geometry::new(1, 5, 120, 0), Err(GeometryError::Unaligned));
-        assert_eq!(Geometry::new(0, u128::MAX, 128, 0), Err(GeometryError::TooLarge));
+        assert_eq!(
+            Geometry::new(0, u128::MAX, 128, 0),
+            Err(GeometryError::TooLarge)
+        );
         assert_eq!(Geometry::new(0, 0, 0, 0), Err(GeometryError::Length));
         assert_eq!(Geometry::new(0, 0, 128, 33), Err(GeometryError::RangeBits));
     }

@@ -38,7 +38,11 @@ pub struct RelayData<'a> {
 
 impl RelayData<'static> {
     /// For a client about whose route nothing is known.
-    pub const NONE: Self = Self { peer_address: Ipv6Addr::UNSPECIFIED, relay_chain: &[], relay_source: None };
+    pub const NONE: Self = Self {
+        peer_address: Ipv6Addr::UNSPECIFIED,
+        relay_chain: &[],
+        relay_source: None,
+    };
 }
 
 /// Reads the layout.
@@ -59,7 +63,9 @@ impl<'a> Fields<'a> {
             if self.has(flag)
                 && let Some((len, after)) = rest.split_first()
             {
-                (*value, rest) = after.split_at_checked(usize::from(*len)).unwrap_or_default();
+                (*value, rest) = after
+                    .split_at_checked(usize::from(*len))
+                    .unwrap_or_default();
             }
         }
         (values, rest)
@@ -81,7 +87,11 @@ impl<'a> Fields<'a> {
     #[inline]
     fn split_at_name(self) -> Option<(&'a [u8], &'a [u8])> {
         let (_, mut rest) = self.split_leading();
-        let len = if self.has(HAS_NAME) { prost::decode_length_delimiter(&mut rest).ok()? } else { 0 };
+        let len = if self.has(HAS_NAME) {
+            prost::decode_length_delimiter(&mut rest).ok()?
+        } else {
+            0
+        };
         rest.split_at_checked(len)
     }
 
@@ -97,8 +107,16 @@ impl<'a> Fields<'a> {
             let (source, port) = rest.split_off(..18)?.split_last_chunk()?;
             relay_source = Some((address(source)?, u16::from_be_bytes(*port)));
         }
-        let peer = if self.has(HAS_PEER) { rest.split_off(..16) } else { rest.get(PEER_IN_CHAIN) };
-        Some(RelayData { peer_address: address(peer?)?, relay_chain: rest, relay_source })
+        let peer = if self.has(HAS_PEER) {
+            rest.split_off(..16)
+        } else {
+            rest.get(PEER_IN_CHAIN)
+        };
+        Some(RelayData {
+            peer_address: address(peer?)?,
+            relay_chain: rest,
+            relay_source,
+        })
     }
 
     #[inline]
@@ -274,7 +292,11 @@ impl LeaseExtra {
     /// A copy of `extra`, or an empty value, with the name replaced.
     #[must_use]
     pub fn with_name(extra: Option<&Self>, name: &NameState) -> Self {
-        let named = Self::new(extra.and_then(Self::relay), extra.is_some_and(Self::reconfigure), Some(name));
+        let named = Self::new(
+            extra.and_then(Self::relay),
+            extra.is_some_and(Self::reconfigure),
+            Some(name),
+        );
         match extra {
             Some(extra) if LEADING.iter().any(|flag| extra.fields().has(*flag)) => {
                 Self::join(extra.fields().split_leading().0, named.fields())
@@ -331,11 +353,23 @@ mod tests {
         let (bytes, peer_address) = ([7; 3000], Ipv6Addr::from([7; 16]));
         let mut relays = vec![None];
         for relay_chain in [&bytes[..0], &bytes[..33], &bytes[..34], &bytes, &[8; 40]] {
-            for relay_source in [None, Some((Ipv6Addr::UNSPECIFIED, 0)), Some((Ipv6Addr::LOCALHOST, 547))] {
-                relays.push(Some(RelayData { peer_address, relay_chain, relay_source }));
+            for relay_source in [
+                None,
+                Some((Ipv6Addr::UNSPECIFIED, 0)),
+                Some((Ipv6Addr::LOCALHOST, 547)),
+            ] {
+                relays.push(Some(RelayData {
+                    peer_address,
+                    relay_chain,
+                    relay_source,
+                }));
             }
         }
-        let long = NameState { fqdn: "n".repeat(253), flags: 1, dns_state: 2 };
+        let long = NameState {
+            fqdn: "n".repeat(253),
+            flags: 1,
+            dns_state: 2,
+        };
         let mut seen = Vec::new();
         for relay in relays {
             for name in [None, Some(NameState::default()), Some(long.clone())] {
@@ -345,14 +379,20 @@ mod tests {
                         (extra.relay(), extra.reconfigure(), &extra.name()),
                         (relay, reconfigure, &name)
                     );
-                    assert_eq!(extra.without_key(), LeaseExtra::new(relay, false, name.as_ref()));
+                    assert_eq!(
+                        extra.without_key(),
+                        LeaseExtra::new(relay, false, name.as_ref())
+                    );
                     let fixed = LeaseExtra::with_interface(Some(extra.clone()), 7);
                     let fixed = LeaseExtra::with_server_interface(fixed, "ppp0");
                     let fixed = LeaseExtra::with_first_binding(fixed, 9);
                     let renamed = LeaseExtra::with_name(fixed.as_ref(), &long);
                     assert_eq!(LeaseExtra::first_binding(Some(&renamed.without_key())), 9);
                     assert_eq!(LeaseExtra::server_interface(Some(&renamed)), "ppp0");
-                    assert_eq!((LeaseExtra::interface(Some(&renamed)), renamed.relay()), (7, relay));
+                    assert_eq!(
+                        (LeaseExtra::interface(Some(&renamed)), renamed.relay()),
+                        (7, relay)
+                    );
                     assert!(!seen.contains(&extra));
                     seen.push(extra);
                 }

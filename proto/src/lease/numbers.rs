@@ -45,15 +45,41 @@ impl Lease {
     /// Rebuilds a lease without its `extra`. `numbers` must come from [`Self::numbers`].
     #[must_use]
     #[inline]
-    #[expect(clippy::cast_possible_truncation, reason = "these numbers were widened from 32 bits")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "these numbers were widened from 32 bits"
+    )]
     pub fn from_numbers(header: LeaseHeader, duid: Duid, numbers: [u64; Self::NUMBERS]) -> Self {
-        let LeaseHeader { prefix, pool, kind, state, confirmation } = header;
-        let [link, iaid, contact, since, until, acked, preferred, valid, epoch, version, others, created] =
-            numbers;
+        let LeaseHeader {
+            prefix,
+            pool,
+            kind,
+            state,
+            confirmation,
+        } = header;
+        let [
+            link,
+            iaid,
+            contact,
+            since,
+            until,
+            acked,
+            preferred,
+            valid,
+            epoch,
+            version,
+            others,
+            created,
+        ] = numbers;
         Self {
             prefix,
             pool,
-            binding: BindingKey { link: LinkId(link as u32), duid, kind, iaid: Iaid(iaid as u32) },
+            binding: BindingKey {
+                link: LinkId(link as u32),
+                duid,
+                kind,
+                iaid: Iaid(iaid as u32),
+            },
             state,
             state_since: ClusterTime::from_millis(since ^ contact),
             valid_until: ClusterTime::from_millis(until ^ contact),

@@ -50,7 +50,10 @@ impl LeaseState {
     /// Whether the lease ended and is not free yet, because sessions have to acknowledge the end first (R2).
     #[must_use]
     pub fn awaits_freeing(self) -> bool {
-        matches!(self, Self::Expired | Self::Released | Self::PendingFree | Self::Reset)
+        matches!(
+            self,
+            Self::Expired | Self::Released | Self::PendingFree | Self::Reset
+        )
     }
 
     /// Whether the lease has ended but its client may still get it back.
@@ -165,7 +168,8 @@ impl Lease {
     /// next renewal.
     #[must_use]
     pub fn is_renewed(&self) -> bool {
-        self.state == LeaseState::Active && self.client_last_contact >= self.state_since + RENEWED_AFTER
+        self.state == LeaseState::Active
+            && self.client_last_contact >= self.state_since + RENEWED_AFTER
     }
 
     /// Whether this is a prefix currently or last delegated to this client.

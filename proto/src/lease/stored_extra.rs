@@ -32,12 +32,19 @@ impl Patch {
     fn between(old: &[u8], new: &[u8]) -> Option<Self> {
         let mut runs = Buffer::new();
         let mut at = 0;
-        while let Some(kept) = old[at..].iter().zip(&new[at..]).position(|(old, new)| old != new) {
+        while let Some(kept) = old[at..]
+            .iter()
+            .zip(&new[at..])
+            .position(|(old, new)| old != new)
+        {
             let kept = u8::try_from(kept).unwrap_or(u8::MAX);
             let start = at + usize::from(kept);
             // Two equal bytes cost no more than starting another run.
-            let differs_soon = |from: usize| (from..new.len().min(from + 3)).any(|at| old[at] != new[at]);
-            let len = (0..u8::MAX).find(|len| !differs_soon(start + usize::from(*len))).unwrap_or(u8::MAX);
+            let differs_soon =
+                |from: usize| (from..new.len().min(from + 3)).any(|at| old[at] != new[at]);
+            let len = (0..u8::MAX)
+                .find(|len| !differs_soon(start + usize::from(*len)))
+                .unwrap_or(u8::MAX);
             at = start + usize::from(len);
             runs.push(kept);
             runs.push(len);
@@ -147,7 +154,10 @@ impl StoredExtra {
 /// Keeps the allocation.
 impl From<LeaseExtra> for StoredExtra {
     fn from(reference: LeaseExtra) -> Self {
-        Self { reference, patch: Patch::Inline([0; INLINE_LEN]) }
+        Self {
+            reference,
+            patch: Patch::Inline([0; INLINE_LEN]),
+        }
     }
 }
 
@@ -179,11 +189,18 @@ impl ExtraPacker {
     pub fn pack(&mut self, extra: &LeaseExtra) -> StoredExtra {
         let bytes = extra.as_bytes();
         let relay = relay_address(extra).map_or(0, Ipv6Addr::to_bits);
-        let shape = Shape { relay, len: bytes.len(), flags: bytes[0] };
+        let shape = Shape {
+            relay,
+            len: bytes.len(),
+            flags: bytes[0],
+        };
         if let Some(reference) = self.references.get(&shape)
             && let Some(patch) = Patch::between(reference.as_bytes(), bytes)
         {
-            return StoredExtra { reference: reference.clone(), patch };
+            return StoredExtra {
+                reference: reference.clone(),
+                patch,
+            };
         }
         if bytes.len() <= REFERENCE_LEN_MAX {
             if self.references.len() == REFERENCES_MAX {
@@ -203,10 +220,18 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     fn relayed(relay: u128, relay_chain: &[u8], reconfigure: bool) -> LeaseExtra {
-        let peer = relay_chain.get(18..).and_then(<[u8]>::first_chunk::<16>).copied().unwrap_or_default();
+        let peer = relay_chain
+            .get(18..)
+            .and_then(<[u8]>::first_chunk::<16>)
+            .copied()
+            .unwrap_or_default();
         let relay_source = Some((Ipv6Addr::from_bits(relay), 547));
         LeaseExtra::new(
-            Some(RelayData { peer_address: peer.into(), relay_chain, relay_source }),
+            Some(RelayData {
+                peer_address: peer.into(),
+                relay_chain,
+                relay_source,
+            }),
             reconfigure,
             None,
         )

@@ -20,7 +20,11 @@ pub(crate) fn extra_from_wire(
     if relay.is_none() && !reconfigure && name.is_none() {
         return Ok(None);
     }
-    Ok(Some(LeaseExtra::new(relay.map(RelayData::try_from).transpose()?, reconfigure, name)))
+    Ok(Some(LeaseExtra::new(
+        relay.map(RelayData::try_from).transpose()?,
+        reconfigure,
+        name,
+    )))
 }
 
 impl<'a> TryFrom<&'a v1::RelayData> for RelayData<'a> {
@@ -36,11 +40,19 @@ impl<'a> TryFrom<&'a v1::RelayData> for RelayData<'a> {
 }
 
 impl From<RelayData<'_>> for v1::RelayData {
-    fn from(RelayData { peer_address, relay_chain, relay_source }: RelayData<'_>) -> Self {
+    fn from(
+        RelayData {
+            peer_address,
+            relay_chain,
+            relay_source,
+        }: RelayData<'_>,
+    ) -> Self {
         Self {
             peer_address: peer_address.octets().to_vec(),
             relay_chain: relay_chain.to_vec(),
-            source_address: relay_source.map(|(address, _)| address.octets().to_vec()).unwrap_or_default(),
+            source_address: relay_source
+                .map(|(address, _)| address.octets().to_vec())
+                .unwrap_or_default(),
             source_port: relay_source.map_or(0, |(_, port)| u32::from(port)),
         }
     }
@@ -55,7 +67,10 @@ pub(super) fn with_later_fields(
     server_interface: &str,
 ) -> Option<LeaseExtra> {
     let extra = LeaseExtra::with_interface(extra, client_interface);
-    LeaseExtra::with_server_interface(LeaseExtra::with_first_binding(extra, first_binding), server_interface)
+    LeaseExtra::with_server_interface(
+        LeaseExtra::with_first_binding(extra, first_binding),
+        server_interface,
+    )
 }
 
 fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertError> {
@@ -64,14 +79,23 @@ fn relay_source(raw: &v1::RelayData) -> Result<Option<(Ipv6Addr, u16)>, ConvertE
     }
     let port = u16::try_from(raw.source_port)
         .map_err(|_| ConvertError::Unknown("source_port", i64::from(raw.source_port)))?;
-    Ok(Some((address(&raw.source_address, "source_address")?.into(), port)))
+    Ok(Some((
+        address(&raw.source_address, "source_address")?.into(),
+        port,
+    )))
 }
 
 pub(crate) fn extra_to_wire(
     extra: Option<&LeaseExtra>,
 ) -> (Option<v1::RelayData>, bool, Option<v1::NameState>) {
-    let Some(extra) = extra else { return (None, false, None) };
-    (extra.relay().map(Into::into), extra.reconfigure(), extra.name())
+    let Some(extra) = extra else {
+        return (None, false, None);
+    };
+    (
+        extra.relay().map(Into::into),
+        extra.reconfigure(),
+        extra.name(),
+    )
 }
 
 impl From<&Lease> for v1::Lease {

@@ -26,7 +26,9 @@ impl BindingKey {
     /// A hash of the DUID and IAID that is never 0. It is stored in leases, so it must not change.
     #[must_use]
     pub fn id(&self) -> u64 {
-        SipHasher13::new_with_keys(self.iaid.0.into(), 0).hash(self.duid.as_bytes()).max(1)
+        SipHasher13::new_with_keys(self.iaid.0.into(), 0)
+            .hash(self.duid.as_bytes())
+            .max(1)
     }
 
     /// Whether two bindings are equal, or are clients of one line between which an assignment has passed. Each comes
@@ -35,6 +37,7 @@ impl BindingKey {
     #[inline]
     pub fn shares_assignment(&self, first: u64, other: &Self, others_first: u64) -> bool {
         let origin = |binding: &Self, first| if first == 0 { binding.id() } else { first };
-        self == other || (first, others_first) != (0, 0) && origin(self, first) == origin(other, others_first)
+        self == other
+            || (first, others_first) != (0, 0) && origin(self, first) == origin(other, others_first)
     }
 }

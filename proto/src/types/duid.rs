@@ -28,7 +28,9 @@ pub struct DuidError {
 /// Text that is not a DUID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ParseDuidError {
-    #[error("`{0}` is not a DUID: expected hexadecimal bytes, such as 00:03:00:01:02:00:5e:10:00:01")]
+    #[error(
+        "`{0}` is not a DUID: expected hexadecimal bytes, such as 00:03:00:01:02:00:5e:10:00:01"
+    )]
     NotHex(String),
     #[error(transparent)]
     Length(DuidError),
@@ -182,7 +184,10 @@ impl std::str::FromStr for Duid {
 #[must_use]
 pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();
-    let text = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
+    let text = text
+        .strip_prefix("0x")
+        .or_else(|| text.strip_prefix("0X"))
+        .unwrap_or(text);
     let groups: Vec<&str> = text.split([':', '-', '.', ' ']).collect();
     // Some tools omit leading zeros, in which case each group is one byte.
     let one_byte_per_group = groups.len() > 1 && groups.iter().all(|group| group.len() <= 2);
@@ -210,21 +215,30 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
 pub fn unquote(input: &str) -> Result<(Vec<u8>, usize), &'static str> {
     let (bytes, mut text, mut at) = (input.as_bytes(), Vec::new(), 1);
     loop {
-        let number = |from: usize, len, radix| u8::from_str_radix(input.get(from..from + len)?, radix).ok();
+        let number =
+            |from: usize, len, radix| u8::from_str_radix(input.get(from..from + len)?, radix).ok();
         let (byte, len) = match bytes[at..] {
             [] | [b'\\'] => return Err("unterminated string"),
             [b'"', ..] => break,
-            [b'\\', b'x', ..] => {
-                (number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?, 4)
-            }
+            [b'\\', b'x', ..] => (
+                number(at + 2, 2, 16).ok_or("expected two hexadecimal digits after \\x")?,
+                4,
+            ),
             [b'\\', b'0'..=b'3', ..] => {
-                let len =
-                    bytes[at + 1..].iter().take(3).take_while(|digit| (b'0'..=b'7').contains(digit)).count();
+                let len = bytes[at + 1..]
+                    .iter()
+                    .take(3)
+                    .take_while(|digit| (b'0'..=b'7').contains(digit))
+                    .count();
                 (number(at + 1, len, 8).unwrap_or(0), 1 + len)
             }
-            [b'\\', letter, ..] => {
-                (b"trnb".iter().position(|known| *known == letter).map_or(letter, |at| b"\t\r\n\x08"[at]), 2)
-            }
+            [b'\\', letter, ..] => (
+                b"trnb"
+                    .iter()
+                    .position(|known| *known == letter)
+                    .map_or(letter, |at| b"\t\r\n\x08"[at]),
+                2,
+            ),
             [byte, ..] => (byte, 1),
         };
         text.push(byte);
@@ -240,9 +254,14 @@ mod tests {
     #[test]
     fn duids_of_all_lengths_keep_their_bytes_and_their_order() {
         let bytes: Vec<u8> = (0..=129).collect();
-        let all: Vec<Duid> =
-            (Duid::LEN_MIN..=Duid::LEN_MAX).map(|len| Duid::new(&bytes[..len]).unwrap()).collect();
-        assert!(all.iter().zip(Duid::LEN_MIN..).all(|(duid, len)| duid.as_bytes() == &bytes[..len]));
+        let all: Vec<Duid> = (Duid::LEN_MIN..=Duid::LEN_MAX)
+            .map(|len| Duid::new(&bytes[..len]).unwrap())
+            .collect();
+        assert!(
+            all.iter()
+                .zip(Duid::LEN_MIN..)
+                .all(|(duid, len)| duid.as_bytes() == &bytes[..len])
+        );
         assert!(all.windows(2).all(|pair| pair[0] < pair[1]));
         assert!(Duid::new(&[1, 0, 0]).unwrap() > Duid::new(&bytes).unwrap());
         assert_ne!(Duid::new(&[1, 0, 0]), Duid::new(&[1, 0, 0, 0]));
@@ -281,9 +300,21 @@ mod tests {
                 .unwrap()
                 .contains("is 9 bytes long, but this DUID type requires 10")
         );
-        assert!(warning("00:01:00:01:2a:3b:4c:5d:52:54:00:12:34").unwrap().contains("13 bytes"));
-        assert!(warning("f8:1d:4f:ae:7d:ec:11:d0:a7:65:00:a0:c9:1e:6b:f6").unwrap().contains("00:04"));
-        assert!(warning("00:05:52:54:00:12:34:56").unwrap().contains("known DUID type"));
+        assert!(
+            warning("00:01:00:01:2a:3b:4c:5d:52:54:00:12:34")
+                .unwrap()
+                .contains("13 bytes")
+        );
+        assert!(
+            warning("f8:1d:4f:ae:7d:ec:11:d0:a7:65:00:a0:c9:1e:6b:f6")
+                .unwrap()
+                .contains("00:04")
+        );
+        assert!(
+            warning("00:05:52:54:00:12:34:56")
+                .unwrap()
+                .contains("known DUID type")
+        );
     }
 
     #[test]
@@ -303,9 +334,17 @@ mod tests {
         ] {
             assert_eq!(same.parse::<Duid>().unwrap(), duid, "{same}");
         }
-        for invalid in
-            ["", "0", "00:03:00:", "::", "00::03:00", "000:300:0102", "0x", "0x0x00030001", "00:03:é"]
-        {
+        for invalid in [
+            "",
+            "0",
+            "00:03:00:",
+            "::",
+            "00::03:00",
+            "000:300:0102",
+            "0x",
+            "0x0x00030001",
+            "00:03:é",
+        ] {
             assert!(invalid.parse::<Duid>().is_err(), "{invalid}");
         }
         assert!("zz:00:00".parse::<Duid>().is_err());

@@ -57,7 +57,10 @@ impl Epoch {
     /// Panics if `counter` is 2^48 or more, which no cluster will reach.
     #[must_use]
     pub fn new(incarnation: u16, counter: u64) -> Self {
-        assert!(counter < 1 << 48, "an incarnation has fewer than 2^48 sessions");
+        assert!(
+            counter < 1 << 48,
+            "an incarnation has fewer than 2^48 sessions"
+        );
         Self((u64::from(incarnation) << 48) | counter)
     }
 
@@ -101,7 +104,10 @@ impl ClusterId {
             return self;
         }
         // FNV-1a. The result must be the same in every release.
-        let bytes = incarnation.to_be_bytes().into_iter().chain(server_duid_seed.iter().copied());
+        let bytes = incarnation
+            .to_be_bytes()
+            .into_iter()
+            .chain(server_duid_seed.iter().copied());
         let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         Self(bytes.fold(0xcbf2_9ce4_8422_2325, step).max(1))
     }
@@ -128,7 +134,8 @@ impl crate::v1::ExportHeader {
     /// The time since the exported cluster's last entry. `None` if its release did not record that.
     #[must_use]
     pub fn age(&self, now_unix_ms: u64) -> Option<std::time::Duration> {
-        (self.unix_ms > 0).then(|| std::time::Duration::from_millis(now_unix_ms.saturating_sub(self.unix_ms)))
+        (self.unix_ms > 0)
+            .then(|| std::time::Duration::from_millis(now_unix_ms.saturating_sub(self.unix_ms)))
     }
 }
 
@@ -160,9 +167,13 @@ pub struct InvalidName(pub String);
 impl FrontendId {
     /// Validates a name: 1 to 63 lowercase letters, digits, `-` or `.`, starting with a letter or digit.
     pub fn new(name: &str) -> Result<Self, InvalidName> {
-        let valid_start = name.bytes().next().is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
-        let valid_chars =
-            name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.');
+        let valid_start = name
+            .bytes()
+            .next()
+            .is_some_and(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
+        let valid_chars = name
+            .bytes()
+            .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.');
         if valid_start && valid_chars && name.len() <= 63 {
             Ok(Self(name.into()))
         } else {

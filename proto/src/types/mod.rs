@@ -11,8 +11,8 @@ mod suggest;
 pub use binding::{BindingKey, IaKind};
 pub use duid::{Duid, DuidError, ParseDuidError, parse_hex, unquote};
 pub use ids::{
-    ClusterId, Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId, RelationshipId,
-    UpdateSeq,
+    ClusterId, Epoch, FrontendId, Iaid, InvalidName, LinkId, LogIndex, PoolId, RangeId,
+    RelationshipId, UpdateSeq,
 };
 pub use prefix::{ParsePrefixError, Prefix, PrefixError};
 pub use suggest::{did_you_mean, nearest};

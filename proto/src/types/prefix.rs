@@ -36,23 +36,38 @@ pub enum ParsePrefixError {
 impl Prefix {
     /// Creates a prefix. Fails if the length exceeds 128 or host bits are set.
     pub fn new(bits: u128, len_bits: u32) -> Result<Self, PrefixError> {
-        let len = u8::try_from(len_bits).ok().filter(|l| *l <= 128).ok_or(PrefixError::Length(len_bits))?;
+        let len = u8::try_from(len_bits)
+            .ok()
+            .filter(|l| *l <= 128)
+            .ok_or(PrefixError::Length(len_bits))?;
         if bits & !mask(len) != 0 {
             return Err(PrefixError::HostBits(Ipv6Addr::from_bits(bits), len));
         }
-        Ok(Self { bits, len_bits: len })
+        Ok(Self {
+            bits,
+            len_bits: len,
+        })
     }
 
     /// One address.
     #[must_use]
     pub fn address(bits: u128) -> Self {
-        Self { bits, len_bits: 128 }
+        Self {
+            bits,
+            len_bits: 128,
+        }
     }
 
     /// Creates the prefix that contains an address by clearing its host bits. Fails if the length exceeds 128.
     pub fn containing(bits: u128, len_bits: u32) -> Result<Self, PrefixError> {
-        let len = u8::try_from(len_bits).ok().filter(|l| *l <= 128).ok_or(PrefixError::Length(len_bits))?;
-        Ok(Self { bits: bits & mask(len), len_bits: len })
+        let len = u8::try_from(len_bits)
+            .ok()
+            .filter(|l| *l <= 128)
+            .ok_or(PrefixError::Length(len_bits))?;
+        Ok(Self {
+            bits: bits & mask(len),
+            len_bits: len,
+        })
     }
 
     /// The first address, as a big-endian number.
@@ -76,7 +91,11 @@ impl Prefix {
     /// The IA kind that carries this as a fixed lease.
     #[must_use]
     pub fn kind(self) -> IaKind {
-        if self.is_address() { IaKind::Na } else { IaKind::Pd }
+        if self.is_address() {
+            IaKind::Na
+        } else {
+            IaKind::Pd
+        }
     }
 
     /// The last address, as a big-endian number.
@@ -106,7 +125,11 @@ impl Prefix {
 
 /// A mask of `len_bits` leading ones.
 fn mask(len_bits: u8) -> u128 {
-    if len_bits == 0 { 0 } else { u128::MAX << (128 - u32::from(len_bits)) }
+    if len_bits == 0 {
+        0
+    } else {
+        u128::MAX << (128 - u32::from(len_bits))
+    }
 }
 
 impl fmt::Display for Prefix {
@@ -141,7 +164,9 @@ impl std::str::FromStr for Prefix {
             }
             None => (text, 128),
         };
-        let address: Ipv6Addr = address.parse().map_err(|_| ParsePrefixError::Address(address.to_owned()))?;
+        let address: Ipv6Addr = address
+            .parse()
+            .map_err(|_| ParsePrefixError::Address(address.to_owned()))?;
         Self::new(address.to_bits(), len_bits).map_err(ParsePrefixError::Invalid)
     }
 }
@@ -156,12 +181,18 @@ mod tests {
         let narrow: Prefix = "2001:db8:1::/48".parse().unwrap();
         let other: Prefix = "2001:db9::/32".parse().unwrap();
         assert!(
-            wide.contains(narrow) && !narrow.contains(wide) && wide.overlaps(narrow) && narrow.overlaps(wide)
+            wide.contains(narrow)
+                && !narrow.contains(wide)
+                && wide.overlaps(narrow)
+                && narrow.overlaps(wide)
         );
         assert!(!wide.overlaps(other));
         assert_eq!(
             narrow.last_bits(),
-            "2001:db8:1:ffff:ffff:ffff:ffff:ffff".parse::<Ipv6Addr>().unwrap().to_bits()
+            "2001:db8:1:ffff:ffff:ffff:ffff:ffff"
+                .parse::<Ipv6Addr>()
+                .unwrap()
+                .to_bits()
         );
         assert!("::/0".parse::<Prefix>().unwrap().contains(other));
     }

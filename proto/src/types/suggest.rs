@@ -22,10 +22,18 @@ pub fn nearest<'k>(word: &str, known: impl IntoIterator<Item = &'k str>) -> Opti
         let is_prefix = word.len() >= PREFIX_LEN_MIN && other.starts_with(&word);
         let longer = word.chars().count().max(other.chars().count());
         // At most one character in three may be wrong.
-        (distance * 3 <= longer).then_some((distance, known)).or(is_prefix.then_some((longer, known)))
+        (distance * 3 <= longer)
+            .then_some((distance, known))
+            .or(is_prefix.then_some((longer, known)))
     };
-    let known = known.into_iter().take(KNOWN_MAX).filter(|known| known.len() <= WORD_LEN_MAX);
-    known.filter_map(distance).min_by_key(|(distance, _)| *distance).map(|(_, known)| known)
+    let known = known
+        .into_iter()
+        .take(KNOWN_MAX)
+        .filter(|known| known.len() <= WORD_LEN_MAX);
+    known
+        .filter_map(distance)
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, known)| known)
 }
 
 /// `: did you mean …?` for the end of a message. Empty if no name is similar.

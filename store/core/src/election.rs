@@ -68,8 +68,17 @@ mod tests {
             (Phase::Listening, false, 0, [false, false]),
             (Phase::Listening, true, 0, [false, true]),
         ] {
-            let evidence = Evidence { committed, best_log: log(60), all_present, phase };
-            assert_eq!([50, 60].map(|index| may_lead(log(index), &evidence)), expected, "{evidence:?}");
+            let evidence = Evidence {
+                committed,
+                best_log: log(60),
+                all_present,
+                phase,
+            };
+            assert_eq!(
+                [50, 60].map(|index| may_lead(log(index), &evidence)),
+                expected,
+                "{evidence:?}"
+            );
         }
     }
 }

@@ -6,7 +6,11 @@
 //! - [`election`]: which logs a leader may be elected with.
 //! - [`recovery`]: what `leasehold recover` restores after data loss.
 
-#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    clippy::disallowed_types
+)]
 
 pub mod election;
 pub mod machine;

@@ -11,7 +11,12 @@ pub struct Row {
 
 impl std::fmt::Debug for Row {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Row({:02x?}, {:?} octets)", self.key, self.value.as_ref().map(Vec::len))
+        write!(
+            f,
+            "Row({:02x?}, {:?} octets)",
+            self.key,
+            self.value.as_ref().map(Vec::len)
+        )
     }
 }
 
@@ -31,7 +36,11 @@ impl Rows {
     }
 
     /// Adds a row by calling `key` and `value` to append to the buffer. A `None` value is a deletion.
-    pub(crate) fn write(&mut self, key: impl FnOnce(&mut Vec<u8>), value: Option<impl FnOnce(&mut Vec<u8>)>) {
+    pub(crate) fn write(
+        &mut self,
+        key: impl FnOnce(&mut Vec<u8>),
+        value: Option<impl FnOnce(&mut Vec<u8>)>,
+    ) {
         let start = self.bytes.len();
         key(&mut self.bytes);
         let key_end = self.bytes.len();
@@ -52,7 +61,9 @@ impl Rows {
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
         let mut rest = self.bytes.as_slice();
         let mut take = move |len: usize| rest.split_off(..len).expect("lengths match the buffer");
-        self.lengths.iter().map(move |(key, value)| (take(*key), value.map(&mut take)))
+        self.lengths
+            .iter()
+            .map(move |(key, value)| (take(*key), value.map(&mut take)))
     }
 }
 
@@ -75,7 +86,12 @@ impl From<Vec<Row>> for Rows {
 
 impl std::fmt::Debug for Rows {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.iter().map(|(key, value)| (key, value.map(<[u8]>::len)))).finish()
+        f.debug_list()
+            .entries(
+                self.iter()
+                    .map(|(key, value)| (key, value.map(<[u8]>::len))),
+            )
+            .finish()
     }
 }
 

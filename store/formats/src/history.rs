@@ -12,7 +12,10 @@ const HASH_DIGITS: usize = 32;
 
 /// A client and its lease.
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/guides/history.md has a table of the fields")]
+#[expect(
+    missing_docs,
+    reason = "docs/guides/history.md has a table of the fields"
+)]
 pub struct ClientView {
     pub lease: String,
     pub duid: String,
@@ -30,7 +33,10 @@ pub struct ClientView {
 }
 
 #[derive(Debug, Serialize)]
-#[expect(missing_docs, reason = "docs/guides/history.md has a table of the fields")]
+#[expect(
+    missing_docs,
+    reason = "docs/guides/history.md has a table of the fields"
+)]
 pub struct ChangeView {
     pub at: Option<String>,
     pub id: String,
@@ -46,11 +52,17 @@ pub struct ChangeView {
 
 impl From<&v1::Holder> for ClientView {
     fn from(holder: &v1::Holder) -> Self {
-        let (prefix, path) =
-            (holder.prefix.clone().unwrap_or_default(), holder.path.clone().unwrap_or_default());
+        let (prefix, path) = (
+            holder.prefix.clone().unwrap_or_default(),
+            holder.path.clone().unwrap_or_default(),
+        );
         let first = address(&prefix.address).unwrap_or_default();
         Self {
-            lease: if prefix.length_bits == 128 { first } else { format!("{first}/{}", prefix.length_bits) },
+            lease: if prefix.length_bits == 128 {
+                first
+            } else {
+                format!("{first}/{}", prefix.length_bits)
+            },
             duid: hex(&holder.duid),
             ia: match holder.kind() {
                 IaKind::Na => "na",
@@ -64,10 +76,9 @@ impl From<&v1::Holder> for ClientView {
             link_address: address(&path.link_address),
             peer_address: address(&path.peer_address),
             interface_id: non_empty(text_or_hex(&path.interface_id)),
-            remote_id: path
-                .remote_id
-                .split_first_chunk()
-                .map(|(enterprise, id)| format!("{}:{}", u32::from_be_bytes(*enterprise), text_or_hex(id))),
+            remote_id: path.remote_id.split_first_chunk().map(|(enterprise, id)| {
+                format!("{}:{}", u32::from_be_bytes(*enterprise), text_or_hex(id))
+            }),
             subscriber_id: non_empty(text_or_hex(&path.subscriber_id)),
             link_layer: non_empty(hex(&path.link_layer)),
         }
@@ -89,7 +100,11 @@ impl From<&v1::Change> for ChangeView {
                 ChangeKind::Registered => "registered",
                 ChangeKind::Unspecified => "unknown",
             },
-            holder: change.holder.as_ref().unwrap_or(&v1::Holder::default()).into(),
+            holder: change
+                .holder
+                .as_ref()
+                .unwrap_or(&v1::Holder::default())
+                .into(),
             since: format_timestamp(change.since_unix_ms),
             until: format_timestamp(change.until_unix_ms),
             frontend: non_empty(change.frontend.clone()),
@@ -102,8 +117,12 @@ impl ClientView {
     /// Replaces client and subscriber identifiers with keyed hashes (SEC-08). Unkeyed hashes of hardware addresses
     /// could be brute-forced.
     pub fn pseudonymise(&mut self, key: &Hmac<Sha256>) {
-        let others =
-            [&mut self.peer_address, &mut self.remote_id, &mut self.subscriber_id, &mut self.link_layer];
+        let others = [
+            &mut self.peer_address,
+            &mut self.remote_id,
+            &mut self.subscriber_id,
+            &mut self.link_layer,
+        ];
         for text in others.into_iter().flatten().chain([&mut self.duid]) {
             *text = hex(&key.clone().chain_update(&text).finalize().into_bytes());
             text.truncate(HASH_DIGITS);
@@ -114,7 +133,10 @@ impl ClientView {
 /// Formats a wall-clock time as RFC 3339 in UTC. Returns `None` for "never".
 #[must_use]
 pub fn format_timestamp(unix_ms: u64) -> Option<String> {
-    Some(format!("{:.3}", jiff::Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?))
+    Some(format!(
+        "{:.3}",
+        jiff::Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?
+    ))
 }
 
 pub(crate) fn non_empty(text: String) -> Option<String> {
@@ -122,12 +144,16 @@ pub(crate) fn non_empty(text: String) -> Option<String> {
 }
 
 fn address(bytes: &[u8]) -> Option<String> {
-    <[u8; 16]>::try_from(bytes).ok().map(|bytes| Ipv6Addr::from(bytes).to_string())
+    <[u8; 16]>::try_from(bytes)
+        .ok()
+        .map(|bytes| Ipv6Addr::from(bytes).to_string())
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+    digits
+        .filter_map(|digit| char::from_digit(digit.into(), 16))
+        .collect()
 }
 
 /// Formats bytes as text if they are printable ASCII, otherwise as `0x`-prefixed hex.

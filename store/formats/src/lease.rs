@@ -86,7 +86,9 @@ impl From<&v1::LeaseInfo> for ClientLease {
             iaid: binding.iaid,
             link: info.link_name.clone(),
             pool: info.pool_name.clone(),
-            path: extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?)),
+            path: extra
+                .as_ref()
+                .and_then(|extra| relay_path::parse(extra.relay()?)),
             client_interface: 0,
         };
         let clock = WallClock::of_response(&info.clock, info.cluster_time_ms, info.unix_ms);
@@ -111,14 +113,23 @@ impl From<&v1::LeaseInfo> for ClientLease {
             frontend: non_empty(info.frontend.clone()),
             reconfigure: lease.reconfigure,
             in_quarantine,
-            quarantine_until: if in_quarantine { clock.text(info.quarantine_until_ms) } else { None },
+            quarantine_until: if in_quarantine {
+                clock.text(info.quarantine_until_ms)
+            } else {
+                None
+            },
             unconfirmed: match lease.confirmation() {
                 v1::Confirmation::Confirmed => None,
-                v1::Confirmation::HandedOver | v1::Confirmation::Restored => Some("awaiting-renewal"),
+                v1::Confirmation::HandedOver | v1::Confirmation::Restored => {
+                    Some("awaiting-renewal")
+                }
                 v1::Confirmation::Outdated => Some("outdated"),
                 v1::Confirmation::Disputed => Some("disputed"),
             },
-            ..Self::of_client(&holder, &Identifiers::of_client(&holder.duid, extra.as_ref()))
+            ..Self::of_client(
+                &holder,
+                &Identifiers::of_client(&holder.duid, extra.as_ref()),
+            )
         }
     }
 }
@@ -155,7 +166,10 @@ impl ClientLease {
             _ => ("released", change.at_unix_ms),
         };
         let lease = Self::recorded(change.holder.as_ref()?, state, since, change.until_unix_ms)?;
-        Some(Self { frontend: non_empty(change.frontend.clone()), ..lease })
+        Some(Self {
+            frontend: non_empty(change.frontend.clone()),
+            ..lease
+        })
     }
 
     /// The lease at the end of an assignment in the history, like [`Self::of_change`].
@@ -171,7 +185,12 @@ impl ClientLease {
         Self::recorded(assignment.holder.as_ref()?, state, since, until)
     }
 
-    fn recorded(holder: &v1::Holder, state: &str, since_unix_ms: u64, until_unix_ms: u64) -> Option<Self> {
+    fn recorded(
+        holder: &v1::Holder,
+        state: &str,
+        since_unix_ms: u64,
+        until_unix_ms: u64,
+    ) -> Option<Self> {
         (holder.kind() != IaKind::Unspecified).then(|| Self {
             state: state.to_owned(),
             fixed: holder.pool.is_empty(),
@@ -186,5 +205,12 @@ impl ClientLease {
 /// A client's MAC address with colons, if it is known.
 #[must_use]
 pub fn mac_text(identifiers: &Identifiers) -> Option<String> {
-    Some(identifiers.mac()?.chunks(1).map(hex).collect::<Vec<_>>().join(":"))
+    Some(
+        identifiers
+            .mac()?
+            .chunks(1)
+            .map(hex)
+            .collect::<Vec<_>>()
+            .join(":"),
+    )
 }

@@ -35,9 +35,15 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
         subscriber_id,
         link_layer,
     } = path.get_or_insert_default();
-    for field in
-        [&mut *source, link_address, peer_address, interface_id, remote_id, subscriber_id, link_layer]
-    {
+    for field in [
+        &mut *source,
+        link_address,
+        peer_address,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        link_layer,
+    ] {
         field.clear();
     }
     if let Some((address, _)) = relay.relay_source {
@@ -46,7 +52,8 @@ pub fn parse_into(relay: RelayData<'_>, path: &mut Option<RelayPath>) {
     peer_address.extend_from_slice(&relay.peer_address.octets());
     // Inner relays are parsed later, so their values override those of outer ones.
     let mut level = relay.relay_chain;
-    while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN) {
+    while let Some((header, mut options)) = std::mem::take(&mut level).split_at_checked(HEADER_LEN)
+    {
         if header[2..18] != [0; 16] {
             header[2..18].clone_into(link_address);
         }

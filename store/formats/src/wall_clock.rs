@@ -15,7 +15,10 @@ impl FromIterator<ClockReading> for WallClock {
     fn from_iter<I: IntoIterator<Item = ClockReading>>(all: I) -> Self {
         let mut readings: Vec<ClockReading> = Vec::new();
         for reading in all {
-            while readings.pop_if(|last| last.cluster_time_ms > reading.cluster_time_ms).is_some() {}
+            while readings
+                .pop_if(|last| last.cluster_time_ms > reading.cluster_time_ms)
+                .is_some()
+            {}
             readings.push(reading);
         }
         Self(readings.into())
@@ -30,9 +33,18 @@ impl WallClock {
             return Self(readings.into());
         }
         if unix_ms == 0 {
-            unix_ms = jiff::Timestamp::now().as_millisecond().try_into().unwrap_or(0);
+            unix_ms = jiff::Timestamp::now()
+                .as_millisecond()
+                .try_into()
+                .unwrap_or(0);
         }
-        Self([ClockReading { cluster_time_ms, unix_ms }].into())
+        Self(
+            [ClockReading {
+                cluster_time_ms,
+                unix_ms,
+            }]
+            .into(),
+        )
     }
 
     #[must_use]
@@ -46,7 +58,10 @@ impl WallClock {
         let mut positions = Vec::from_iter(times_ms.iter().map(|at_ms| self.position(*at_ms)));
         positions.sort_unstable();
         positions.dedup();
-        positions.into_iter().filter_map(|at| self.0.get(at).copied()).collect()
+        positions
+            .into_iter()
+            .filter_map(|at| self.0.get(at).copied())
+            .collect()
     }
 
     /// Whether the difference between the clocks may have changed in this interval.
@@ -56,14 +71,19 @@ impl WallClock {
     }
 
     fn position(&self, at_ms: u64) -> usize {
-        self.0.partition_point(|reading| reading.cluster_time_ms < at_ms).saturating_sub(1)
+        self.0
+            .partition_point(|reading| reading.cluster_time_ms < at_ms)
+            .saturating_sub(1)
     }
 
     /// Returns `None` for "never", and if there is no reading.
     #[must_use]
     pub fn unix_ms(&self, at_ms: u64) -> Option<u64> {
         let reading = self.0.get(self.position(at_ms))?;
-        reading.unix_ms.checked_add(at_ms)?.checked_sub(reading.cluster_time_ms)
+        reading
+            .unix_ms
+            .checked_add(at_ms)?
+            .checked_sub(reading.cluster_time_ms)
     }
 
     /// The time in RFC 3339 format, or `None` for "never".
@@ -74,7 +94,11 @@ impl WallClock {
 }
 
 pub(crate) fn whole_seconds(unix_ms: u64) -> Option<String> {
-    Some(jiff::Timestamp::from_second(i64::try_from(unix_ms / 1000).ok()?).ok()?.to_string())
+    Some(
+        jiff::Timestamp::from_second(i64::try_from(unix_ms / 1000).ok()?)
+            .ok()?
+            .to_string(),
+    )
 }
 
 #[cfg(test)]
@@ -83,7 +107,10 @@ mod tests {
 
     #[test]
     fn an_outage_moves_only_later_times() {
-        let reading = |(cluster_time_ms, unix_ms)| ClockReading { cluster_time_ms, unix_ms };
+        let reading = |(cluster_time_ms, unix_ms)| ClockReading {
+            cluster_time_ms,
+            unix_ms,
+        };
         let clock = WallClock::from_iter([(10, 1010), (500, 9500), (800, 20_800)].map(reading));
         let times = [0, 500, 501, 900, u64::MAX];
         let expected = [Some(1000), Some(1500), Some(9501), Some(20_900), None];

@@ -103,19 +103,23 @@ impl FromStr for Url {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = |why: &str| format!("{why}; write a URL such as \"https://[2001:db8::1]:8443/leases\"");
+        let invalid =
+            |why: &str| format!("{why}; write a URL such as \"https://[2001:db8::1]:8443/leases\"");
         let uri = Uri::from_str(text).map_err(|error| invalid(&error.to_string()))?;
         let (Some("http" | "https"), Some(authority)) = (uri.scheme_str(), uri.authority()) else {
             return Err(invalid("must start with https:// or http://"));
         };
         if authority.as_str().contains('@') {
             return Err(
-                "must not contain a user name or password; let the receiver verify the signature".to_owned()
+                "must not contain a user name or password; let the receiver verify the signature"
+                    .to_owned(),
             );
         }
         // `Uri` treats an invalid port as absent.
         let has_port = authority.as_str() != authority.host();
-        if authority.host().is_empty() || has_port && authority.port_u16().is_none_or(|port| port == 0) {
+        if authority.host().is_empty()
+            || has_port && authority.port_u16().is_none_or(|port| port == 0)
+        {
             return Err(invalid("invalid host or port"));
         }
         Ok(Self(uri))

@@ -35,7 +35,11 @@ pub enum FailureKind {
 
 impl Failure {
     pub(crate) fn unavailable(reason: impl Into<String>, detail: impl ToString) -> Self {
-        Self { reason: reason.into(), detail: detail.to_string(), kind: FailureKind::Unavailable }
+        Self {
+            reason: reason.into(),
+            detail: detail.to_string(),
+            kind: FailureKind::Unavailable,
+        }
     }
 
     /// Whether other requests would probably fail too.
@@ -51,5 +55,7 @@ pub(crate) async fn within<T>(
     attempt: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     let timed_out = |_| Failure::unavailable(format!("timed out after {limit:?}"), "");
-    tokio::time::timeout(limit, attempt).await.map_err(timed_out)?
+    tokio::time::timeout(limit, attempt)
+        .await
+        .map_err(timed_out)?
 }

@@ -16,7 +16,13 @@ pub enum EventType {
 }
 
 impl EventType {
-    pub const ALL: [Self; 5] = [Self::Assigned, Self::Renewed, Self::Released, Self::Expired, Self::Declined];
+    pub const ALL: [Self; 5] = [
+        Self::Assigned,
+        Self::Renewed,
+        Self::Released,
+        Self::Expired,
+        Self::Declined,
+    ];
 
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -83,7 +89,11 @@ impl Event {
 }
 
 pub(crate) fn colon_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
+    bytes
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .join(":")
 }
 
 /// Formats a field as an environment variable's value, which cannot contain NUL and should be one line.

@@ -5,7 +5,14 @@ use serde_json::{Value, json};
 use crate::event::{Event, EventType, colon_hex, plain_text};
 
 /// Parts of the client's message that the store does not know. They are set but empty, for scripts with `set -u`.
-const UNKNOWN: [&str; 6] = ["TXID", "LOCAL_ADDR", "LOCAL_PORT", "REMOTE_PORT", "IFACE_INDEX", "IFACE_NAME"];
+const UNKNOWN: [&str; 6] = [
+    "TXID",
+    "LOCAL_ADDR",
+    "LOCAL_PORT",
+    "REMOTE_PORT",
+    "IFACE_INDEX",
+    "IFACE_NAME",
+];
 
 /// One run of the script.
 pub(crate) struct Call {
@@ -18,7 +25,8 @@ pub(crate) struct Call {
 impl Call {
     fn add(&mut self, prefix: &str, fields: Value) {
         for (name, value) in fields.as_object().into_iter().flatten() {
-            self.variables.push((format!("{prefix}_{name}"), plain_text(value)));
+            self.variables
+                .push((format!("{prefix}_{name}"), plain_text(value)));
         }
     }
 }
@@ -26,8 +34,16 @@ impl Call {
 /// The calls for the events of one Reply, or for one expiry: one for each lease that is not being requested, and then
 /// one for all.
 pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
-    let mut events: Vec<(&Event, Value)> = events.iter().map(|event| (event, event.payload())).collect();
-    events.sort_by_key(|(_, payload)| (payload["data"]["ia"] == "pd", payload["data"]["iaid"].as_u64()));
+    let mut events: Vec<(&Event, Value)> = events
+        .iter()
+        .map(|event| (event, event.payload()))
+        .collect();
+    events.sort_by_key(|(_, payload)| {
+        (
+            payload["data"]["ia"] == "pd",
+            payload["data"]["iaid"].as_u64(),
+        )
+    });
     let is_renewal = |event: &Event| event.kind == EventType::Renewed && !event.is_requested;
     let message = match events.first().map(|(event, _)| event.kind) {
         Some(EventType::Released) => "RELEASE",
@@ -38,12 +54,23 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
     };
     let query = query(message, &events);
     let mut calls = Vec::new();
-    let mut committed = Call { point: "leases6_committed", variables: Vec::new(), payloads: Vec::new() };
-    let (list, unused_list) =
-        if message == "RELEASE" { ("DELETED_LEASES6", "LEASES6") } else { ("LEASES6", "DELETED_LEASES6") };
+    let mut committed = Call {
+        point: "leases6_committed",
+        variables: Vec::new(),
+        payloads: Vec::new(),
+    };
+    let (list, unused_list) = if message == "RELEASE" {
+        ("DELETED_LEASES6", "LEASES6")
+    } else {
+        ("LEASES6", "DELETED_LEASES6")
+    };
     for (position, (event, payload)) in events.iter().enumerate() {
         let data = &payload["data"];
-        let state = if event.kind == EventType::Declined { "declined" } else { "default" };
+        let state = if event.kind == EventType::Declined {
+            "declined"
+        } else {
+            "default"
+        };
         committed.add(&format!("{list}_AT{position}"), lease(event, data, state));
         committed.payloads.push(payload.clone());
         let point = match event.kind {
@@ -53,11 +80,18 @@ pub(crate) fn calls(events: &[Event]) -> Vec<Call> {
             EventType::Declined => "lease6_decline",
             EventType::Expired => "lease6_expire",
         };
-        let mut call = Call { point, variables: Vec::new(), payloads: vec![payload.clone()] };
+        let mut call = Call {
+            point,
+            variables: Vec::new(),
+            payloads: vec![payload.clone()],
+        };
         call.add("LEASE6", lease(event, data, "default"));
         if event.kind == EventType::Renewed {
             let code = if data["ia"] == "pd" { 25 } else { 3 };
-            call.add("PKT6_IA", json!({ "IAID": data["iaid"], "IA_TYPE": code, "IA_T1": "", "IA_T2": "" }));
+            call.add(
+                "PKT6_IA",
+                json!({ "IAID": data["iaid"], "IA_TYPE": code, "IA_T1": "", "IA_T2": "" }),
+            );
         }
         if event.kind == EventType::Expired {
             call.add("REMOVE", json!({ "LEASE": false }));
@@ -103,7 +137,11 @@ fn lease(event: &Event, data: &Value, state: &str) -> Value {
 
 /// Describes the client's message, as far as any of its leases reveals it.
 fn query(message: &str, events: &[(&Event, Value)]) -> Value {
-    let field = |name: &str| events.iter().find_map(|(_, payload)| payload["data"][name].as_str());
+    let field = |name: &str| {
+        events
+            .iter()
+            .find_map(|(_, payload)| payload["data"][name].as_str())
+    };
     let mut query = json!({
         "CLIENT_ID": events.first().and_then(|(event, _)| duid(event)),
         "PROTO": "UDP",
@@ -121,11 +159,19 @@ fn query(message: &str, events: &[(&Event, Value)]) -> Value {
 /// Kea ends a name with a dot, except for a reservation's single label.
 fn hostname(name: &str, event: &Event) -> String {
     let name = name.trim_end_matches('.');
-    if event.has_reserved_name && !name.contains('.') { name.to_owned() } else { format!("{name}.") }
+    if event.has_reserved_name && !name.contains('.') {
+        name.to_owned()
+    } else {
+        format!("{name}.")
+    }
 }
 
 fn duid(event: &Event) -> Option<String> {
-    event.change.holder.as_ref().map(|holder| colon_hex(&holder.duid))
+    event
+        .change
+        .holder
+        .as_ref()
+        .map(|holder| colon_hex(&holder.duid))
 }
 
 /// `leasehold import kea` names each link after Kea's subnet.

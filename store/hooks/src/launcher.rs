@@ -25,10 +25,15 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 pub(crate) const CANNOT_EXECUTE: i32 = 126;
 
 /// A command that runs the program in its sandbox. Arguments added to it follow the configured ones.
-pub(crate) fn command(program: &ProgramConfig, variables: &[(String, String)]) -> io::Result<Command> {
+pub(crate) fn command(
+    program: &ProgramConfig,
+    variables: &[(String, String)],
+) -> io::Result<Command> {
     // This path still works after an upgrade has replaced the binary.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0(NAME).env(INPUT, serde_json::to_string(&(program, variables))?);
+    command
+        .arg0(NAME)
+        .env(INPUT, serde_json::to_string(&(program, variables))?);
     Ok(command)
 }
 
@@ -69,12 +74,21 @@ fn exec() -> Result<Infallible, Box<dyn Error>> {
 fn drop_privileges() -> nix::Result<()> {
     const CAPABILITY_VERSION_3: u32 = 0x2008_0522;
     // SAFETY: takes only integers, and closes nothing before `exec`.
-    Errno::result(unsafe { libc::syscall(libc::SYS_close_range, 3, u32::MAX, libc::CLOSE_RANGE_CLOEXEC) })?;
+    Errno::result(unsafe {
+        libc::syscall(
+            libc::SYS_close_range,
+            3,
+            u32::MAX,
+            libc::CLOSE_RANGE_CLOEXEC,
+        )
+    })?;
     if nix::unistd::geteuid().is_root() {
         // With `no_new_privs`, `exec` does not restore them.
         let (mut header, sets) = ([CAPABILITY_VERSION_3, 0], [0u32; 6]);
         // SAFETY: the arrays have the layout of the version 3 header and data, and outlive the call.
-        Errno::result(unsafe { libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()) })?;
+        Errno::result(unsafe {
+            libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr())
+        })?;
     }
     Ok(())
 }

@@ -21,7 +21,9 @@ mod webhook;
 #[cfg(test)]
 mod tests;
 
-pub use config::{HookConfig, LookupConfig, LookupTarget, ProgramConfig, Target, Url, WebhookConfig};
+pub use config::{
+    HookConfig, LookupConfig, LookupTarget, ProgramConfig, Target, Url, WebhookConfig,
+};
 pub use error::{Failure, FailureKind, OpenError};
 pub use event::{Accounting, Event, EventType};
 pub use launcher::exec_if_launcher;

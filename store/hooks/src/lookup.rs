@@ -36,9 +36,9 @@ impl Lookup {
     pub fn open(config: &LookupConfig) -> Result<Self, OpenError> {
         let transport = match &config.target {
             LookupTarget::Http(http) => Webhook::open(http).map(Box::new).map(Transport::Http),
-            LookupTarget::Radius(radius) => {
-                radius::Client::open(radius, config.timeout).map(Box::new).map(Transport::Radius)
-            }
+            LookupTarget::Radius(radius) => radius::Client::open(radius, config.timeout)
+                .map(Box::new)
+                .map(Transport::Radius),
         };
         Ok(Self {
             transport: transport.map_err(|why| OpenError {
@@ -59,15 +59,20 @@ impl Lookup {
 }
 
 async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Failure> {
-    let id = getrandom::u64().map_err(|error| Failure::unavailable("cannot get random numbers", error))?;
-    let response = webhook.post(&format!("lookup-{id:016x}"), payload(query).to_string()).await?;
+    let id = getrandom::u64()
+        .map_err(|error| Failure::unavailable("cannot get random numbers", error))?;
+    let response = webhook
+        .post(&format!("lookup-{id:016x}"), payload(query).to_string())
+        .await?;
     let status = response.status();
-    let body = Limited::new(response.into_body(), BODY_LEN_MAX).collect().await;
+    let body = Limited::new(response.into_body(), BODY_LEN_MAX)
+        .collect()
+        .await;
     match (status, body) {
         (StatusCode::OK, Ok(body)) => Ok(Response::Json(body.to_bytes().into())),
-        (StatusCode::OK, Err(error)) if error.is::<LengthLimitError>() => {
-            Ok(Response::Invalid(format!("the body exceeds {} KiB", BODY_LEN_MAX >> 10)))
-        }
+        (StatusCode::OK, Err(error)) if error.is::<LengthLimitError>() => Ok(Response::Invalid(
+            format!("the body exceeds {} KiB", BODY_LEN_MAX >> 10),
+        )),
         (StatusCode::OK, Err(error)) => Err(Failure::unavailable("the response broke off", error)),
         (StatusCode::FORBIDDEN, _) => Ok(Response::Refused),
         (StatusCode::NOT_FOUND, _) => Ok(Response::Unknown),
@@ -77,7 +82,10 @@ async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Fail
 
 /// The body of a request. Field names are stable, and identifiers are written as in a host reservation.
 fn payload(query: &v1::HostQuery) -> Value {
-    let path = query.relay_data().and_then(relay_path::parse).unwrap_or_default();
+    let path = query
+        .relay_data()
+        .and_then(relay_path::parse)
+        .unwrap_or_default();
     let text = |bytes: &[u8]| (!bytes.is_empty()).then(|| format_bytes(bytes));
     let address = |bytes: &[u8]| <[u8; 16]>::try_from(bytes).ok().map(Ipv6Addr::from);
     let remote_id = path.remote_id.split_first_chunk();

@@ -36,8 +36,14 @@ pub(crate) fn check(program: &ProgramConfig) -> Result<(), String> {
     std::fs::File::open(&program.path)
         .and_then(|file| file.take(256).read_to_end(&mut start))
         .map_err(|error| format!("cannot read {path}: {error}"))?;
-    match start.split(|byte| *byte == b'\n').next().unwrap_or_default() {
-        [b'#', b'!', .., b'\r'] => Err(format!("{path} has Windows line endings (CRLF); save it with LF")),
+    match start
+        .split(|byte| *byte == b'\n')
+        .next()
+        .unwrap_or_default()
+    {
+        [b'#', b'!', .., b'\r'] => Err(format!(
+            "{path} has Windows line endings (CRLF); save it with LF"
+        )),
         [b'#', b'!', ..] | [0x7f, b'E', b'L', b'F', ..] => Ok(()),
         _ => Err(format!(
             "{path} must start with a line such as #!/bin/sh, in UTF-8 without a byte order mark"
@@ -51,20 +57,41 @@ pub(crate) async fn deliver(program: &ProgramConfig, event: &Event) -> Result<()
 }
 
 /// The input of each call has a line for each of its events, and the `LEASEHOLD_` variables describe the first.
-pub(crate) async fn deliver_as_kea(program: &ProgramConfig, events: &[Event]) -> Result<(), Failure> {
+pub(crate) async fn deliver_as_kea(
+    program: &ProgramConfig,
+    events: &[Event],
+) -> Result<(), Failure> {
     for call in kea::calls(events) {
-        let input: String = call.payloads.iter().map(|payload| format!("{payload}\n")).collect();
+        let input: String = call
+            .payloads
+            .iter()
+            .map(|payload| format!("{payload}\n"))
+            .collect();
         let own = call.payloads.first().map(variables).unwrap_or_default();
-        run(program, Some(call.point), &[own, call.variables].concat(), &input).await?;
+        run(
+            program,
+            Some(call.point),
+            &[own, call.variables].concat(),
+            &input,
+        )
+        .await?;
     }
     Ok(())
 }
 
 fn variables(payload: &Value) -> Vec<(String, String)> {
-    let fields = [payload, &payload["data"]].into_iter().filter_map(Value::as_object).flatten();
+    let fields = [payload, &payload["data"]]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flatten();
     fields
         .filter(|(_, value)| !value.is_object())
-        .map(|(name, value)| (format!("LEASEHOLD_{}", name.to_uppercase()), plain_text(value)))
+        .map(|(name, value)| {
+            (
+                format!("LEASEHOLD_{}", name.to_uppercase()),
+                plain_text(value),
+            )
+        })
         .collect()
 }
 
@@ -76,7 +103,9 @@ async fn run(
 ) -> Result<(), Failure> {
     let cannot_start = |error| Failure::unavailable("cannot start the program", error);
     let mut command = Command::from(launcher::command(program, variables).map_err(cannot_start)?);
-    let (status, stderr) = supervise(command.args(argument), input).await.map_err(cannot_start)?;
+    let (status, stderr) = supervise(command.args(argument), input)
+        .await
+        .map_err(cannot_start)?;
     let mut detail = String::from_utf8_lossy(stderr.trim_ascii()).replace(char::is_control, " ");
     if detail.contains("Permission denied") {
         detail.push_str(" (the sandbox denies paths that are not in the hook's `read` or `write`)");
@@ -96,16 +125,28 @@ async fn run(
         Some(launcher::CANNOT_EXECUTE) => FailureKind::Unavailable,
         _ => FailureKind::Failed,
     };
-    Err(Failure { reason: format!("the program failed ({status})"), detail, kind })
+    Err(Failure {
+        reason: format!("the program failed ({status})"),
+        detail,
+        kind,
+    })
 }
 
 /// Returns the exit status and the end of standard error.
 async fn supervise(command: &mut Command, input: &str) -> io::Result<(ExitStatus, Vec<u8>)> {
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped());
     let mut child = command.process_group(0).kill_on_drop(true).spawn()?;
-    let group = child.id().map(|id| ProcessGroup(Pid::from_raw(id.cast_signed())));
-    let (mut stdin, mut stderr) =
-        child.stdin.take().zip(child.stderr.take()).ok_or(io::ErrorKind::BrokenPipe)?;
+    let group = child
+        .id()
+        .map(|id| ProcessGroup(Pid::from_raw(id.cast_signed())));
+    let (mut stdin, mut stderr) = child
+        .stdin
+        .take()
+        .zip(child.stderr.take())
+        .ok_or(io::ErrorKind::BrokenPipe)?;
     let mut tail = Vec::new();
     let pipes = async {
         // The program does not have to read its input.

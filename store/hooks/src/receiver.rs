@@ -26,11 +26,17 @@ impl Receiver {
     pub fn open(hook: &HookConfig) -> Result<Self, OpenError> {
         let kind = match &hook.target {
             Target::Webhook(config) => Webhook::open(config).map(Box::new).map(Kind::Webhook),
-            Target::Program(config) => program::check(config).map(|()| Kind::Program(config.clone())),
+            Target::Program(config) => {
+                program::check(config).map(|()| Kind::Program(config.clone()))
+            }
             Target::Radius(config) => radius::Client::open(config, hook.timeout).map(Kind::Radius),
         };
         Ok(Self {
-            kind: kind.map_err(|why| OpenError { kind: "hook", name: hook.name.clone(), why })?,
+            kind: kind.map_err(|why| OpenError {
+                kind: "hook",
+                name: hook.name.clone(),
+                why,
+            })?,
             timeout: hook.timeout,
         })
     }
@@ -46,7 +52,9 @@ impl Receiver {
         for event in events {
             match &self.kind {
                 Kind::Webhook(webhook) => within(self.timeout, webhook.deliver(event)).await?,
-                Kind::Program(config) => within(self.timeout, program::deliver(config, event)).await?,
+                Kind::Program(config) => {
+                    within(self.timeout, program::deliver(config, event)).await?
+                }
                 Kind::Radius(client) => radius::account(client, event).await?,
             }
         }

@@ -6,8 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use landlock::{
-    ABI, Access, AccessFs, CompatLevel, Compatible, PathBeneath, Ruleset, RulesetAttr, RulesetCreated,
-    RulesetCreatedAttr, RulesetError, Scope,
+    ABI, Access, AccessFs, CompatLevel, Compatible, PathBeneath, Ruleset, RulesetAttr,
+    RulesetCreated, RulesetCreatedAttr, RulesetError, Scope,
 };
 
 use crate::config::ProgramConfig;
@@ -30,28 +30,53 @@ pub(crate) fn rules(program: &ProgramConfig) -> Result<RulesetCreated, String> {
         "programs need Landlock, which is unavailable; use Linux 5.13 or later with `landlock` in \
          /sys/kernel/security/lsm and allow its system calls, or use a webhook"
     })?;
-    let protected: Vec<_> = program.protected.iter().filter_map(|path| resolve(path)).collect();
-    let system = |paths: &'static str| paths.split(' ').map(PathBuf::from).filter(|path| path.exists());
-    let read = system(SYSTEM_READ).chain([program.path.clone()]).chain(program.read.clone());
+    let protected: Vec<_> = program
+        .protected
+        .iter()
+        .filter_map(|path| resolve(path))
+        .collect();
+    let system = |paths: &'static str| {
+        paths
+            .split(' ')
+            .map(PathBuf::from)
+            .filter(|path| path.exists())
+    };
+    let read = system(SYSTEM_READ)
+        .chain([program.path.clone()])
+        .chain(program.read.clone());
     let write = system(SYSTEM_WRITE).chain(program.write.clone());
     let write_access = AccessFs::from_all(NEWEST) & !(AccessFs::MakeBlock | AccessFs::MakeChar);
     let read = read.map(|path| (path, AccessFs::from_read(NEWEST)));
     for (path, access) in read.chain(write.map(|path| (path, write_access))) {
-        let missing =
-            |error| format!("cannot open {}: {error}; create it or correct the path", path.display());
-        let file =
-            fs::File::options().read(true).custom_flags(nix::libc::O_PATH).open(&path).map_err(missing)?;
+        let missing = |error| {
+            format!(
+                "cannot open {}: {error}; create it or correct the path",
+                path.display()
+            )
+        };
+        let file = fs::File::options()
+            .read(true)
+            .custom_flags(nix::libc::O_PATH)
+            .open(&path)
+            .map_err(missing)?;
         // Check what was opened, because an earlier run may have replaced the path with a symbolic link.
         let opened = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd()))
             .map_err(|error| format!("programs need /proc, which is unavailable: {error}"))?;
-        if let Some(private) = protected.iter().find(|it| it.starts_with(&opened) || opened.starts_with(it)) {
+        if let Some(private) = protected
+            .iter()
+            .find(|it| it.starts_with(&opened) || opened.starts_with(it))
+        {
             return Err(format!(
                 "access to {} would expose {} to the program; keep its files apart from the node's keys and data",
                 path.display(),
                 private.display()
             ));
         }
-        let access = if opened.is_dir() { access } else { access & AccessFs::from_file(NEWEST) };
+        let access = if opened.is_dir() {
+            access
+        } else {
+            access & AccessFs::from_file(NEWEST)
+        };
         rules = rules
             .add_rule(PathBeneath::new(file, access))
             .map_err(|error| format!("cannot allow access to {}: {error}", path.display()))?;
@@ -73,6 +98,12 @@ fn deny_all() -> Result<RulesetCreated, RulesetError> {
 fn resolve(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
     path.ancestors().find_map(|base| {
-        Some(base.canonicalize().ok()?.iter().chain(path.strip_prefix(base).ok()?).collect())
+        Some(
+            base.canonicalize()
+                .ok()?
+                .iter()
+                .chain(path.strip_prefix(base).ok()?)
+                .collect(),
+        )
     })
 }

@@ -11,7 +11,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use crate::webhook::{Webhook, retry_after};
-use crate::{Event, EventType, FailureKind, HookConfig, ProgramConfig, Receiver, Target, Url, WebhookConfig};
+use crate::{
+    Event, EventType, FailureKind, HookConfig, ProgramConfig, Receiver, Target, Url, WebhookConfig,
+};
 
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
@@ -30,7 +32,11 @@ fn hook(target: Target) -> HookConfig {
 
 fn webhook(dir: &Path, url: &str, secret: impl AsRef<[u8]>) -> WebhookConfig {
     fs::write(dir.join("secret"), secret).unwrap();
-    WebhookConfig { url: url.parse().unwrap(), secret_file: dir.join("secret"), ca: None }
+    WebhookConfig {
+        url: url.parse().unwrap(),
+        secret_file: dir.join("secret"),
+        ca: None,
+    }
 }
 
 fn event() -> Event {
@@ -68,7 +74,13 @@ fn signature_matches_the_reference_library() {
     let dir = tempfile::tempdir().unwrap();
     let sign = |secret: &[u8]| {
         let opened = Webhook::open(&webhook(dir.path(), "http://[::1]", secret));
-        opened.map(|it| it.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#))
+        opened.map(|it| {
+            it.sign(
+                "msg_p5jXN8AQM9LWM0D4loKWxJek",
+                1_614_265_330,
+                r#"{"test": 2432232314}"#,
+            )
+        })
     };
     let expected = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
     let saved = format!("\u{feff}{SECRET}\r\n");
@@ -76,10 +88,16 @@ fn signature_matches_the_reference_library() {
     for secret in [SECRET.as_bytes(), saved.as_bytes(), &wide] {
         assert_eq!(sign(secret).unwrap(), expected);
     }
-    assert_eq!(sign(format!("{SECRET}\n{SECRET}").as_bytes()).unwrap(), format!("{expected} {expected}"));
+    assert_eq!(
+        sign(format!("{SECRET}\n{SECRET}").as_bytes()).unwrap(),
+        format!("{expected} {expected}")
+    );
     for invalid in ["", &SECRET[6..], &SECRET[..18]] {
         let error = sign(invalid.as_bytes()).unwrap_err();
-        assert!(error.contains("24 to 64 bytes") && !error.contains("MfKQ"), "{error}");
+        assert!(
+            error.contains("24 to 64 bytes") && !error.contains("MfKQ"),
+            "{error}"
+        );
     }
 }
 
@@ -93,25 +111,51 @@ fn retry_after_is_a_number_or_a_date_and_is_limited() {
         ("Mon, 31 Dec 2029 00:00:00 GMT", None),
         ("-1", None),
     ] {
-        assert_eq!(retry_after(text, now), expected.map(Duration::from_secs), "{text}");
+        assert_eq!(
+            retry_after(text, now),
+            expected.map(Duration::from_secs),
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn urls_are_checked_and_never_shown() {
-    for start in
-        ["", "h", "ftp://h", "http://u:p@h", "http://h:70000", "http://:80", "http://::1", "http://h "]
-    {
-        assert!(!format!("{start}/token").parse::<Url>().unwrap_err().contains("token"));
+    for start in [
+        "",
+        "h",
+        "ftp://h",
+        "http://u:p@h",
+        "http://h:70000",
+        "http://:80",
+        "http://::1",
+        "http://h ",
+    ] {
+        assert!(
+            !format!("{start}/token")
+                .parse::<Url>()
+                .unwrap_err()
+                .contains("token")
+        );
     }
     assert!(!format!("{:?}", "https://[::1]:1/token".parse::<Url>().unwrap()).contains("token"));
 }
 
 #[tokio::test]
 async fn only_the_status_determines_the_outcome() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("[::1]:0").await.unwrap());
-    let config = webhook(dir.path(), &format!("http://{}/a?b", listener.local_addr().unwrap()), SECRET);
-    let (signer, hook) = (Webhook::open(&config).unwrap(), hook(Target::Webhook(config)));
+    let (dir, listener) = (
+        tempfile::tempdir().unwrap(),
+        TcpListener::bind("[::1]:0").await.unwrap(),
+    );
+    let config = webhook(
+        dir.path(),
+        &format!("http://{}/a?b", listener.local_addr().unwrap()),
+        SECRET,
+    );
+    let (signer, hook) = (
+        Webhook::open(&config).unwrap(),
+        hook(Target::Webhook(config)),
+    );
     let (receiver, event) = (Receiver::open(&hook).unwrap(), [event()]);
     let cases = [
         (202, Ok(())),
@@ -125,29 +169,58 @@ async fn only_the_status_determines_the_outcome() {
         let (outcome, request) = tokio::join!(receiver.deliver(&event), server);
         assert_eq!(outcome.map_err(|it| it.kind), expected, "{status}");
         let (head, body) = request.split_once("\r\n\r\n").unwrap();
-        let header = |name| head.lines().find_map(|line| line.strip_prefix(name)).unwrap();
-        let signature =
-            signer.sign(header("webhook-id: "), header("webhook-timestamp: ").parse().unwrap(), body);
-        assert_eq!((header("POST "), header("webhook-signature: ")), ("/a?b HTTP/1.1", &*signature));
+        let header = |name| {
+            head.lines()
+                .find_map(|line| line.strip_prefix(name))
+                .unwrap()
+        };
+        let signature = signer.sign(
+            header("webhook-id: "),
+            header("webhook-timestamp: ").parse().unwrap(),
+            body,
+        );
+        assert_eq!(
+            (header("POST "), header("webhook-signature: ")),
+            ("/a?b HTTP/1.1", &*signature)
+        );
     }
-    let impatient = Receiver::open(&HookConfig { timeout: Duration::from_millis(50), ..hook }).unwrap();
-    assert_eq!(impatient.deliver(&event).await.unwrap_err().reason, "timed out after 50ms");
+    let impatient = Receiver::open(&HookConfig {
+        timeout: Duration::from_millis(50),
+        ..hook
+    })
+    .unwrap();
+    assert_eq!(
+        impatient.deliver(&event).await.unwrap_err().reason,
+        "timed out after 50ms"
+    );
 }
 
 #[tokio::test]
 async fn https_checks_the_issuer_and_the_name() {
-    let (dir, listener) = (tempfile::tempdir().unwrap(), TcpListener::bind("[::1]:0").await.unwrap());
+    let (dir, listener) = (
+        tempfile::tempdir().unwrap(),
+        TcpListener::bind("[::1]:0").await.unwrap(),
+    );
     let [right, other] =
         ["::1", "other"].map(|name| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap());
-    let mut config = webhook(dir.path(), &format!("https://{}", listener.local_addr().unwrap()), SECRET);
+    let mut config = webhook(
+        dir.path(),
+        &format!("https://{}", listener.local_addr().unwrap()),
+        SECRET,
+    );
     config.ca = Some(dir.path().join("ca"));
     // As `openssl req -x509` makes it.
     let [like_openssl, expired] = [9999, 2001].map(|year| {
-        let (mut params, signing_key) =
-            (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+        let (mut params, signing_key) = (
+            rcgen::CertificateParams::default(),
+            rcgen::KeyPair::generate().unwrap(),
+        );
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         params.not_after = rcgen::date_time_ymd(year, 1, 1);
-        rcgen::CertifiedKey { cert: params.self_signed(&signing_key).unwrap(), signing_key }
+        rcgen::CertifiedKey {
+            cert: params.self_signed(&signing_key).unwrap(),
+            signing_key,
+        }
     });
     for (served, trusted, problem) in [
         (&right, &right, ""),
@@ -159,18 +232,39 @@ async fn https_checks_the_issuer_and_the_name() {
     ] {
         let is_valid = problem.is_empty();
         fs::write(dir.path().join("ca"), trusted.cert.pem()).unwrap();
-        let (chain, key) = (vec![served.cert.der().clone()], served.signing_key.serialize_der());
+        let (chain, key) = (
+            vec![served.cert.der().clone()],
+            served.signing_key.serialize_der(),
+        );
         let tls = rustls::ServerConfig::builder()
             .with_no_client_auth()
             .with_single_cert(chain, key.try_into().unwrap());
         let server = async {
             let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
-            Some(respond(acceptor.accept(listener.accept().await.unwrap().0).await.ok()?, 200).await)
+            Some(
+                respond(
+                    acceptor
+                        .accept(listener.accept().await.unwrap().0)
+                        .await
+                        .ok()?,
+                    200,
+                )
+                .await,
+            )
         };
         let (webhook, event) = (Webhook::open(&config).unwrap(), event());
         let (outcome, request) = tokio::join!(webhook.deliver(&event), server);
-        assert_eq!((outcome.is_ok(), request.is_some()), (is_valid, is_valid), "{outcome:?}");
-        assert!(outcome.err().is_none_or(|failure| failure.reason.contains(problem)), "{problem}");
+        assert_eq!(
+            (outcome.is_ok(), request.is_some()),
+            (is_valid, is_valid),
+            "{outcome:?}"
+        );
+        assert!(
+            outcome
+                .err()
+                .is_none_or(|failure| failure.reason.contains(problem)),
+            "{problem}"
+        );
     }
 }
 
@@ -197,9 +291,17 @@ fn unusable_programs_and_exposed_data_are_refused() {
         fs::write(at("script"), script).unwrap();
         fs::set_permissions(at("script"), fs::Permissions::from_mode(mode)).unwrap();
         let (read, protected) = (vec![at(allowed)], vec![at("data"), at("logs/not/created")]);
-        let program = ProgramConfig { path: at("script"), read, protected, ..ProgramConfig::default() };
+        let program = ProgramConfig {
+            path: at("script"),
+            read,
+            protected,
+            ..ProgramConfig::default()
+        };
         let opened = Receiver::open(&hook(Target::Program(program)));
         let outcome = opened.map_or_else(|error| error.to_string(), |_| "accepted".to_owned());
-        assert!(outcome.contains(expected), "{script:?} with {allowed}: {outcome}");
+        assert!(
+            outcome.contains(expected),
+            "{script:?} with {allowed}: {outcome}"
+        );
     }
 }

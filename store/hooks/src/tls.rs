@@ -8,7 +8,9 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 
 use crate::config::WebhookConfig;
 use crate::files::read;
@@ -23,18 +25,30 @@ pub(crate) fn client_config(config: &WebhookConfig) -> Result<ClientConfig, Stri
         if !config.url.is_https() {
             return Ok(builder.with_root_certificates(roots).with_no_client_auth());
         }
-        let missing = "this system has no trusted CA certificates; install ca-certificates or set `ca`";
-        return Ok(builder.with_native_roots().map_err(|_| missing)?.with_no_client_auth());
+        let missing =
+            "this system has no trusted CA certificates; install ca-certificates or set `ca`";
+        return Ok(builder
+            .with_native_roots()
+            .map_err(|_| missing)?
+            .with_no_client_auth());
     };
-    let listed: Vec<_> =
-        CertificateDer::pem_slice_iter(&read(ca)?).collect::<Result<_, _>>().unwrap_or_default();
+    let listed: Vec<_> = CertificateDer::pem_slice_iter(&read(ca)?)
+        .collect::<Result<_, _>>()
+        .unwrap_or_default();
     roots.add_parsable_certificates(listed.clone());
-    let chains =
-        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().map_err(|_| {
-            format!("{}: expected the server's certificate or that of its CA, in PEM format", ca.display())
+    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider)
+        .build()
+        .map_err(|_| {
+            format!(
+                "{}: expected the server's certificate or that of its CA, in PEM format",
+                ca.display()
+            )
         })?;
     let verifier = Arc::new(Verifier { listed, chains });
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth())
+    Ok(builder
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_no_client_auth())
 }
 
 /// Accepts a chain to one of the listed certificates, or one of those certificates itself.
@@ -57,10 +71,12 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if !self.listed.contains(served) {
-            return self.chains.verify_server_cert(served, intermediates, name, ocsp, now);
+            return self
+                .chains
+                .verify_server_cert(served, intermediates, name, ocsp, now);
         }
-        let (_, parsed) =
-            x509_parser::parse_x509_certificate(served).map_err(|_| CertificateError::BadEncoding)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(served)
+            .map_err(|_| CertificateError::BadEncoding)?;
         let now = now.as_secs().cast_signed();
         if now < parsed.validity().not_before.timestamp() {
             return Err(CertificateError::NotValidYet.into());
@@ -80,7 +96,8 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signature)
+        self.chains
+            .verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -89,7 +106,8 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signature)
+        self.chains
+            .verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -45,37 +45,64 @@ impl Webhook {
             .https_or_http()
             .enable_http1()
             .wrap_connector(tcp);
-        let client = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
-        Ok(Self { url: config.url.clone(), secrets: read_secrets(&config.secret_file)?, client })
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .build(connector);
+        Ok(Self {
+            url: config.url.clone(),
+            secrets: read_secrets(&config.secret_file)?,
+            client,
+        })
     }
 
     pub(crate) async fn post(&self, id: &str, body: String) -> Result<Response<Incoming>, Failure> {
         let now = jiff::Timestamp::now().as_second();
         let request = Request::post(&self.url.0)
             .header(header::CONTENT_TYPE, "application/json")
-            .header(header::USER_AGENT, concat!("leasehold/", env!("CARGO_PKG_VERSION")))
+            .header(
+                header::USER_AGENT,
+                concat!("leasehold/", env!("CARGO_PKG_VERSION")),
+            )
             .header("webhook-id", id)
             .header("webhook-timestamp", now)
             .header("webhook-signature", self.sign(id, now, &body))
             .body(body)
             .map_err(|error| Failure::unavailable("cannot build the request", error))?;
-        self.client.request(request).await.map_err(|error| explain(&error))
+        self.client
+            .request(request)
+            .await
+            .map_err(|error| explain(&error))
     }
 
     pub(crate) async fn deliver(&self, event: &Event) -> Result<(), Failure> {
         let response = self.post(&event.id, event.payload().to_string()).await?;
         let status = response.status();
-        let header = response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let header = response
+            .headers()
+            .get(header::RETRY_AFTER)
+            .and_then(|value| value.to_str().ok());
         let delay = header.and_then(|text| retry_after(text, jiff::Timestamp::now()));
-        let _ =
-            tokio::time::timeout(BODY_WAIT, Limited::new(response.into_body(), BODY_LEN_MAX).collect()).await;
-        if status.is_success() { Ok(()) } else { Err(failure(status, delay.unwrap_or_default())) }
+        let _ = tokio::time::timeout(
+            BODY_WAIT,
+            Limited::new(response.into_body(), BODY_LEN_MAX).collect(),
+        )
+        .await;
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(failure(status, delay.unwrap_or_default()))
+        }
     }
 
     pub(crate) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
         let signed = format!("{id}.{timestamp}.{body}");
-        let tags = self.secrets.iter().map(|secret| secret.clone().chain_update(&signed).finalize());
-        tags.map(|tag| format!("v1,{}", BASE64.encode(&tag.into_bytes()))).collect::<Vec<_>>().join(" ")
+        let tags = self
+            .secrets
+            .iter()
+            .map(|secret| secret.clone().chain_update(&signed).finalize());
+        tags.map(|tag| format!("v1,{}", BASE64.encode(&tag.into_bytes())))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 }
 
@@ -86,7 +113,11 @@ impl fmt::Debug for Webhook {
 }
 
 pub(crate) fn failure(status: StatusCode, retry_after: Duration) -> Failure {
-    let remedy = if status.is_redirection() { "; redirects are not followed, so correct `url`" } else { "" };
+    let remedy = if status.is_redirection() {
+        "; redirects are not followed, so correct `url`"
+    } else {
+        ""
+    };
     let kind = match status.as_u16() {
         422 => FailureKind::Rejected,
         429 | 503 => FailureKind::Busy(retry_after),
@@ -94,7 +125,11 @@ pub(crate) fn failure(status: StatusCode, retry_after: Duration) -> Failure {
         300..=399 | 401 | 403..=405 | 408 | 410 | 502 | 504 => FailureKind::Unavailable,
         _ => FailureKind::Failed,
     };
-    Failure { reason: format!("HTTP {status}{remedy}"), detail: String::new(), kind }
+    Failure {
+        reason: format!("HTTP {status}{remedy}"),
+        detail: String::new(),
+        kind,
+    }
 }
 
 /// Reads `Retry-After`, which is a number of seconds or a date (RFC 9110 §10.2.3).
@@ -102,7 +137,9 @@ pub(crate) fn retry_after(text: &str, now: jiff::Timestamp) -> Option<Duration> 
     let delay = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         Duration::from_secs(text.parse().unwrap_or(u64::MAX))
     } else {
-        now.duration_until(jiff::fmt::rfc2822::parse(text).ok()?.timestamp()).try_into().ok()?
+        now.duration_until(jiff::fmt::rfc2822::parse(text).ok()?.timestamp())
+            .try_into()
+            .ok()?
     };
     Some(delay.min(RETRY_AFTER_MAX))
 }
@@ -112,18 +149,25 @@ fn explain(error: &legacy::Error) -> Failure {
     let mut cause: &(dyn Error + 'static) = error;
     loop {
         // `io::Error::source` skips the error that it wraps.
-        let wrapped = cause.downcast_ref::<io::Error>().and_then(io::Error::get_ref);
+        let wrapped = cause
+            .downcast_ref::<io::Error>()
+            .and_then(io::Error::get_ref);
         match (wrapped, cause.source()) {
             (Some(wrapped), _) => cause = wrapped,
             (None, Some(source)) => cause = source,
             (None, None) => break,
         }
     }
-    let reason = match (cause.downcast_ref::<rustls::Error>(), cause.downcast_ref::<io::Error>()) {
+    let reason = match (
+        cause.downcast_ref::<rustls::Error>(),
+        cause.downcast_ref::<io::Error>(),
+    ) {
         (Some(cause), _) => format!("TLS: {}", tls::explain(cause)),
         (_, Some(cause)) if cause.raw_os_error().is_some() => cause.kind().to_string(),
         _ if !error.is_connect() => "no valid HTTP response".to_owned(),
-        _ if cause.to_string().contains("lookup address") => "the host name cannot be resolved".to_owned(),
+        _ if cause.to_string().contains("lookup address") => {
+            "the host name cannot be resolved".to_owned()
+        }
         _ => "the server closed the connection during the TLS handshake".to_owned(),
     };
     Failure::unavailable(reason, cause)
@@ -132,15 +176,22 @@ fn explain(error: &legacy::Error) -> Failure {
 /// Reads one secret per line. Errors never quote the file.
 fn read_secrets(file: &Path) -> Result<Vec<Hmac<Sha256>>, String> {
     let decode = |text: &str| {
-        let bytes =
-            BASE64_NOPAD.decode(text.strip_prefix("whsec_")?.trim_end_matches('=').as_bytes()).ok()?;
+        let bytes = BASE64_NOPAD
+            .decode(
+                text.strip_prefix("whsec_")?
+                    .trim_end_matches('=')
+                    .as_bytes(),
+            )
+            .ok()?;
         if !(24..=64).contains(&bytes.len()) {
             return None;
         }
         Hmac::new_from_slice(&bytes).ok()
     };
-    let secrets: Option<Vec<_>> =
-        String::from_utf8_lossy(&read(file)?).split_whitespace().map(decode).collect();
+    let secrets: Option<Vec<_>> = String::from_utf8_lossy(&read(file)?)
+        .split_whitespace()
+        .map(decode)
+        .collect();
     secrets.filter(|secrets| (1..=SECRETS_MAX).contains(&secrets.len())).ok_or_else(|| {
         format!(
             "{}: expected 1 to {SECRETS_MAX} lines, each with `whsec_` and 24 to 64 bytes in base64; generate one \

@@ -30,12 +30,17 @@ struct Clock {
 
 impl Clock {
     fn now(&self) -> Duration {
-        self.at.saturating_add(self.since.elapsed() * NORMAL / self.percent)
+        self.at
+            .saturating_add(self.since.elapsed() * NORMAL / self.percent)
     }
 }
 
 static CLOCK: LazyLock<ArcSwap<Clock>> = LazyLock::new(|| {
-    ArcSwap::from_pointee(Clock { since: std::time::Instant::now(), at: ORIGIN, percent: NORMAL })
+    ArcSwap::from_pointee(Clock {
+        since: std::time::Instant::now(),
+        at: ORIGIN,
+        percent: NORMAL,
+    })
 });
 
 /// The current scale, in real milliseconds per 100 ms of Raft time.
@@ -55,7 +60,9 @@ pub(crate) fn set_percent(percent: u32) {
 /// Converts a duration from Raft time to real time.
 pub(crate) fn real(duration: Duration) -> Duration {
     // A duration large enough to overflow means "forever".
-    duration.checked_mul(percent()).map_or(duration, |scaled| scaled / NORMAL)
+    duration
+        .checked_mul(percent())
+        .map_or(duration, |scaled| scaled / NORMAL)
 }
 
 /// An instant in Raft time.
@@ -114,7 +121,8 @@ impl AsyncRuntime for RaftRuntime {
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = RaftInstant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
-    type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
+    type Timeout<R, T: Future<Output = R> + OptionalSend> =
+        <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
     type Watch = <TokioRuntime as AsyncRuntime>::Watch;
@@ -178,14 +186,19 @@ mod tests {
     #[test]
     fn scaled_clock_runs_slower_and_never_backwards() {
         let clock = |percent| Clock {
-            since: std::time::Instant::now().checked_sub(Duration::from_secs(8)).unwrap(),
+            since: std::time::Instant::now()
+                .checked_sub(Duration::from_secs(8))
+                .unwrap(),
             at: ORIGIN,
             percent,
         };
         let elapsed = |clock: &Clock| clock.now() - ORIGIN;
         assert!(elapsed(&clock(NORMAL)) >= Duration::from_secs(8));
         let slow = elapsed(&clock(400));
-        assert!(slow >= Duration::from_secs(2) && slow < Duration::from_secs(4), "{slow:?}");
+        assert!(
+            slow >= Duration::from_secs(2) && slow < Duration::from_secs(4),
+            "{slow:?}"
+        );
         let instant = RaftInstant(ORIGIN);
         assert_eq!(instant - (instant + Duration::from_secs(1)), Duration::ZERO);
     }

@@ -12,7 +12,8 @@ use prost::Message;
 
 use crate::config::NodeAddress;
 use crate::types::{
-    CommittedLeaderId, Entry, EntryPayload, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
+    CommittedLeaderId, Entry, EntryPayload, LogId, Membership, Payload, SnapshotMeta,
+    StoredMembership, Vote,
 };
 
 const ENTRY_FORMAT: u32 = 1;
@@ -39,7 +40,10 @@ impl From<prost::DecodeError> for CodecError {
 }
 
 pub(crate) fn log_id_to(id: &LogId) -> v1::RaftLogId {
-    v1::RaftLogId { term: id.leader_id.term, index: id.index }
+    v1::RaftLogId {
+        term: id.leader_id.term,
+        index: id.index,
+    }
 }
 
 pub(crate) fn log_id_from(id: &v1::RaftLogId) -> LogId {
@@ -47,7 +51,11 @@ pub(crate) fn log_id_from(id: &v1::RaftLogId) -> LogId {
 }
 
 pub(crate) fn vote_to(vote: &Vote) -> v1::RaftBallot {
-    v1::RaftBallot { term: vote.leader_id.term, raft_id: vote.leader_id.voted_for, committed: vote.committed }
+    v1::RaftBallot {
+        term: vote.leader_id.term,
+        raft_id: vote.leader_id.voted_for,
+        committed: vote.committed,
+    }
 }
 
 pub(crate) fn vote_from(ballot: Option<&v1::RaftBallot>) -> Result<Vote, CodecError> {
@@ -59,7 +67,11 @@ pub(crate) fn vote_from(ballot: Option<&v1::RaftBallot>) -> Result<Vote, CodecEr
 }
 
 pub(crate) fn member_to(raft_id: u64, node: &NodeAddress) -> v1::RaftMember {
-    v1::RaftMember { raft_id, name: node.name.clone(), address: node.address.clone() }
+    v1::RaftMember {
+        raft_id,
+        name: node.name.clone(),
+        address: node.address.clone(),
+    }
 }
 
 pub(crate) fn membership_to(membership: &Membership) -> v1::RaftMembership {
@@ -67,20 +79,34 @@ pub(crate) fn membership_to(membership: &Membership) -> v1::RaftMembership {
         configs: membership
             .get_joint_config()
             .iter()
-            .map(|voters| v1::RaftVoters { raft_ids: voters.iter().copied().collect() })
+            .map(|voters| v1::RaftVoters {
+                raft_ids: voters.iter().copied().collect(),
+            })
             .collect(),
-        members: membership.nodes().map(|(id, node)| member_to(*id, node)).collect(),
+        members: membership
+            .nodes()
+            .map(|(id, node)| member_to(*id, node))
+            .collect(),
     }
 }
 
 pub(crate) fn membership_from(message: &v1::RaftMembership) -> Result<Membership, CodecError> {
-    let configs: Vec<BTreeSet<u64>> =
-        message.configs.iter().map(|voters| voters.raft_ids.iter().copied().collect()).collect();
+    let configs: Vec<BTreeSet<u64>> = message
+        .configs
+        .iter()
+        .map(|voters| voters.raft_ids.iter().copied().collect())
+        .collect();
     let nodes: BTreeMap<u64, NodeAddress> = message
         .members
         .iter()
         .map(|member| {
-            (member.raft_id, NodeAddress { name: member.name.clone(), address: member.address.clone() })
+            (
+                member.raft_id,
+                NodeAddress {
+                    name: member.name.clone(),
+                    address: member.address.clone(),
+                },
+            )
         })
         .collect();
     if configs.is_empty() && nodes.is_empty() {
@@ -100,8 +126,14 @@ pub(crate) fn stored_membership_from(
     message: Option<&v1::RaftStoredMembership>,
 ) -> Result<StoredMembership, CodecError> {
     let message = message.ok_or(CodecError::Missing("the membership"))?;
-    let membership = message.membership.as_ref().ok_or(CodecError::Missing("the membership"))?;
-    Ok(StoredMembership::new(message.log_id.as_ref().map(log_id_from), membership_from(membership)?))
+    let membership = message
+        .membership
+        .as_ref()
+        .ok_or(CodecError::Missing("the membership"))?;
+    Ok(StoredMembership::new(
+        message.log_id.as_ref().map(log_id_from),
+        membership_from(membership)?,
+    ))
 }
 
 /// Encodes an entry and adds its checksum.
@@ -128,7 +160,11 @@ fn checksum(message: &v1::RaftEntry) -> u32 {
         return crc32fast::hash(&message.encode_to_vec());
     };
     // The payload is the last field, so with an empty one the encoding ends in its length, a zero byte.
-    let mut header = v1::RaftEntry { kind: Some(Kind::Payload(Bytes::new())), ..*message }.encode_to_vec();
+    let mut header = v1::RaftEntry {
+        kind: Some(Kind::Payload(Bytes::new())),
+        ..*message
+    }
+    .encode_to_vec();
     header.pop();
     prost::encoding::encode_varint(payload.len() as u64, &mut header);
     let mut hasher = crc32fast::Hasher::new();
@@ -147,12 +183,18 @@ pub(crate) fn entry_from(mut message: v1::RaftEntry) -> Result<Entry, CodecError
     if found != computed {
         return Err(CodecError::Checksum { found, computed });
     }
-    let payload = match message.kind.ok_or(CodecError::Missing("the entry's kind"))? {
+    let payload = match message
+        .kind
+        .ok_or(CodecError::Missing("the entry's kind"))?
+    {
         Kind::Blank(_) => EntryPayload::Blank,
         Kind::Payload(bytes) => EntryPayload::Normal(Payload(bytes)),
         Kind::Membership(membership) => EntryPayload::Membership(membership_from(&membership)?),
     };
-    Ok(Entry { log_id: LogId::new(CommittedLeaderId::new(message.term), message.index), payload })
+    Ok(Entry {
+        log_id: LogId::new(CommittedLeaderId::new(message.term), message.index),
+        payload,
+    })
 }
 
 pub(crate) fn entry_from_bytes(bytes: &[u8]) -> Result<Entry, CodecError> {
@@ -205,8 +247,20 @@ mod tests {
 
     fn entries() -> Vec<Entry> {
         let nodes = BTreeMap::from([
-            (7, NodeAddress { name: "a".into(), address: "[::1]:1".into() }),
-            (9, NodeAddress { name: "b".into(), address: "[::1]:2".into() }),
+            (
+                7,
+                NodeAddress {
+                    name: "a".into(),
+                    address: "[::1]:1".into(),
+                },
+            ),
+            (
+                9,
+                NodeAddress {
+                    name: "b".into(),
+                    address: "[::1]:2".into(),
+                },
+            ),
         ]);
         let membership = Membership::new(vec![BTreeSet::from([7])], nodes).unwrap();
         [
@@ -218,14 +272,20 @@ mod tests {
         ]
         .into_iter()
         .zip(5..)
-        .map(|(payload, index)| Entry { log_id: LogId::new(CommittedLeaderId::new(3), index), payload })
+        .map(|(payload, index)| Entry {
+            log_id: LogId::new(CommittedLeaderId::new(3), index),
+            payload,
+        })
         .collect()
     }
 
     #[test]
     fn entries_round_trip() {
         for entry in entries() {
-            assert_eq!(entry_from_bytes(&entry_to(&entry).encode_to_vec()).unwrap(), entry);
+            assert_eq!(
+                entry_from_bytes(&entry_to(&entry).encode_to_vec()).unwrap(),
+                entry
+            );
         }
     }
 
@@ -244,7 +304,10 @@ mod tests {
             for bit in 0..bytes.len() * 8 {
                 let mut changed = bytes.clone();
                 changed[bit / 8] ^= 1 << (bit % 8);
-                assert!(entry_from_bytes(&changed).is_err(), "bit {bit} of {entry:?}");
+                assert!(
+                    entry_from_bytes(&changed).is_err(),
+                    "bit {bit} of {entry:?}"
+                );
             }
         }
     }
@@ -252,8 +315,15 @@ mod tests {
     #[test]
     fn mark_round_trips() {
         let id = LogId::new(CommittedLeaderId::new(3), 8);
-        let mark = StateMark { applied: Some(id), installed: Some(id), ..StateMark::default() };
+        let mark = StateMark {
+            applied: Some(id),
+            installed: Some(id),
+            ..StateMark::default()
+        };
         assert_eq!(StateMark::decode(&mark.encode()).unwrap(), mark);
-        assert_eq!(StateMark::decode(&StateMark::default().encode()).unwrap(), StateMark::default());
+        assert_eq!(
+            StateMark::decode(&StateMark::default().encode()).unwrap(),
+            StateMark::default()
+        );
     }
 }

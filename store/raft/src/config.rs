@@ -47,8 +47,10 @@ pub type Connector = Arc<dyn Fn(&NodeAddress) -> Result<Channel, ConnectError> +
 #[must_use]
 pub fn connector(cluster: String, security: Security) -> Connector {
     Arc::new(move |node: &NodeAddress| {
-        let endpoint = tls::endpoint(&node.address)
-            .map_err(|error| ConnectError { node: node.clone(), detail: error.to_string() })?;
+        let endpoint = tls::endpoint(&node.address).map_err(|error| ConnectError {
+            node: node.clone(),
+            detail: error.to_string(),
+        })?;
         let expected = ExpectedServer::store(cluster.clone(), node.name.clone());
         let connector = tls::connector(&security, expected).with_timeout(CONNECT_TIMEOUT);
         Ok(endpoint.connect_with_connector_lazy(connector))
@@ -73,7 +75,11 @@ pub enum Formation {
     /// The listed nodes, unless a cluster exists. `plan` is empty for a cluster without data, as in older releases.
     Listed { plan: String },
     /// These members, even if a cluster with a lower incarnation exists.
-    Planned { plan: String, incarnation: u32, members: Vec<NodeAddress> },
+    Planned {
+        plan: String,
+        incarnation: u32,
+        members: Vec<NodeAddress>,
+    },
     /// None. The node logs `advice` while there is no cluster to join.
     JoinOnly { advice: String },
 }
@@ -113,7 +119,10 @@ impl Timing {
 
 impl Default for Timing {
     fn default() -> Self {
-        Self { heartbeat: Duration::from_millis(100), silence: Duration::from_millis(600) }
+        Self {
+            heartbeat: Duration::from_millis(100),
+            silence: Duration::from_millis(600),
+        }
     }
 }
 
@@ -149,7 +158,9 @@ impl NodeConfig {
             cluster: cluster.to_owned(),
             name: name.to_owned(),
             members,
-            formation: Formation::Listed { plan: String::new() },
+            formation: Formation::Listed {
+                plan: String::new(),
+            },
             data_dir,
             on_damage: OnDamage::default(),
             timing: Timing::default(),
@@ -182,7 +193,8 @@ impl NodeConfig {
             // A leader that reaches some nodes but no quorum pauses its heartbeats for this long. Otherwise its
             // remaining followers would never help elect a new leader. With up to three nodes, one follower is
             // already a quorum, so the pause is disabled and a short stall does not cost the leadership.
-            quorum_loss_probe_interval: (nodes > 3).then(|| millis(self.timing.lease()).saturating_mul(2)),
+            quorum_loss_probe_interval: (nodes > 3)
+                .then(|| millis(self.timing.lease()).saturating_mul(2)),
             enable_pre_vote: Some(true),
             // The state database lags behind the log, so a restarted leader must be re-elected.
             enable_leader_restore: Some(false),
@@ -216,10 +228,20 @@ mod tests {
     #[test]
     fn heartbeats_pause_on_quorum_loss_only_above_three_nodes() {
         let pauses = |nodes: usize| {
-            let node = |n| NodeAddress { name: format!("s{n}"), address: format!("s{n}:7547") };
+            let node = |n| NodeAddress {
+                name: format!("s{n}"),
+                address: format!("s{n}:7547"),
+            };
             let config = NodeConfig::new("home", "s0", (0..nodes).map(node).collect(), "d".into());
-            config.raft(nodes).unwrap().quorum_loss_probe_interval.is_some()
+            config
+                .raft(nodes)
+                .unwrap()
+                .quorum_loss_probe_interval
+                .is_some()
         };
-        assert_eq!([1, 2, 3, 4, 5].map(pauses), [false, false, false, true, true]);
+        assert_eq!(
+            [1, 2, 3, 4, 5].map(pauses),
+            [false, false, false, true, true]
+        );
     }
 }

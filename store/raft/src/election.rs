@@ -85,7 +85,11 @@ impl Election {
 
     pub(crate) fn record_peer(&mut self, raft_id: u64, last: Option<LogId>, committed: u64) {
         let now = Instant::now();
-        if self.last_contact.replace(now).is_none_or(|at| at.elapsed() > self.window()) {
+        if self
+            .last_contact
+            .replace(now)
+            .is_none_or(|at| at.elapsed() > self.window())
+        {
             self.connected_at = Some(now);
         }
         self.logs.insert(raft_id, (log_end(last), now));
@@ -112,12 +116,19 @@ impl Election {
 
     /// `own` is the last entry of this node's log.
     pub(crate) fn blocked(&self, own: Option<LogId>) -> Option<BlockedElection> {
-        let (committed, available) = (self.committed, self.evidence().best_log.max(log_end(own)).index);
+        let (committed, available) = (
+            self.committed,
+            self.evidence().best_log.max(log_end(own)).index,
+        );
         let mut missing: Vec<String> = self.missing().cloned().collect();
         missing.sort();
         let has_quorum = missing.len() * 2 < self.voters.as_ref()?.len();
         let is_blocked = has_quorum && !missing.is_empty() && available < committed;
-        is_blocked.then_some(BlockedElection { committed, available, missing })
+        is_blocked.then_some(BlockedElection {
+            committed,
+            available,
+            missing,
+        })
     }
 
     fn evidence(&self) -> Evidence {
@@ -129,7 +140,12 @@ impl Election {
         };
         Evidence {
             committed: self.committed,
-            best_log: self.logs.keys().filter_map(|raft_id| self.log_of(*raft_id)).max().unwrap_or_default(),
+            best_log: self
+                .logs
+                .keys()
+                .filter_map(|raft_id| self.log_of(*raft_id))
+                .max()
+                .unwrap_or_default(),
             all_present: self.voters.is_some() && self.missing().next().is_none(),
             phase,
         }
@@ -137,11 +153,16 @@ impl Election {
 
     fn missing(&self) -> impl Iterator<Item = &String> {
         let voters = self.voters.iter().flatten();
-        voters.filter(|(id, _)| **id != self.raft_id && self.log_of(**id).is_none()).map(|(_, name)| name)
+        voters
+            .filter(|(id, _)| **id != self.raft_id && self.log_of(**id).is_none())
+            .map(|(_, name)| name)
     }
 
     fn log_of(&self, raft_id: u64) -> Option<LogEnd> {
-        self.logs.get(&raft_id).filter(|(_, at)| at.elapsed() < self.window()).map(|(log, _)| *log)
+        self.logs
+            .get(&raft_id)
+            .filter(|(_, at)| at.elapsed() < self.window())
+            .map(|(log, _)| *log)
     }
 
     /// Every running node and frontend makes contact within this time while there is no leader.
@@ -151,7 +172,10 @@ impl Election {
 }
 
 fn log_end(last: Option<LogId>) -> LogEnd {
-    last.map_or_else(LogEnd::default, |id| LogEnd { term: id.leader_id.term, index: id.index })
+    last.map_or_else(LogEnd::default, |id| LogEnd {
+        term: id.leader_id.term,
+        index: id.index,
+    })
 }
 
 #[cfg(test)]
@@ -161,8 +185,13 @@ mod tests {
     #[test]
     fn the_wait_after_a_start_ends_with_all_voters_all_frontends_or_a_leader() {
         let started = || {
-            let mut election =
-                Election::new(1, Timing { silence: Duration::from_secs(600), ..Timing::default() });
+            let mut election = Election::new(
+                1,
+                Timing {
+                    silence: Duration::from_secs(600),
+                    ..Timing::default()
+                },
+            );
             election.record_own((1..=3).map(|id| (id, format!("store-{id}"))).collect(), 0);
             election.record_peer(2, None, 0);
             election.record_witness("fe-a", 0, ["fe-a", "fe-b"].map(String::from).into());

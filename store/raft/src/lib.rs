@@ -36,7 +36,9 @@ mod types;
 #[cfg(test)]
 mod suite;
 
-pub use config::{ConnectError, Connector, Formation, NodeAddress, NodeConfig, OnDamage, Timing, connector};
+pub use config::{
+    ConnectError, Connector, Formation, NodeAddress, NodeConfig, OnDamage, Timing, connector,
+};
 pub use election::BlockedElection;
 pub use error::{ProposeError, ReadError, StartError};
 pub use log::check::LogDamage;

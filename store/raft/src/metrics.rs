@@ -57,7 +57,8 @@ impl MemberMetrics {
     /// Leader only: whether this member responded recently.
     #[must_use]
     pub fn is_reachable(&self) -> bool {
-        self.seen_ago.is_some_and(|ago| ago <= clock::real(REACHABLE_WITHIN))
+        self.seen_ago
+            .is_some_and(|ago| ago <= clock::real(REACHABLE_WITHIN))
     }
 }
 
@@ -93,7 +94,9 @@ pub struct NodeMetrics {
 impl NodeMetrics {
     #[must_use]
     pub fn is_voter(&self) -> bool {
-        self.members.iter().any(|member| member.raft_id == self.raft_id && member.voter)
+        self.members
+            .iter()
+            .any(|member| member.raft_id == self.raft_id && member.voter)
     }
 
     /// Leader only: the number of reachable voters, including this node, and the total number of voters. A new
@@ -101,7 +104,9 @@ impl NodeMetrics {
     #[must_use]
     pub(crate) fn reachable_voters(&self) -> (usize, usize) {
         let voters = self.members.iter().filter(|member| member.voter);
-        let reachable = voters.clone().filter(|voter| voter.raft_id == self.raft_id || voter.is_reachable());
+        let reachable = voters
+            .clone()
+            .filter(|voter| voter.raft_id == self.raft_id || voter.is_reachable());
         (reachable.count(), voters.count())
     }
 
@@ -116,8 +121,12 @@ impl NodeMetrics {
     /// Whether this node is the leader and would have no quorum without the voter `name`.
     pub(crate) fn quorum_needs(&self, name: &str) -> bool {
         let (reachable, voters) = self.reachable_voters();
-        let is_counted = self.members.iter().any(|m| m.voter && m.node.name == name && m.is_reachable());
-        self.role == NodeRole::Leader && reachable.saturating_sub(usize::from(is_counted)) * 2 <= voters
+        let is_counted = self
+            .members
+            .iter()
+            .any(|m| m.voter && m.node.name == name && m.is_reachable());
+        self.role == NodeRole::Leader
+            && reachable.saturating_sub(usize::from(is_counted)) * 2 <= voters
     }
 
     pub(crate) fn of(raft: &RaftMetrics<Types>) -> Self {
@@ -127,9 +136,16 @@ impl NodeMetrics {
             .nodes()
             .map(|(id, node)| {
                 let matched = raft.replication.as_ref().and_then(|all| all.get(id));
-                let matched_next = matched.map(|id| id.as_ref().map_or(0, |id| id.index.saturating_add(1)));
-                let next = raft.last_log_index.map_or(0, |index| index.saturating_add(1));
-                let last_seen = raft.heartbeat.as_ref().and_then(|all| all.get(id)).and_then(Option::as_ref);
+                let matched_next =
+                    matched.map(|id| id.as_ref().map_or(0, |id| id.index.saturating_add(1)));
+                let next = raft
+                    .last_log_index
+                    .map_or(0, |index| index.saturating_add(1));
+                let last_seen = raft
+                    .heartbeat
+                    .as_ref()
+                    .and_then(|all| all.get(id))
+                    .and_then(Option::as_ref);
                 MemberMetrics {
                     raft_id: *id,
                     node: node.clone(),
@@ -175,8 +191,11 @@ pub(crate) fn membership_and_leader(
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
     let membership = metrics.membership_config.membership().clone();
-    let leader =
-        metrics.current_leader.and_then(|id| membership.get_node(&id).map(|node| codec::member_to(id, node)));
+    let leader = metrics.current_leader.and_then(|id| {
+        membership
+            .get_node(&id)
+            .map(|node| codec::member_to(id, node))
+    });
     (membership, leader)
 }
 
@@ -185,7 +204,12 @@ pub(crate) fn is_settled(raft: &Raft<Types, ReplicatedStateMachine>) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
     metrics.membership_config == metrics.committed_membership_config
-        && metrics.membership_config.membership().get_joint_config().len() == 1
+        && metrics
+            .membership_config
+            .membership()
+            .get_joint_config()
+            .len()
+            == 1
 }
 
 pub(crate) fn current(raft: &Raft<Types, ReplicatedStateMachine>) -> NodeMetrics {
@@ -200,8 +224,17 @@ pub(crate) fn current(raft: &Raft<Types, ReplicatedStateMachine>) -> NodeMetrics
 pub(crate) fn is_quorum_late(raft: &Raft<Types, ReplicatedStateMachine>, timing: &Timing) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();
-    let is_alone = metrics.membership_config.membership().voter_ids().nth(1).is_none();
+    let is_alone = metrics
+        .membership_config
+        .membership()
+        .voter_ids()
+        .nth(1)
+        .is_none();
     // The window starts before the lease ends, since a proposal waits in Raft's queue before it is checked.
     let late = timing.lease() * 2 / 3..timing.silence * 2;
-    !is_alone && metrics.last_quorum_acked.as_ref().is_some_and(|at| late.contains(&at.elapsed()))
+    !is_alone
+        && metrics
+            .last_quorum_acked
+            .as_ref()
+            .is_some_and(|at| late.contains(&at.elapsed()))
 }

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::raft_server::RaftServer;
-use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::errors::{
+    ClientWriteError, ForwardReason, ForwardToLeader, LinearizableReadError, RaftError,
+};
 use openraft::{Raft, ReadPolicy};
 use tokio::sync::watch;
 
@@ -48,7 +50,10 @@ pub struct RaftNode<R: Replicated> {
 
 impl<R: Replicated> Clone for RaftNode<R> {
     fn clone(&self) -> Self {
-        Self { inner: Arc::clone(&self.inner), replica: Arc::clone(&self.replica) }
+        Self {
+            inner: Arc::clone(&self.inner),
+            replica: Arc::clone(&self.replica),
+        }
     }
 }
 
@@ -93,7 +98,10 @@ impl<R: Replicated> RaftNode<R> {
     /// [`ProposeError`] indicates whether the payload may still have been committed.
     pub async fn propose(&self, payload: Bytes) -> Result<R::Outcome, ProposeError> {
         if payload.len() > MAX_PAYLOAD_BYTES {
-            return Err(ProposeError::TooLarge { bytes: payload.len(), limit: MAX_PAYLOAD_BYTES });
+            return Err(ProposeError::TooLarge {
+                bytes: payload.len(),
+                limit: MAX_PAYLOAD_BYTES,
+            });
         }
         let written = tokio::select! {
             biased;
@@ -104,7 +112,9 @@ impl<R: Replicated> RaftNode<R> {
         match written {
             Ok(written) => written.data.take().ok_or(ProposeError::Unknown),
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
-                Err(ProposeError::NotLeader { leader: self.leader_of(forward) })
+                Err(ProposeError::NotLeader {
+                    leader: self.leader_of(forward),
+                })
             }
             // The remaining errors apply only to membership changes, so assume nothing about the outcome.
             Err(RaftError::APIError(_)) => Err(ProposeError::Unknown),
@@ -130,7 +140,9 @@ impl<R: Replicated> RaftNode<R> {
         match read {
             Ok(read) => Ok(read.index()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
-                Err(ReadError::NotLeader { leader: self.leader_of(forward) })
+                Err(ReadError::NotLeader {
+                    leader: self.leader_of(forward),
+                })
             }
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(error))) => {
                 Err(ReadError::NoQuorum(error.to_string()))
@@ -157,7 +169,10 @@ impl<R: Replicated> RaftNode<R> {
     /// Records that a frontend has seen this cluster's log committed up to an index. A node that has just started
     /// waits briefly for `all` frontends before it takes part in an election without every voter.
     pub fn record_witness(&self, name: &str, committed: u64, all: BTreeSet<String>) {
-        self.inner.channels.election().record_witness(name, committed, all);
+        self.inner
+            .channels
+            .election()
+            .record_witness(name, committed, all);
     }
 
     /// Subscribes to the node's metrics. Signals changes of the role, term, leader, members and applied index.
@@ -197,9 +212,14 @@ impl<R: Replicated> RaftNode<R> {
         let members = metrics::current(&self.inner.raft).members;
         let mut processes = self.inner.channels.inner.peers.processes();
         processes.retain(|name, _| {
-            members.iter().any(|member| member.node.name == *name && member.is_reachable())
+            members
+                .iter()
+                .any(|member| member.node.name == *name && member.is_reachable())
         });
-        processes.insert(self.inner.config.name.clone(), v1::ProcessInfo::clone(&self.inner.process.load()));
+        processes.insert(
+            self.inner.config.name.clone(),
+            v1::ProcessInfo::clone(&self.inner.process.load()),
+        );
         processes
     }
 
@@ -217,14 +237,21 @@ impl<R: Replicated> RaftNode<R> {
     /// Reads the state database and the rest of the log, or returns `None` if the node has stopped. Blocks.
     pub fn read_data(&self) -> Result<Option<NodeData>, DiskError> {
         let databases = self.state_db()?.zip(self.inner.log.db().ok());
-        databases.map(|(state, log)| offline::read_databases(&state, &log)).transpose()
+        databases
+            .map(|(state, log)| offline::read_databases(&state, &log))
+            .transpose()
     }
 
     /// Waits until this node finds a cluster that has replaced its own, and returns it with one of its members.
     pub async fn successor(&self) -> (v1::RaftLineage, NodeAddress) {
         let mut successor = self.inner.successor.subscribe();
         // `self` holds the sender, so waiting cannot fail.
-        successor.wait_for(Option::is_some).await.ok().and_then(|found| found.clone()).unwrap_or_default()
+        successor
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|found| found.clone())
+            .unwrap_or_default()
     }
 
     /// Receives the reason when the node must stop. The caller should print it and exit with a failure.
@@ -247,13 +274,22 @@ impl<R: Replicated> RaftNode<R> {
             .iter()
             .find(|member| member.voter && member.node.name == name)
             .ok_or_else(|| format!("no voter is named `{name}`"))?;
-        let transferred = self.inner.raft.trigger().transfer_leader(target.raft_id).await;
+        let transferred = self
+            .inner
+            .raft
+            .trigger()
+            .transfer_leader(target.raft_id)
+            .await;
         transferred.map_err(|error| self.reason(&error))
     }
 
     /// Leader only: advances a membership change as far as possible. Returns whether anything changed (or would have,
     /// in a dry run), and whether the change is complete.
-    pub async fn change_members(&self, change: &Change, dry_run: bool) -> (bool, Result<(), ChangeError>) {
+    pub async fn change_members(
+        &self,
+        change: &Change,
+        dry_run: bool,
+    ) -> (bool, Result<(), ChangeError>) {
         changes::step(&self.inner, change, dry_run).await
     }
 
@@ -272,12 +308,23 @@ impl<R: Replicated> RaftNode<R> {
     /// Triggers a snapshot, which allows the log to be purged. Snapshots are also taken automatically. Fails if the
     /// node has stopped.
     pub async fn snapshot(&self) -> Result<(), String> {
-        self.inner.raft.trigger().snapshot().await.map_err(|error| self.reason(&error))
+        self.inner
+            .raft
+            .trigger()
+            .snapshot()
+            .await
+            .map_err(|error| self.reason(&error))
     }
 
     /// Stops Raft, flushes pending writes and closes the databases. Idempotent.
     pub async fn shutdown(&self) {
-        let tasks = std::mem::take(&mut *self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(
+            &mut *self
+                .inner
+                .tasks
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+        );
         for task in &tasks {
             task.abort();
         }
@@ -309,7 +356,10 @@ impl<R: Replicated> RaftNode<R> {
 
     /// Why the node stopped: the root cause if known, otherwise openraft's error.
     fn reason(&self, error: &dyn std::fmt::Display) -> String {
-        self.inner.stop.reason().unwrap_or_else(|| error.to_string())
+        self.inner
+            .stop
+            .reason()
+            .unwrap_or_else(|| error.to_string())
     }
 }
 
@@ -321,7 +371,11 @@ fn start(
     replica: Arc<dyn AnyReplica>,
 ) -> BoxFuture<'static, Result<Arc<Inner>, StartError>> {
     Box::pin(async move {
-        let raft_config = Arc::new(config.raft(Roster::open(&config).size()).map_err(StartError::Config)?);
+        let raft_config = Arc::new(
+            config
+                .raft(Roster::open(&config).size())
+                .map_err(StartError::Config)?,
+        );
         let (stop, disk_speed) = (Stop::new(), DiskSpeed::new());
         let disk = startup::open(&config, &connector, &replica, &stop, &disk_speed).await?;
         let scaler = Arc::new(TimeoutScaler::new(config.timing));
@@ -336,9 +390,15 @@ fn start(
             disk.log.synced(),
             Arc::clone(&channels.inner.fetches),
         );
-        let raft = Raft::new(disk.raft_id, raft_config, channels.clone(), disk.log.clone(), machine)
-            .await
-            .map_err(|error| StartError::Raft(error.to_string()))?;
+        let raft = Raft::new(
+            disk.raft_id,
+            raft_config,
+            channels.clone(),
+            disk.log.clone(),
+            machine,
+        )
+        .await
+        .map_err(|error| StartError::Raft(error.to_string()))?;
         // Until Raft has responded once, its metrics are those of an empty node, and `formation` would request a join
         // although this node has voted. A failure here is reported through the metrics.
         let _ = raft.is_initialized().await;
@@ -378,12 +438,11 @@ fn start(
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
         let timing = tokio::spawn(timers::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
-        inner.tasks.lock().unwrap_or_else(PoisonError::into_inner).extend([
-            forming,
-            maintaining,
-            timing,
-            trimming,
-        ]);
+        inner
+            .tasks
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .extend([forming, maintaining, timing, trimming]);
         Ok(inner)
     })
 }

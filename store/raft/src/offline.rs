@@ -30,12 +30,18 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<NodeData>, Di
     match std::fs::metadata(data_dir) {
         Ok(found) if found.is_dir() => {}
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(DiskError::system("opening the data directory", data_dir, &error));
+            return Err(DiskError::system(
+                "opening the data directory",
+                data_dir,
+                &error,
+            ));
         }
         _ => return Ok(None),
     }
     let dir = DataDir::open(data_dir)?;
-    let Some(state_path) = dir.current_state()? else { return Ok(None) };
+    let Some(state_path) = dir.current_state()? else {
+        return Ok(None);
+    };
     // Open the log first: its lock proves that no node is using the directory.
     let log = LogDb::open(&dir.log(), limits)?;
     let state = StateDb::open(&state_path, limits)?;
@@ -48,7 +54,9 @@ pub fn read(data_dir: &Path, limits: &DiskLimits) -> Result<Option<NodeData>, Di
 
 pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, DiskError> {
     // Read the mark before the rows, so that no entry is missed on a running node.
-    let mut next = mark_of(state)?.applied.map_or(0, |id| id.index.saturating_add(1));
+    let mut next = mark_of(state)?
+        .applied
+        .map_or(0, |id| id.index.saturating_add(1));
     let (mut reader, mut rows) = (state.rows()?, Vec::new());
     while let Some((key, value)) = reader.read()? {
         rows.push((key.to_vec(), value.to_vec()));
@@ -76,5 +84,9 @@ pub(crate) fn read_databases(state: &StateDb, log: &LogDb) -> Result<NodeData, D
     if let Err(error) = scanned {
         log_error = Some(error.to_string());
     }
-    Ok(NodeData { rows, entries, log_error })
+    Ok(NodeData {
+        rows,
+        entries,
+        log_error,
+    })
 }

@@ -19,7 +19,12 @@ pub(crate) type AnyState = Box<dyn Any + Send>;
 pub(crate) trait AnyReplica: Send + Sync {
     fn format(&self) -> u32;
 
-    fn apply(&self, log_index: u64, term: u64, payload: &[u8]) -> io::Result<AppliedEntry<ApplyResponse>>;
+    fn apply(
+        &self,
+        log_index: u64,
+        term: u64,
+        payload: &[u8],
+    ) -> io::Result<AppliedEntry<ApplyResponse>>;
 
     /// Builds a state from the rows of `db`, without the lock. Blocks.
     fn load(&self, db: &StateDb) -> Result<AnyState, LoadError>;
@@ -45,12 +50,22 @@ impl<R: Replicated> AnyReplica for Mutex<R> {
         R::FORMAT
     }
 
-    fn apply(&self, log_index: u64, term: u64, payload: &[u8]) -> io::Result<AppliedEntry<ApplyResponse>> {
+    fn apply(
+        &self,
+        log_index: u64,
+        term: u64,
+        payload: &[u8],
+    ) -> io::Result<AppliedEntry<ApplyResponse>> {
         let mut replica = self.lock().map_err(|_| {
-            io::Error::other("the state machine panicked while it was locked; its state cannot be trusted")
+            io::Error::other(
+                "the state machine panicked while it was locked; its state cannot be trusted",
+            )
         })?;
         let AppliedEntry { outcome, rows } = replica.apply(log_index, term, payload);
-        Ok(AppliedEntry { outcome: ApplyResponse::of(outcome), rows })
+        Ok(AppliedEntry {
+            outcome: ApplyResponse::of(outcome),
+            rows,
+        })
     }
 
     fn load(&self, db: &StateDb) -> Result<AnyState, LoadError> {
@@ -63,7 +78,9 @@ impl<R: Replicated> AnyReplica for Mutex<R> {
     }
 
     fn install(&self, state: AnyState) {
-        let state = state.downcast().expect("a node has one replica, whose `load` built this state");
+        let state = state
+            .downcast()
+            .expect("a node has one replica, whose `load` built this state");
         let old = lock(self).replace(*state);
         // Dropping a large state is slow and would block openraft.
         drop(tokio::task::spawn_blocking(move || drop(old)));

@@ -46,16 +46,24 @@ impl RaftService {
     }
 
     fn gate<T>(&self, request: &Request<T>) -> Result<Gate, Status> {
-        Ok(Gate { caller: require_role(request, &[Role::Store])?, inner: Arc::clone(&self.inner) })
+        Ok(Gate {
+            caller: require_role(request, &[Role::Store])?,
+            inner: Arc::clone(&self.inner),
+        })
     }
 
     /// Acquires a stream slot for the caller. Fails while the disk is hung, since incoming messages would pile up.
     fn slot(&self, gate: &Gate, kind: StreamKind) -> Result<Slot, Status> {
         if self.inner.disk_speed.is_hung() {
             let name = &self.inner.config.name;
-            return Err(Status::unavailable(format!("the disk of `{name}` is not responding")));
+            return Err(Status::unavailable(format!(
+                "the disk of `{name}` is not responding"
+            )));
         }
-        let caller = gate.caller.identity().map_or("", |identity| identity.name());
+        let caller = gate
+            .caller
+            .identity()
+            .map_or("", |identity| identity.name());
         Ok(self.inner.slots.acquire(caller, kind))
     }
 }
@@ -69,8 +77,9 @@ struct Gate {
 impl Gate {
     /// Authorises a Raft protocol RPC.
     fn check_call(&self, call: Option<&v1::RaftCall>) -> Result<(), Status> {
-        let call = call
-            .ok_or_else(|| Status::invalid_argument("the RPC does not identify its sender and recipient"))?;
+        let call = call.ok_or_else(|| {
+            Status::invalid_argument("the RPC does not identify its sender and recipient")
+        })?;
         self.check_sender(&call.cluster, &call.from_name)?;
         let name = &self.inner.config.name;
         if call.to_raft_id != self.inner.raft_id {
@@ -87,13 +96,18 @@ impl Gate {
                 call.from_name
             )));
         }
-        self.inner.scaler.record_request(&call.from_name, call.slowest_write_ms);
+        self.inner
+            .scaler
+            .record_request(&call.from_name, call.slowest_write_ms);
         Ok(())
     }
 
     /// Authorises and decodes an append request. Raft assumes that no node loses data, and would let the replicas
     /// diverge if the request contradicts this node's log.
-    fn check_append(&self, message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest<Types>, Status> {
+    fn check_append(
+        &self,
+        message: v1::RaftAppendRequest,
+    ) -> Result<AppendEntriesRequest<Types>, Status> {
         self.check_call(message.call.as_ref())?;
         let request = append_request(message).map_err(malformed)?;
         let (term, committed) = {
@@ -105,14 +119,24 @@ impl Gate {
         if request.vote.leader_id.term < term {
             return Ok(request);
         }
-        for id in request.entries.iter().map(|entry| entry.log_id).chain(request.prev_log_id) {
+        for id in request
+            .entries
+            .iter()
+            .map(|entry| entry.log_id)
+            .chain(request.prev_log_id)
+        {
             self.inner.channels.inner.peers.check_remembered(id)?;
-            if committed.is_some_and(|own| id.index <= own.index && id.leader_id.term > own.leader_id.term) {
+            if committed
+                .is_some_and(|own| id.index <= own.index && id.leader_id.term > own.leader_id.term)
+            {
                 self.inner.condemn(OVERWRITTEN);
                 return Err(Status::data_loss(OVERWRITTEN));
             }
         }
-        self.inner.channels.election().record_leader(request.leader_commit.map_or(0, |id| id.index));
+        self.inner
+            .channels
+            .election()
+            .record_leader(request.leader_commit.map_or(0, |id| id.index));
         Ok(request)
     }
 
@@ -120,7 +144,10 @@ impl Gate {
     /// unlisted node votes until it leaves the membership.
     fn is_participant(&self, name: &str) -> bool {
         self.inner.channels.roster().recognises(name)
-            || metrics::membership_and_leader(&self.inner.raft).0.nodes().any(|(_, node)| node.name == name)
+            || metrics::membership_and_leader(&self.inner.raft)
+                .0
+                .nodes()
+                .any(|(_, node)| node.name == name)
     }
 
     fn check_sender(&self, cluster: &str, name: &str) -> Result<(), Status> {
@@ -139,26 +166,35 @@ fn malformed(error: CodecError) -> Status {
     Status::invalid_argument(format!("invalid message: {error}"))
 }
 
-fn append_request(message: v1::RaftAppendRequest) -> Result<AppendEntriesRequest<Types>, CodecError> {
+fn append_request(
+    message: v1::RaftAppendRequest,
+) -> Result<AppendEntriesRequest<Types>, CodecError> {
     Ok(AppendEntriesRequest {
         vote: codec::vote_from(message.ballot.as_ref())?,
         prev_log_id: message.previous.as_ref().map(codec::log_id_from),
-        entries: message.entries.into_iter().map(codec::entry_from).collect::<Result<_, _>>()?,
+        entries: message
+            .entries
+            .into_iter()
+            .map(codec::entry_from)
+            .collect::<Result<_, _>>()?,
         leader_commit: message.commit.as_ref().map(codec::log_id_from),
     })
 }
 
 fn append_response(inner: &Inner, result: StreamAppendResult<Types>) -> v1::RaftAppendAnswer {
     let result = match result {
-        Ok(matched) => {
-            AppendResult::Matched(v1::RaftMatched { log_id: matched.as_ref().map(codec::log_id_to) })
-        }
+        Ok(matched) => AppendResult::Matched(v1::RaftMatched {
+            log_id: matched.as_ref().map(codec::log_id_to),
+        }),
         Err(StreamAppendError::Conflict(id)) => AppendResult::Conflict(codec::log_id_to(&id)),
         Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
     };
     // A hung disk delays the report, which would look like a wrong clock. Whole seconds spare the leader updates.
     let unix_ms = unix_ms() / 1000 * 1000;
-    let process = Some(v1::ProcessInfo { unix_ms, ..v1::ProcessInfo::clone(&inner.process.load()) });
+    let process = Some(v1::ProcessInfo {
+        unix_ms,
+        ..v1::ProcessInfo::clone(&inner.process.load())
+    });
     let last = inner.log.last().as_ref().map(codec::log_id_to);
     v1::RaftAppendAnswer {
         result: Some(result),
@@ -176,15 +212,22 @@ fn appends(
     gate: Gate,
     refused: Arc<Mutex<Option<Status>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> + Send + 'static {
-    stream::unfold((messages, gate, refused), |(mut messages, gate, refused)| async move {
-        match messages.next().await?.and_then(|message| gate.check_append(message)) {
-            Ok(request) => Some((request, (messages, gate, refused))),
-            Err(status) => {
-                *refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
-                None
+    stream::unfold(
+        (messages, gate, refused),
+        |(mut messages, gate, refused)| async move {
+            match messages
+                .next()
+                .await?
+                .and_then(|message| gate.check_append(message))
+            {
+                Ok(request) => Some((request, (messages, gate, refused))),
+                Err(status) => {
+                    *refused.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+                    None
+                }
             }
-        }
-    })
+        },
+    )
 }
 
 /// Hands a stream of entries to openraft.
@@ -204,8 +247,13 @@ fn entries(
         Ok(append_response(&node, result))
     });
     // Responses end when the requests do. If a request was refused, its error is the last response.
-    let end = stream::once(async move { refused.lock().unwrap_or_else(PoisonError::into_inner).take() })
-        .filter_map(|status| async move { status.map(Err) });
+    let end = stream::once(async move {
+        refused
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+    })
+    .filter_map(|status| async move { status.map(Err) });
     responses.chain(end).boxed()
 }
 
@@ -223,7 +271,9 @@ async fn heartbeat(
     let response = match futures::poll!(&mut pending) {
         Poll::Ready(response) => response,
         Poll::Pending => {
-            let follows = inner.raft.with_raft_state(move |state| *state.vote_ref() == vote);
+            let follows = inner
+                .raft
+                .with_raft_state(move |state| *state.vote_ref() == vote);
             tokio::select! {
                 biased;
                 response = &mut pending => response,
@@ -251,22 +301,45 @@ async fn heartbeat(
 /// Loads a received snapshot in place of the current state, and hands it to openraft.
 async fn install(
     inner: Arc<Inner>,
-    transfer::Incoming { vote, meta, staging }: transfer::Incoming,
+    transfer::Incoming {
+        vote,
+        meta,
+        staging,
+    }: transfer::Incoming,
 ) -> Result<v1::RaftSnapshotAnswer, Status> {
     let (last, mark) = (meta.last_log_id, StateMark::installed(&meta));
-    inner.raft.with_state_machine(move |machine| machine.unload(last).boxed()).await.map_err(stopped)?;
+    inner
+        .raft
+        .with_state_machine(move |machine| machine.unload(last).boxed())
+        .await
+        .map_err(stopped)?;
     let installed = async {
         let replica = Arc::clone(&inner.replica);
-        let received =
-            transfer::blocking(&inner.stop, move || Received::prepare(&*replica, staging, &mark)).await?;
-        let snapshot = Snapshot { meta, snapshot: SnapshotData::Received(received) };
-        inner.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)
+        let received = transfer::blocking(&inner.stop, move || {
+            Received::prepare(&*replica, staging, &mark)
+        })
+        .await?;
+        let snapshot = Snapshot {
+            meta,
+            snapshot: SnapshotData::Received(received),
+        };
+        inner
+            .raft
+            .install_full_snapshot(vote, snapshot)
+            .await
+            .map_err(stopped)
     }
     .await;
-    if let Ok(Err(error)) = inner.raft.with_state_machine(|machine| machine.ensure_loaded().boxed()).await {
+    if let Ok(Err(error)) = inner
+        .raft
+        .with_state_machine(|machine| machine.ensure_loaded().boxed())
+        .await
+    {
         inner.stop.trigger(error.to_string());
     }
-    Ok(v1::RaftSnapshotAnswer { ballot: Some(codec::vote_to(&installed?.vote)) })
+    Ok(v1::RaftSnapshotAnswer {
+        ballot: Some(codec::vote_to(&installed?.vote)),
+    })
 }
 
 type AppendResponses = Pin<Box<dyn Stream<Item = Result<v1::RaftAppendAnswer, Status>> + Send>>;
@@ -299,8 +372,10 @@ impl RaftApi for RaftService {
             }
         };
         // Hold the slot until the response stream is dropped.
-        let responses =
-            responses.flatten_stream().take_until(cancel.cancelled_owned()).map(move |response| {
+        let responses = responses
+            .flatten_stream()
+            .take_until(cancel.cancelled_owned())
+            .map(move |response| {
                 let _held = &slot;
                 response
             });
@@ -327,8 +402,12 @@ impl RaftApi for RaftService {
         };
         let response = match message.pre_vote {
             _ if !is_allowed => {
-                let own =
-                    self.inner.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(stopped)?;
+                let own = self
+                    .inner
+                    .raft
+                    .with_raft_state(|state| *state.vote_ref())
+                    .await
+                    .map_err(stopped)?;
                 Ok(VoteResponse::new(own, self.inner.log.last(), false))
             }
             true => self.inner.raft.pre_vote(vote).await,
@@ -352,7 +431,11 @@ impl RaftApi for RaftService {
         let slot = self.slot(&gate, StreamKind::Snapshot)?;
         let inner = &self.inner;
         let incoming = transfer::receive(
-            Box::pin(request.into_inner().take_until(slot.cancel.clone().cancelled_owned())),
+            Box::pin(
+                request
+                    .into_inner()
+                    .take_until(slot.cancel.clone().cancelled_owned()),
+            ),
             |call| gate.check_call(call),
             &inner.dir,
             inner.config.limits,
@@ -374,7 +457,13 @@ impl RaftApi for RaftService {
         let from = codec::vote_from(message.from.as_ref()).map_err(malformed)?;
         let last = message.last.as_ref().map(codec::log_id_from);
         let request = TransferLeaderRequest::new(from, message.to_raft_id, last);
-        let refused = match self.inner.raft.handle_transfer_leader(request).await.map_err(stopped)? {
+        let refused = match self
+            .inner
+            .raft
+            .handle_transfer_leader(request)
+            .await
+            .map_err(stopped)?
+        {
             Ok(()) => String::new(),
             Err(error) => error.to_string(),
         };
@@ -391,16 +480,29 @@ impl RaftApi for RaftService {
         let initialized = self.inner.raft.is_initialized().await.map_err(stopped)?;
         let (membership, leader) = metrics::membership_and_leader(&self.inner.raft);
         if !initialized {
-            self.inner.channels.roster().record_caller(&message.name, &message.address);
+            self.inner
+                .channels
+                .roster()
+                .record_caller(&message.name, &message.address);
         }
         // Another process may have the name of a member.
-        if membership.get_node(&message.raft_id).is_some_and(|member| member.name == message.name) {
-            let (channels, name, address) =
-                (self.inner.channels.clone(), message.name.clone(), message.address.clone());
+        if membership
+            .get_node(&message.raft_id)
+            .is_some_and(|member| member.name == message.name)
+        {
+            let (channels, name, address) = (
+                self.inner.channels.clone(),
+                message.name.clone(),
+                message.address.clone(),
+            );
             tokio::spawn(async move { channels.detect_move(&name, &address).await });
         }
         // openraft goes on naming the last leader. It may have come back without its data, and be the node that asks.
-        let leader = if self.inner.leader_lost.load(Ordering::Relaxed) { None } else { leader };
+        let leader = if self.inner.leader_lost.load(Ordering::Relaxed) {
+            None
+        } else {
+            leader
+        };
         Ok(Response::new(v1::RaftProbeAnswer {
             name: self.inner.config.name.clone(),
             raft_id: self.inner.raft_id,
@@ -426,6 +528,8 @@ impl RaftApi for RaftService {
             .ok_or_else(|| Status::invalid_argument("the join request does not specify a node"))?;
         gate.check_sender(&message.cluster, &node.name)?;
         let outcome = join::step(&self.inner, &node, message.has_data).await;
-        Ok(Response::new(v1::RaftJoinAnswer { outcome: Some(outcome) }))
+        Ok(Response::new(v1::RaftJoinAnswer {
+            outcome: Some(outcome),
+        }))
     }
 }

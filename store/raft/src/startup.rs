@@ -53,8 +53,12 @@ pub(crate) async fn open(
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
     let open = |damage: Option<StartError>| {
-        let (config, replica, stop, disk_speed) =
-            (config.clone(), Arc::clone(replica), stop.clone(), disk_speed.clone());
+        let (config, replica, stop, disk_speed) = (
+            config.clone(),
+            Arc::clone(replica),
+            stop.clone(),
+            disk_speed.clone(),
+        );
         let opening = tokio::task::spawn_blocking(move || {
             if let Some(damage) = damage {
                 let aside = rocks::set_aside(&config.data_dir)?;
@@ -70,7 +74,11 @@ pub(crate) async fn open(
             }
             open_once(&config, &*replica, &stop, &disk_speed)
         });
-        async { opening.await.map_err(|error| StartError::Raft(error.to_string()))? }
+        async {
+            opening
+                .await
+                .map_err(|error| StartError::Raft(error.to_string()))?
+        }
     };
     match open(None).await {
         Err(damage @ (StartError::Damaged(_) | StartError::Restore(_) | StartError::Removed))
@@ -84,15 +92,23 @@ pub(crate) async fn open(
 }
 
 /// Requires a leader that has quorum without this node, and therefore has all committed data.
-async fn require_other_leader(config: &NodeConfig, connector: &Connector) -> Result<(), StartError> {
+async fn require_other_leader(
+    config: &NodeConfig,
+    connector: &Connector,
+) -> Result<(), StartError> {
     let scaler = Arc::new(TimeoutScaler::new(config.timing));
     let channels = NodeChannels::new(config, 0, Arc::clone(connector), scaler);
     let started = Instant::now();
     loop {
         let responses = probe::query_all(&channels).await;
-        let has_leader =
-            responses.iter().filter_map(|(_, response)| response.as_ref().ok()).any(|response| {
-                response.leader.as_ref().is_some_and(|leader| leader.raft_id == response.raft_id)
+        let has_leader = responses
+            .iter()
+            .filter_map(|(_, response)| response.as_ref().ok())
+            .any(|response| {
+                response
+                    .leader
+                    .as_ref()
+                    .is_some_and(|leader| leader.raft_id == response.raft_id)
                     && !response.needs_caller
             });
         if has_leader {
@@ -131,7 +147,10 @@ fn open_with_retry<T>(
                 std::thread::sleep(POLL_INTERVAL);
             }
             Err(DiskError::InUse { path }) => {
-                return Err(StartError::AlreadyRunning { name: config.name.clone(), path });
+                return Err(StartError::AlreadyRunning {
+                    name: config.name.clone(),
+                    path,
+                });
             }
             opened => return opened.map_err(damage),
         }
@@ -145,18 +164,26 @@ fn open_once(
     disk_speed: &DiskSpeed,
 ) -> Result<OpenedDir, StartError> {
     let dir = Arc::new(DataDir::open(&config.data_dir).map_err(damage)?);
-    let db = Arc::new(open_with_retry(LOCK_TIMEOUT, config, || LogDb::open(&dir.log(), &config.limits))?);
+    let db = Arc::new(open_with_retry(LOCK_TIMEOUT, config, || {
+        LogDb::open(&dir.log(), &config.limits)
+    })?);
     if let Some(what) = dir.condemned() {
         if what == REMOVED {
             return Err(StartError::Removed);
         }
-        return Err(LogDamage { path: dir.log(), what }.into());
+        return Err(LogDamage {
+            path: dir.log(),
+            what,
+        }
+        .into());
     }
     dir.clean().map_err(damage)?;
     let raft_id = identify(&db, config)?;
     measure(&db, config, raft_id, disk_speed)?;
     let state = match dir.current_state()? {
-        Some(path) => open_with_retry(LOCK_TIMEOUT, config, || StateDb::open(&path, &config.limits))?,
+        Some(path) => open_with_retry(LOCK_TIMEOUT, config, || {
+            StateDb::open(&path, &config.limits)
+        })?,
         None => {
             let path = dir.new_state();
             let state = StateDb::open(&path, &config.limits)?;
@@ -166,24 +193,38 @@ fn open_once(
     };
     let mark = writer::mark_of(&state).map_err(damage)?;
     let flushed = Flushed::default();
-    let opened = LogStore::open(Arc::clone(&db), &dir, flushed.clone(), stop, disk_speed, config.keep_bytes)
-        .map_err(|error| match error {
-            OpenLogError::Disk(error) => damage(error),
-            OpenLogError::Damage(damage) => damage.into(),
-        })?;
+    let opened = LogStore::open(
+        Arc::clone(&db),
+        &dir,
+        flushed.clone(),
+        stop,
+        disk_speed,
+        config.keep_bytes,
+    )
+    .map_err(|error| match error {
+        OpenLogError::Disk(error) => damage(error),
+        OpenLogError::Damage(damage) => damage.into(),
+    })?;
     // The flusher's thread holds the database, and a damaged one must be closed before it is set aside.
     check::verify_against_state(&db, (opened.purged, opened.last), &mark)
         .inspect_err(|_| opened.store.close())?;
-    let loaded = replica.load(&state).inspect_err(|_| opened.store.close()).map_err(|error| match error {
-        LoadError::Disk(error) => damage(error),
-        LoadError::Restore(error) => error.into(),
-    })?;
+    let loaded = replica
+        .load(&state)
+        .inspect_err(|_| opened.store.close())
+        .map_err(|error| match error {
+            LoadError::Disk(error) => damage(error),
+            LoadError::Restore(error) => error.into(),
+        })?;
     replica.install(loaded);
     state.flush()?;
     flushed.raise(mark.applied.as_ref());
     let side = replica.side_record();
     let writer = StateWriter::start(state, flushed, stop.clone(), side).map_err(|error| {
-        DiskError::system("starting the state database writer thread", dir.root(), &error)
+        DiskError::system(
+            "starting the state database writer thread",
+            dir.root(),
+            &error,
+        )
     })?;
     let applied = mark.applied.map_or(0, |id| id.index);
     tracing::info!(
@@ -192,12 +233,27 @@ fn open_once(
         "opened data directory {}",
         config.data_dir.display()
     );
-    Ok(OpenedDir { dir, raft_id, log: opened.store, writer, mark })
+    Ok(OpenedDir {
+        dir,
+        raft_id,
+        log: opened.store,
+        writer,
+        mark,
+    })
 }
 
 /// Times a few synced writes to the log database.
-fn measure(db: &LogDb, config: &NodeConfig, raft_id: u64, disk_speed: &DiskSpeed) -> Result<(), StartError> {
-    let identity = RaftDiskIdentity { cluster: config.cluster.clone(), name: config.name.clone(), raft_id };
+fn measure(
+    db: &LogDb,
+    config: &NodeConfig,
+    raft_id: u64,
+    disk_speed: &DiskSpeed,
+) -> Result<(), StartError> {
+    let identity = RaftDiskIdentity {
+        cluster: config.cluster.clone(),
+        name: config.name.clone(),
+        raft_id,
+    };
     let started = Instant::now();
     for _ in 0..MEASURED_WRITES {
         disk_speed.time(|| db.claim(&identity))?;
@@ -223,16 +279,22 @@ fn identify(db: &LogDb, config: &NodeConfig) -> Result<u64, StartError> {
     let random = getrandom::u64().map_err(|error| StartError::Random(error.to_string()))?;
     // Zero is not a valid Raft ID.
     let raft_id = (random >> (u64::BITS - RAFT_ID_BITS)).max(1);
-    db.claim(&RaftDiskIdentity { cluster: config.cluster.clone(), name: config.name.clone(), raft_id })?;
+    db.claim(&RaftDiskIdentity {
+        cluster: config.cluster.clone(),
+        name: config.name.clone(),
+        raft_id,
+    })?;
     Ok(raft_id)
 }
 
 /// Maps `DiskError::Damaged` to `StartError::Damaged`.
 fn damage(error: DiskError) -> StartError {
     match error {
-        DiskError::Damaged { path, key, detail } => {
-            LogDamage { path, what: format!("{key}: {detail}") }.into()
+        DiskError::Damaged { path, key, detail } => LogDamage {
+            path,
+            what: format!("{key}: {detail}"),
         }
+        .into(),
         error => error.into(),
     }
 }
@@ -248,11 +310,17 @@ mod tests {
         let dir = DataDir::open(root.path()).unwrap();
         let open = || LogDb::open(&dir.log(), &config.limits);
         let _other = open().unwrap();
-        let refused = open_with_retry(Duration::ZERO, &config, open).err().unwrap().to_string();
+        let refused = open_with_retry(Duration::ZERO, &config, open)
+            .err()
+            .unwrap()
+            .to_string();
         let path = root.path().display();
         let expected = format!(
             "data directory {path} is in use by a running store node. If that node is store-1, stop it"
         );
-        assert!(refused.starts_with(&expected) && refused.contains("`data`"), "{refused}");
+        assert!(
+            refused.starts_with(&expected) && refused.contains("`data`"),
+            "{refused}"
+        );
     }
 }

@@ -45,7 +45,11 @@ impl Replicated for Counter {
         self.0 += 1;
         AppliedEntry {
             outcome: (),
-            rows: vec![Row { key: index.to_string().into(), value: Some(Vec::new()) }].into(),
+            rows: vec![Row {
+                key: index.to_string().into(),
+                value: Some(Vec::new()),
+            }]
+            .into(),
         }
     }
 
@@ -84,8 +88,11 @@ struct Builder;
 /// log.
 fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
     let temporary = tempfile::tempdir().unwrap();
-    let limits =
-        DiskLimits { log_buffer_bytes: 1 << 20, state_buffer_bytes: 1 << 20, block_cache_bytes: 1 << 20 };
+    let limits = DiskLimits {
+        log_buffer_bytes: 1 << 20,
+        state_buffer_bytes: 1 << 20,
+        block_cache_bytes: 1 << 20,
+    };
     let dir = Arc::new(DataDir::open(temporary.path()).unwrap());
     let db = Arc::new(LogDb::open(&dir.log(), &limits).unwrap());
     let path = dir.new_state();
@@ -95,7 +102,16 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
     let flushed = Flushed::default();
     flushed.raise(Some(&LogId::new(CommittedLeaderId::new(0), u64::MAX - 1)));
     let stop = Stop::new();
-    let log = LogStore::open(db, &dir, flushed.clone(), &stop, &DiskSpeed::new(), usize::MAX).unwrap().store;
+    let log = LogStore::open(
+        db,
+        &dir,
+        flushed.clone(),
+        &stop,
+        &DiskSpeed::new(),
+        usize::MAX,
+    )
+    .unwrap()
+    .store;
     let writer = StateWriter::start(state, flushed, stop.clone(), None).unwrap();
     let replica = Arc::new(Mutex::new(Counter::default()));
     let progress = synced.map_or_else(
@@ -116,11 +132,22 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
         progress,
         Arc::default(),
     );
-    (Guard { _dir: temporary, replica, writer, log: log.clone() }, log, machine)
+    (
+        Guard {
+            _dir: temporary,
+            replica,
+            writer,
+            log: log.clone(),
+        },
+        log,
+        machine,
+    )
 }
 
 impl StoreBuilder<Types, LogStore, ReplicatedStateMachine, Guard> for Builder {
-    async fn build(&self) -> Result<(Guard, LogStore, ReplicatedStateMachine), StorageError<Types>> {
+    async fn build(
+        &self,
+    ) -> Result<(Guard, LogStore, ReplicatedStateMachine), StorageError<Types>> {
         // The suite applies entries that were never appended.
         Ok(open(Some(u64::MAX)))
     }
@@ -128,8 +155,14 @@ impl StoreBuilder<Types, LogStore, ReplicatedStateMachine, Guard> for Builder {
 
 #[test]
 fn openrafts_own_storage_suite_passes() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(async { Suite::test_all(Builder).await }).unwrap();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .unwrap();
+    runtime
+        .block_on(async { Suite::test_all(Builder).await })
+        .unwrap();
 }
 
 #[tokio::test]
@@ -139,11 +172,22 @@ async fn log_is_never_purged_beyond_the_durable_state() {
     let dir = DataDir::open(temporary.path()).unwrap();
     let db = Arc::new(LogDb::open(&dir.log(), &limits).unwrap());
     let flushed = Flushed::default();
-    let mut log =
-        LogStore::open(db, &dir, flushed.clone(), &Stop::new(), &DiskSpeed::new(), usize::MAX).unwrap().store;
+    let mut log = LogStore::open(
+        db,
+        &dir,
+        flushed.clone(),
+        &Stop::new(),
+        &DiskSpeed::new(),
+        usize::MAX,
+    )
+    .unwrap()
+    .store;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let error = log.purge(id(5)).await.unwrap_err().to_string();
-    assert!(error.contains("the state on disk only covers entries before 0"), "{error}");
+    assert!(
+        error.contains("the state on disk only covers entries before 0"),
+        "{error}"
+    );
     flushed.raise(Some(&id(5)));
     log.purge(id(5)).await.unwrap();
     assert!(log.purge(id(6)).await.is_err());
@@ -155,9 +199,19 @@ async fn state_unloaded_for_a_snapshot_is_reloaded_if_an_entry_comes_first() {
     let (guard, _, mut machine) = open(Some(u64::MAX));
     let count = || guard.replica.lock().unwrap().0;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
-    let entry =
-        |index| Ok((Entry { log_id: id(index), payload: EntryPayload::Normal(Payload("x".into())) }, None));
-    machine.apply(stream::iter([0, 1, 2].map(entry))).await.unwrap();
+    let entry = |index| {
+        Ok((
+            Entry {
+                log_id: id(index),
+                payload: EntryPayload::Normal(Payload("x".into())),
+            },
+            None,
+        ))
+    };
+    machine
+        .apply(stream::iter([0, 1, 2].map(entry)))
+        .await
+        .unwrap();
     machine.unload(Some(id(2))).await;
     assert_eq!(count(), 3, "the snapshot is not newer");
     machine.unload(Some(id(9))).await;
@@ -170,9 +224,15 @@ async fn state_unloaded_for_a_snapshot_is_reloaded_if_an_entry_comes_first() {
 async fn entry_is_not_applied_before_it_is_synced_locally() {
     let (_guard, mut log, mut machine) = open(None);
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
-    let entry = |index| Entry { log_id: id(index), payload: EntryPayload::Blank };
+    let entry = |index| Entry {
+        log_id: id(index),
+        payload: EntryPayload::Blank,
+    };
     log.append([entry(0)], IOFlushed::noop()).await.unwrap();
-    machine.apply(stream::iter([Ok((entry(0), None))])).await.unwrap();
+    machine
+        .apply(stream::iter([Ok((entry(0), None))]))
+        .await
+        .unwrap();
     // The entry is committed by other nodes but not written here yet. The state database must not get ahead of the
     // log.
     {
@@ -190,11 +250,16 @@ async fn append_stream_ends_when_its_responses_are_dropped() {
     let listener = std::net::TcpListener::bind("[::1]:0").unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
-    let member = NodeAddress { name: "a".to_owned(), address: address.to_string() };
+    let member = NodeAddress {
+        name: "a".to_owned(),
+        address: address.to_string(),
+    };
     let config = NodeConfig::new("berlin", "a", vec![member.clone()], dir.path().to_owned());
     let replica = Arc::new(Mutex::new(Counter::default()));
     let connector = connector("berlin".into(), Security::InsecureLoopback);
-    let node = RaftNode::start(config.clone(), connector.clone(), replica).await.unwrap();
+    let node = RaftNode::start(config.clone(), connector.clone(), replica)
+        .await
+        .unwrap();
     let service = InterceptedService::new(node.service(), move |mut request: Request<()>| {
         request.extensions_mut().insert(PeerInfo {
             address,
@@ -217,10 +282,16 @@ async fn append_stream_ends_when_its_responses_are_dropped() {
         unreachable!("it waits forever")
     });
     let option = RPCOption::new(Duration::from_secs(5));
-    let responses = peer.stream_append(Box::pin(requests), option).await.unwrap();
+    let responses = peer
+        .stream_append(Box::pin(requests), option)
+        .await
+        .unwrap();
     drop(responses);
     let ended = tokio::time::timeout(Duration::from_secs(10), dropped).await;
-    assert!(ended.is_ok_and(|result| result.is_err()), "the request stream was not dropped");
+    assert!(
+        ended.is_ok_and(|result| result.is_err()),
+        "the request stream was not dropped"
+    );
     server.abort();
     node.shutdown().await;
 }

@@ -48,7 +48,9 @@ pub(crate) struct ApplyResponse {
 
 impl ApplyResponse {
     pub(crate) fn of<O: Send + 'static>(outcome: O) -> Self {
-        Self { outcome: Mutex::new(Some(Box::new(outcome))) }
+        Self {
+            outcome: Mutex::new(Some(Box::new(outcome))),
+        }
     }
 
     /// Returns the outcome, if there is one of type `O`.

@@ -40,8 +40,12 @@ pub(super) struct Connection {
 }
 
 async fn with_timeout<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let timed_out =
-        |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {} s", TIMEOUT.as_secs()));
+    let timed_out = |_| {
+        io::Error::new(
+            io::ErrorKind::TimedOut,
+            format!("no response within {} s", TIMEOUT.as_secs()),
+        )
+    };
     timeout(TIMEOUT, work).await.map_err(timed_out)?
 }
 
@@ -54,7 +58,9 @@ async fn connect(server: &str) -> io::Result<TcpStream> {
 
 async fn exchange(stream: &mut TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     let len = u16::try_from(request.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&len.to_be_bytes(), request].concat()).await?;
+    stream
+        .write_all(&[&len.to_be_bytes(), request].concat())
+        .await?;
     receive(stream).await
 }
 
@@ -67,10 +73,19 @@ async fn receive(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
 impl Connection {
     /// Runs a job on the current server, then on the others in order until one accepts it. A refusal is not final,
     /// because the server may be a secondary.
-    pub(super) async fn run(&mut self, job: &NameJob, servers: &[String]) -> Result<Verdict, Problem> {
+    pub(super) async fn run(
+        &mut self,
+        job: &NameJob,
+        servers: &[String],
+    ) -> Result<Verdict, Problem> {
         let first = self.server.clone();
         let (mut reasons, mut is_refused) = (Vec::new(), false);
-        for server in [vec![&first], servers.iter().filter(|server| **server != first).collect()].concat() {
+        for server in [
+            vec![&first],
+            servers.iter().filter(|server| **server != first).collect(),
+        ]
+        .concat()
+        {
             if self.server != *server {
                 (self.server, self.stream) = (server.clone(), None);
             }
@@ -106,15 +121,20 @@ impl Connection {
                     response.response_code
                 )));
             }
-            soa_records +=
-                response.answers.iter().filter(|record| record.record_type() == RecordType::SOA).count();
+            soa_records += response
+                .answers
+                .iter()
+                .filter(|record| record.record_type() == RecordType::SOA)
+                .count();
             for record in response.answers {
                 visit(record);
             }
             if soa_records >= 2 {
                 return Ok(());
             }
-            bytes = with_timeout(receive(stream)).await.map_err(|error| self.problem(error))?;
+            bytes = with_timeout(receive(stream))
+                .await
+                .map_err(|error| self.problem(error))?;
         }
         Err(self.problem("zone transfer timed out"))
     }
@@ -128,7 +148,9 @@ impl Connection {
         message.add_query(Query::query(name.clone(), kind));
         // The key may select the server's view.
         if let Some(signer) = &self.signer {
-            message.finalize(signer, clock::unix_ms() / 1000).map_err(|error| self.problem(error))?;
+            message
+                .finalize(signer, clock::unix_ms() / 1000)
+                .map_err(|error| self.problem(error))?;
         }
         let request = message.to_vec().map_err(|error| self.problem(error))?;
         self.round_trip(&request).await
@@ -143,7 +165,9 @@ impl Connection {
             let is_new = self.stream.is_none();
             let mut stream = match self.stream.take() {
                 Some(stream) => stream,
-                None => with_timeout(connect(&self.server)).await.map_err(|error| self.problem(error))?,
+                None => with_timeout(connect(&self.server))
+                    .await
+                    .map_err(|error| self.problem(error))?,
             };
             if clock::now() >= *self.leader_until.borrow() {
                 return Err(Problem::NotLeading);
@@ -167,27 +191,46 @@ impl Server for Connection {
     async fn lookup(&mut self, name: &Name, kind: RecordType) -> Result<Vec<RData>, Problem> {
         let response = Message::from_vec(&self.query(name, kind).await?);
         let answers = response.into_iter().flat_map(|response| response.answers);
-        Ok(answers.filter(|record| record.record_type() == kind).map(|record| record.data).collect())
+        Ok(answers
+            .filter(|record| record.record_type() == kind)
+            .map(|record| record.data)
+            .collect())
     }
 
-    async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, Problem> {
+    async fn send(
+        &mut self,
+        Update {
+            prerequisites,
+            changes,
+        }: Update,
+    ) -> Result<ResponseCode, Problem> {
         let mut message = Message::query();
         message.metadata.op_code = OpCode::Update;
         message
             .add_query(Query::query(self.apex()?, RecordType::SOA))
             .add_answers(prerequisites)
             .add_authorities(changes);
-        let signed = self.signer.as_ref().map(|signer| message.finalize(signer, clock::unix_ms() / 1000));
-        let verifier = signed.transpose().map_err(|error| self.problem(error))?.flatten();
+        let signed = self
+            .signer
+            .as_ref()
+            .map(|signer| message.finalize(signer, clock::unix_ms() / 1000));
+        let verifier = signed
+            .transpose()
+            .map_err(|error| self.problem(error))?
+            .flatten();
         let request = message.to_vec().map_err(|error| self.problem(error))?;
         let bytes = self.round_trip(&request).await?;
-        let is_response =
-            |response: &Message| (response.id, response.message_type) == (message.id, MessageType::Response);
+        let is_response = |response: &Message| {
+            (response.id, response.message_type) == (message.id, MessageType::Response)
+        };
         let response = Message::from_vec(&bytes)
             .ok()
             .filter(is_response)
             .ok_or_else(|| self.problem("invalid DNS response"))?;
-        let why = match (response.signature().and_then(|record| record.data.error), response.response_code) {
+        let why = match (
+            response.signature().and_then(|record| record.data.error),
+            response.response_code,
+        ) {
             (Some(TsigError::BadTime), _) => {
                 "BADTIME: the clocks of the DNS server and this store node differ by more than five \
                  minutes: synchronise them"
@@ -195,14 +238,19 @@ impl Server for Connection {
             (Some(TsigError::BadKey), _) => {
                 "BADKEY: unknown key: configure the same key name and algorithm on the DNS server"
             }
-            (Some(_), _) => "BADSIG: invalid signature: configure the same secret on the DNS server",
+            (Some(_), _) => {
+                "BADSIG: invalid signature: configure the same secret on the DNS server"
+            }
             // A server that is loading the zone may not sign its response.
             (None, code @ ResponseCode::ServFail) => return Ok(code),
             (None, ResponseCode::NotAuth) => {
                 "NOTAUTH: the server is not the zone's primary, or does not allow updates with this key"
             }
             // The library subtracts the fudge from the signing time without checking for underflow.
-            _ if response.signature().is_some_and(|record| record.data.time < record.data.fudge.into()) => {
+            _ if response
+                .signature()
+                .is_some_and(|record| record.data.time < record.data.fudge.into()) =>
+            {
                 "the response is signed with an invalid timestamp"
             }
             _ if verifier.is_some_and(|mut verifier| verifier.verify(&bytes).is_err()) => {

@@ -35,18 +35,28 @@ fn normalize(name: &str) -> String {
 
 impl Keys {
     pub(crate) fn read(file: &Path) -> Result<Self, KeysError> {
-        let error = |line, why| KeysError { file: file.to_owned(), line, why };
+        let error = |line, why| KeysError {
+            file: file.to_owned(),
+            line,
+            why,
+        };
         let mut bytes = Vec::new();
         let read = std::fs::File::open(file)
             .and_then(|opened| opened.take(FILE_LEN_MAX + 1).read_to_end(&mut bytes));
         match read {
-            Err(why) => return Err(error(None, format!("cannot read the TSIG keys for DNS updates: {why}"))),
+            Err(why) => {
+                return Err(error(
+                    None,
+                    format!("cannot read the TSIG keys for DNS updates: {why}"),
+                ));
+            }
             Ok(len) if len as u64 > FILE_LEN_MAX => {
                 return Err(error(None, format!("is larger than 1 MiB: {FORMAT_HINT}")));
             }
             Ok(_) => {}
         }
-        let text = String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
+        let text =
+            String::from_utf8_lossy(&leasehold_proto_grpc::tls::pem_text(bytes)).into_owned();
         Self::parse(&text).map_err(|(line, why)| error(Some(line), why.to_owned()))
     }
 
@@ -55,14 +65,30 @@ impl Keys {
         let mut keys = Self::default();
         for key in tokens.split_inclusive(|(_, token)| *token == "}") {
             let line = key[0].0;
-            let (name, algorithm, secret) = match key.iter().map(|(_, token)| *token).collect::<Vec<_>>()[..]
-            {
-                ["key", name, "{", "algorithm", algorithm, "secret", secret, "}"]
-                | ["key", name, "{", "secret", secret, "algorithm", algorithm, "}"] => {
-                    (normalize(name), algorithm, secret)
-                }
-                _ => return Err((line, FORMAT_HINT)),
-            };
+            let (name, algorithm, secret) =
+                match key.iter().map(|(_, token)| *token).collect::<Vec<_>>()[..] {
+                    [
+                        "key",
+                        name,
+                        "{",
+                        "algorithm",
+                        algorithm,
+                        "secret",
+                        secret,
+                        "}",
+                    ]
+                    | [
+                        "key",
+                        name,
+                        "{",
+                        "secret",
+                        secret,
+                        "algorithm",
+                        algorithm,
+                        "}",
+                    ] => (normalize(name), algorithm, secret),
+                    _ => return Err((line, FORMAT_HINT)),
+                };
             let algorithm = match normalize(algorithm).as_str() {
                 "hmac-sha256" => TsigAlgorithm::HmacSha256,
                 "hmac-sha384" => TsigAlgorithm::HmacSha384,
@@ -85,13 +111,23 @@ impl Keys {
                 .and_then(|name| TSigner::new(secret, algorithm, name, FUDGE_SECS).ok());
             if keys
                 .0
-                .insert(name, signer.ok_or((line, "the key name must be a domain name in straight quotes"))?)
+                .insert(
+                    name,
+                    signer.ok_or((
+                        line,
+                        "the key name must be a domain name in straight quotes",
+                    ))?,
+                )
                 .is_some()
             {
                 return Err((line, "an earlier key has the same name"));
             }
         }
-        if keys.0.is_empty() { Err((1, FORMAT_HINT)) } else { Ok(keys) }
+        if keys.0.is_empty() {
+            Err((1, FORMAT_HINT))
+        } else {
+            Ok(keys)
+        }
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&TSigner> {
@@ -103,8 +139,11 @@ impl Keys {
 fn tokenize(text: &str) -> Vec<(usize, &str)> {
     let (mut rest, mut line, mut tokens) = (text.trim_start_matches('\u{feff}'), 1, Vec::new());
     while let Some(first) = rest.chars().next() {
-        let until =
-            |end: &str, from: usize| rest[from..].find(end).map_or(rest.len(), |at| from + at + end.len());
+        let until = |end: &str, from: usize| {
+            rest[from..]
+                .find(end)
+                .map_or(rest.len(), |at| from + at + end.len())
+        };
         let (len, is_token) = match first {
             '#' => (until("\n", 1), false),
             '/' if rest.starts_with("//") => (until("\n", 2), false),
@@ -112,7 +151,11 @@ fn tokenize(text: &str) -> Vec<(usize, &str)> {
             '"' => (until("\"", 1), true),
             '{' | '}' => (1, true),
             _ if first == ';' || first.is_whitespace() => (first.len_utf8(), false),
-            _ => (rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c)).unwrap_or(rest.len()), true),
+            _ => (
+                rest.find(|c: char| c.is_whitespace() || "{};\"".contains(c))
+                    .unwrap_or(rest.len()),
+                true,
+            ),
         };
         let (consumed, after) = rest.split_at(len);
         if is_token {
@@ -141,14 +184,21 @@ impl KeyFile {
         if key.is_empty() {
             return Ok(None);
         }
-        let file =
-            self.path.as_ref().ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
+        let file = self
+            .path
+            .as_ref()
+            .ok_or("`[dns] keys` is not set on the leader: set it on all store nodes")?;
         let now = clock::now();
-        if self.keys.as_ref().is_some_and(|(read_at, _)| *read_at + RELOAD_INTERVAL <= now) {
+        if self
+            .keys
+            .as_ref()
+            .is_some_and(|(read_at, _)| *read_at + RELOAD_INTERVAL <= now)
+        {
             self.keys = None;
         }
-        let (_, keys) =
-            self.keys.get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
+        let (_, keys) = self
+            .keys
+            .get_or_insert_with(|| (now, Keys::read(file).map_err(|error| error.to_string())));
         let signer = keys.as_ref().map_err(Clone::clone)?.get(key);
         signer
             .cloned()

@@ -63,7 +63,9 @@ struct Term<'u> {
 pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
     let has_zones = |machine: &Machine| {
         machine.pending_zones().next().is_some()
-            || machine.network().is_some_and(|network| !network.to_wire().zones.is_empty())
+            || machine
+                .network()
+                .is_some_and(|network| !network.to_wire().zones.is_empty())
     };
     let (outbox, keys) = (&outbox, || KeyFile::new(keys_file.clone()));
     let work = |leader_until: watch::Receiver<LocalTime>| {
@@ -74,7 +76,15 @@ pub(crate) async fn run(outbox: Outbox, keys_file: Option<PathBuf>) {
             keys: keys(),
             leader_until: leader_until.clone(),
         };
-        let term = Term { outbox, leader_until, keys: keys(), zones, in_flight, busy, results };
+        let term = Term {
+            outbox,
+            leader_until,
+            keys: keys(),
+            zones,
+            in_flight,
+            busy,
+            results,
+        };
         join(term.work(), search.run()).map(drop)
     };
     outbox.while_leading(has_zones, work).await;
@@ -89,8 +99,20 @@ async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJo
             Verdict::Taken => (UpdateState::Taken, String::new()),
             Verdict::Refused(why) => (UpdateState::Refused, why.clone()),
         };
-        let v1::NameRow { address, version, removing, .. } = job.row.clone();
-        v1::NameResult { address, version, removing, reverse: job.is_reverse, state: state.into(), problem }
+        let v1::NameRow {
+            address,
+            version,
+            removing,
+            ..
+        } = job.row.clone();
+        v1::NameResult {
+            address,
+            version,
+            removing,
+            reverse: job.is_reverse,
+            state: state.into(),
+            problem,
+        }
     };
     let command = Command::NameResults(results.iter().map(result).collect());
     outbox.commit(command).await;
@@ -139,7 +161,10 @@ impl Term<'_> {
                 return;
             }
             let refused = machine.refused_names();
-            for name in machine.pending_zones().chain(refused.keys().map(String::as_str)) {
+            for name in machine
+                .pending_zones()
+                .chain(refused.keys().map(String::as_str))
+            {
                 let zone = self.zones.entry(name.to_owned()).or_default();
                 let mut pending = machine.pending_names(name).take(NAMES_PER_BATCH);
                 while self.in_flight.len() + jobs.len() < IN_FLIGHT_MAX
@@ -149,11 +174,15 @@ impl Term<'_> {
                     let is_idle = |address, row: &v1::NameRow| {
                         !self.busy.0.contains(&address) && !self.busy.1.contains(&row.fqdn)
                     };
-                    let next = pending.find_map(|(address, row)| is_idle(address, row).then_some(address));
-                    let Some(address) = next.or_else(|| zone.next_retry(refused.get(name)?, now)) else {
+                    let next =
+                        pending.find_map(|(address, row)| is_idle(address, row).then_some(address));
+                    let Some(address) = next.or_else(|| zone.next_retry(refused.get(name)?, now))
+                    else {
                         break;
                     };
-                    let Some(job) = machine.name_job(name, address).filter(|job| is_idle(address, &job.row))
+                    let Some(job) = machine
+                        .name_job(name, address)
+                        .filter(|job| is_idle(address, &job.row))
                     else {
                         break;
                     };
@@ -162,7 +191,10 @@ impl Term<'_> {
                     zone.in_flight += 1;
                     jobs.push((
                         name.to_owned(),
-                        machine.network().and_then(|network| network.zone_named(name)).cloned(),
+                        machine
+                            .network()
+                            .and_then(|network| network.zone_named(name))
+                            .cloned(),
                         job,
                     ));
                 }
@@ -176,10 +208,22 @@ impl Term<'_> {
     fn start_job(&mut self, name: String, configured: v1::Zone, job: NameJob) {
         let signer = self.keys.signer(&configured.key);
         let zone = self.zones.entry(name.clone()).or_default();
-        let server = zone.server(&configured.servers, clock::now()).cloned().unwrap_or_default();
-        let stream = zone.idle.pop().filter(|(to, _)| *to == server).map(|(_, stream)| stream);
-        let mut connection =
-            Connection { zone: name, server, signer: None, stream, leader_until: self.leader_until.clone() };
+        let server = zone
+            .server(&configured.servers, clock::now())
+            .cloned()
+            .unwrap_or_default();
+        let stream = zone
+            .idle
+            .pop()
+            .filter(|(to, _)| *to == server)
+            .map(|(_, stream)| stream);
+        let mut connection = Connection {
+            zone: name,
+            server,
+            signer: None,
+            stream,
+            leader_until: self.leader_until.clone(),
+        };
         self.in_flight.push(Box::pin(async move {
             let outcome = match signer {
                 _ if connection.server.is_empty() => Ok(Verdict::Refused(
@@ -206,7 +250,10 @@ impl Term<'_> {
             Err(Problem::NotLeading) => return self.release(&job),
             Err(Problem::Zone(why)) => {
                 zone.record_failure(now);
-                if replica.zone_problems.insert(connection.zone, why.clone()).is_none()
+                if replica
+                    .zone_problems
+                    .insert(connection.zone, why.clone())
+                    .is_none()
                     && zone.reports.admit("waits", now)
                 {
                     replica.record_event(&subject, "updates wait", &why, true);
@@ -215,15 +262,29 @@ impl Term<'_> {
             }
         };
         zone.record_response(&connection.server, matches!(verdict, Verdict::Refused(_)));
-        zone.idle.extend(connection.stream.map(|stream| (connection.server, stream)));
-        if replica.zone_problems.remove(&connection.zone).is_some() && zone.reports.admit("goes on", now) {
-            replica.record_event(&subject, "updates go on", "the DNS server is responding", false);
+        zone.idle
+            .extend(connection.stream.map(|stream| (connection.server, stream)));
+        if replica.zone_problems.remove(&connection.zone).is_some()
+            && zone.reports.admit("goes on", now)
+        {
+            replica.record_event(
+                &subject,
+                "updates go on",
+                "the DNS server is responding",
+                false,
+            );
         }
-        let update = if job.is_reverse { &job.row.reverse } else { &job.row.forward };
+        let update = if job.is_reverse {
+            &job.row.reverse
+        } else {
+            &job.row.forward
+        };
         let failure = match &verdict {
             Verdict::Done => None,
             // A retry that fails in the same way needs no log entry.
-            Verdict::Refused(why) if update.as_ref().is_some_and(|update| update.problem == *why) => {
+            Verdict::Refused(why)
+                if update.as_ref().is_some_and(|update| update.problem == *why) =>
+            {
                 return self.release(&job);
             }
             Verdict::Taken => Some((

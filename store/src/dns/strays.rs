@@ -36,7 +36,10 @@ pub(super) struct Search<'u> {
 }
 
 fn fqdn(name: &Name) -> String {
-    name.to_lowercase().to_ascii().trim_end_matches('.').to_owned()
+    name.to_lowercase()
+        .to_ascii()
+        .trim_end_matches('.')
+        .to_owned()
 }
 
 impl Search<'_> {
@@ -47,11 +50,17 @@ impl Search<'_> {
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
                 let machine = &lock(self.replica).machine;
-                let Some(network) = machine.network() else { continue };
+                let Some(network) = machine.network() else {
+                    continue;
+                };
                 if !machine.may_have_stray_names(clock::unix_ms()) {
                     continue;
                 }
-                (network.clone(), machine.grants_held_until(), machine.old_promises_may_hold())
+                (
+                    network.clone(),
+                    machine.grants_held_until(),
+                    machine.old_promises_may_hold(),
+                )
             };
             let stage = (network.version, held_until, is_waiting);
             if last_stage.replace(stage) != Some(stage) {
@@ -60,12 +69,18 @@ impl Search<'_> {
                 continue;
             }
             let mut is_final = !is_waiting;
-            for zone in network.to_wire().zones.iter().filter(|zone| !zone.name.ends_with("ip6.arpa")) {
+            for zone in network
+                .to_wire()
+                .zones
+                .iter()
+                .filter(|zone| !zone.name.ends_with("ip6.arpa"))
+            {
                 let (removed, problem) = self.clean_zone(&network, zone).await;
                 is_final &= removed == 0 && problem.is_none();
                 let (mut replica, subject) = (lock(self.replica), format!("zone {}", zone.name));
                 if removed > 0 {
-                    let reason = format!("{removed} AAAA records from before the restore had no lease");
+                    let reason =
+                        format!("{removed} AAAA records from before the restore had no lease");
                     replica.record_event(&subject, "stale records removed", &reason, false);
                 }
                 if let Some(Problem::Zone(why)) = problem
@@ -75,7 +90,11 @@ impl Search<'_> {
                 }
             }
             self.retry_taken().await;
-            due = if is_final { LocalTime::NEVER } else { clock::now() + pause };
+            due = if is_final {
+                LocalTime::NEVER
+            } else {
+                clock::now() + pause
+            };
             pause = PAUSE.1.min(pause * 3);
         }
     }
@@ -114,7 +133,11 @@ impl Search<'_> {
         let collect = |record: Record| {
             if let RData::AAAA(address) = record.data
                 && candidates.len() < CANDIDATES_MAX
-                && lock(replica).machine.is_stray_name(address.0.to_bits(), &fqdn(&record.name), |_| false)
+                && lock(replica).machine.is_stray_name(
+                    address.0.to_bits(),
+                    &fqdn(&record.name),
+                    |_| false,
+                )
             {
                 candidates.push((record.name, address.0.to_bits()));
             }
@@ -122,24 +145,40 @@ impl Search<'_> {
         forward.transfer(collect).await?;
         let (mut reverse, mut outcome) = (BTreeMap::new(), Ok(()));
         for (name, address) in candidates {
-            let Some(dhcid) = forward.lookup(&name, DHCID).await?.pop().filter(is_from_duid) else {
+            let Some(dhcid) = forward
+                .lookup(&name, DHCID)
+                .await?
+                .pop()
+                .filter(is_from_duid)
+            else {
                 continue;
             };
             let fqdn = fqdn(&name);
-            if !lock(replica).machine.is_stray_name(address, &fqdn, |duid| owner(duid, &fqdn) == dhcid) {
+            if !lock(replica)
+                .machine
+                .is_stray_name(address, &fqdn, |duid| owner(duid, &fqdn) == dhcid)
+            {
                 continue;
             }
             let removal = async {
                 // The PTR record goes first, because it could not be found again without the AAAA record.
                 if let Some(zone) = network.reverse_zone(address) {
-                    self.clean_pointer(&mut reverse, zone, address, &name).await?;
+                    self.clean_pointer(&mut reverse, zone, address, &name)
+                        .await?;
                 }
                 remove_stray(&name, address, dhcid, &mut forward).await
             };
             let verdict = removal.await;
             // The name may have been assigned again in the meantime.
-            let row = lock(replica).machine.names_from(Bound::Included(address)).next().cloned();
-            self.retry(Vec::from_iter(row.filter(|row| row.fqdn == fqdn).map(|row| row.address))).await;
+            let row = lock(replica)
+                .machine
+                .names_from(Bound::Included(address))
+                .next()
+                .cloned();
+            self.retry(Vec::from_iter(
+                row.filter(|row| row.fqdn == fqdn).map(|row| row.address),
+            ))
+            .await;
             match verdict? {
                 Verdict::Refused(why) => {
                     outcome = Err(forward.problem(format!("cannot remove {fqdn}: {why}")))
@@ -164,7 +203,13 @@ impl Search<'_> {
         }
         let mut outcome = Ok(());
         for mut connection in connections {
-            match remove_pointer(&Ipv6Addr::from(address).into(), name.clone(), &mut connection).await {
+            match remove_pointer(
+                &Ipv6Addr::from(address).into(),
+                name.clone(),
+                &mut connection,
+            )
+            .await
+            {
                 Ok(Verdict::Done) => {
                     accepting.insert(zone.name.clone(), connection);
                     return Ok(());
@@ -181,8 +226,14 @@ impl Search<'_> {
         let mut from = Some(Bound::Unbounded);
         while let Some(start) = from.take() {
             let mut taken = Vec::new();
-            for row in lock(self.replica).machine.names_from(start).take(NAMES_PER_BATCH) {
-                from = convert::address(&row.address, "address").ok().map(Bound::Excluded);
+            for row in lock(self.replica)
+                .machine
+                .names_from(start)
+                .take(NAMES_PER_BATCH)
+            {
+                from = convert::address(&row.address, "address")
+                    .ok()
+                    .map(Bound::Excluded);
                 if row.state() == UpdateState::Taken {
                     taken.push(row.address.clone());
                 }
@@ -194,7 +245,10 @@ impl Search<'_> {
 
     async fn retry(&self, addresses: Vec<Vec<u8>>) {
         if !addresses.is_empty() {
-            let command = Command::RetryNames(v1::RepeatNames { addresses, forget: false });
+            let command = Command::RetryNames(v1::RepeatNames {
+                addresses,
+                forget: false,
+            });
             self.outbox.commit(command).await;
         }
     }

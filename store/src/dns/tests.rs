@@ -25,10 +25,15 @@ fn dn_06_dn_07_dhcid_matches_rfc_4701() {
 
 #[test]
 fn keys_parse_as_in_bind_and_errors_hide_the_secret() {
-    let key = "key \"Dhcp.\" {\r\n\talgorithm HMAC-SHA256; # why\r\n\tsecret \"c2Vj//8=\";\r\n};\r\n";
-    let two = format!("\u{feff}// one\n{key}/* two */ key b{{secret \"AAAA\";algorithm hmac-sha512;}};");
+    let key =
+        "key \"Dhcp.\" {\r\n\talgorithm HMAC-SHA256; # why\r\n\tsecret \"c2Vj//8=\";\r\n};\r\n";
+    let two =
+        format!("\u{feff}// one\n{key}/* two */ key b{{secret \"AAAA\";algorithm hmac-sha512;}};");
     let keys = Keys::parse(&two).unwrap();
-    assert_eq!((keys.get("dhcp").unwrap().key(), keys.get("B.").is_some()), (&b"sec\xff\xff"[..], true));
+    assert_eq!(
+        (keys.get("dhcp").unwrap().key(), keys.get("B.").is_some()),
+        (&b"sec\xff\xff"[..], true)
+    );
     for (text, line, expected) in [
         (String::new(), 1, "tsig-keygen"),
         (key.replace("SHA256", "MD5"), 1, "algorithm"),
@@ -38,7 +43,8 @@ fn keys_parse_as_in_bind_and_errors_hide_the_secret() {
         let (at, why) = Keys::parse(&text).err().unwrap();
         assert!(at == line && why.contains(expected), "{text}: {at} {why}");
     }
-    two.char_indices().for_each(|(at, _)| drop(Keys::parse(&two[..at])));
+    two.char_indices()
+        .for_each(|(at, _)| drop(Keys::parse(&two[..at])));
 }
 
 /// Returns scripted responses and records the class and type of each prerequisite and change.
@@ -51,7 +57,13 @@ impl Server for MockServer<'_> {
         Ok(Vec::new())
     }
 
-    async fn send(&mut self, Update { prerequisites, changes }: Update) -> Result<ResponseCode, ()> {
+    async fn send(
+        &mut self,
+        Update {
+            prerequisites,
+            changes,
+        }: Update,
+    ) -> Result<ResponseCode, ()> {
         let describe = |records: Vec<Record>| {
             let each = records
                 .iter()
@@ -59,13 +71,22 @@ impl Server for MockServer<'_> {
             each.collect::<Vec<_>>().join(", ")
         };
         assert!(prerequisites.iter().all(|record| record.ttl == 0));
-        self.1.push(format!("{} => {}", describe(prerequisites), describe(changes)));
+        self.1.push(format!(
+            "{} => {}",
+            describe(prerequisites),
+            describe(changes)
+        ));
         self.0.get(self.1.len() - 1).copied().ok_or(())
     }
 }
 
 fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Verdict, Vec<String>) {
-    let row = NameRow { fqdn: "pc.lab".into(), duid: vec![0, 3, 1], removing, ..NameRow::default() };
+    let row = NameRow {
+        fqdn: "pc.lab".into(),
+        duid: vec![0, 3, 1],
+        removing,
+        ..NameRow::default()
+    };
     let (job, mut server) = (
         NameJob {
             address: 1,
@@ -86,10 +107,25 @@ fn run_job(is_reverse: bool, removing: bool, responses: &[ResponseCode]) -> (Ver
 fn dn_08_dn_11_name_is_added_if_unused_or_owned_by_the_client() {
     let (verdict, messages) = run_job(false, false, &[YXDomain, NoError]);
     assert_eq!(verdict, Verdict::Done);
-    assert_eq!(messages, ["NONE 255 => ANY 28, IN 28, ANY 49, IN 49", "IN 49 => ANY 28, IN 28"]);
-    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet, YXDomain]).0, Verdict::Taken);
-    assert_eq!(run_job(false, false, &[YXDomain, NXRRSet, NoError]).0, Verdict::Done);
-    assert!(matches!(run_job(false, false, &[Refused]).0, Verdict::Refused(_)));
+    assert_eq!(
+        messages,
+        [
+            "NONE 255 => ANY 28, IN 28, ANY 49, IN 49",
+            "IN 49 => ANY 28, IN 28"
+        ]
+    );
+    assert_eq!(
+        run_job(false, false, &[YXDomain, NXRRSet, YXDomain]).0,
+        Verdict::Taken
+    );
+    assert_eq!(
+        run_job(false, false, &[YXDomain, NXRRSet, NoError]).0,
+        Verdict::Done
+    );
+    assert!(matches!(
+        run_job(false, false, &[Refused]).0,
+        Verdict::Refused(_)
+    ));
 }
 
 #[test]
@@ -97,21 +133,36 @@ fn dn_09_dn_10_only_the_clients_records_are_removed() {
     let (verdict, messages) = run_job(false, true, &[NoError, YXRRSet]);
     assert_eq!(
         (verdict, messages.join("; ")),
-        (Verdict::Done, "IN 49 => NONE 28; IN 49, NONE 1, NONE 28 => ANY 255".to_owned())
+        (
+            Verdict::Done,
+            "IN 49 => NONE 28; IN 49, NONE 1, NONE 28 => ANY 255".to_owned()
+        )
     );
     assert_eq!(run_job(false, true, &[NXRRSet]).0, Verdict::Done);
     assert_eq!(run_job(true, false, &[NoError]).1, [" => ANY 12, IN 12"]);
-    assert_eq!(run_job(true, true, &[NXRRSet]), (Verdict::Done, vec!["IN 12 => ANY 12".to_owned()]));
+    assert_eq!(
+        run_job(true, true, &[NXRRSet]),
+        (Verdict::Done, vec!["IN 12 => ANY 12".to_owned()])
+    );
 }
 
 #[test]
 fn retries_reach_every_refused_update_at_a_limited_rate() {
-    let (mut zone, refused) = (Zone::default(), (0..20).map(|address| (1, address)).collect());
-    for (secs, is_refused, expected) in
-        [(0, true, 0..16), (1, true, 0..0), (5, true, 16..20), (10, false, 0..20)]
-    {
+    let (mut zone, refused) = (
+        Zone::default(),
+        (0..20).map(|address| (1, address)).collect(),
+    );
+    for (secs, is_refused, expected) in [
+        (0, true, 0..16),
+        (1, true, 0..0),
+        (5, true, 16..20),
+        (10, false, 0..20),
+    ] {
         let now = LocalTime::ZERO + Duration::from_secs(secs);
-        let retry = || zone.next_retry(&refused, now).inspect(|_| zone.record_response("a", is_refused));
+        let retry = || {
+            zone.next_retry(&refused, now)
+                .inspect(|_| zone.record_response("a", is_refused))
+        };
         assert!(std::iter::from_fn(retry).eq(expected), "{secs}");
     }
 }
@@ -129,7 +180,11 @@ fn updates_return_to_the_first_server() {
 #[test]
 fn interim_guard_matches_the_one_that_dhcpd_wrote() {
     let text = TXT::new(vec!["024bb7ff008fcf7c71ea30b83547bc2976".into()]);
-    let row = |iaid| NameRow { duid: vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 7], iaid, ..NameRow::default() };
+    let row = |iaid| NameRow {
+        duid: vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 7],
+        iaid,
+        ..NameRow::default()
+    };
     assert_eq!(guard(&text, &row(0x0102_0304)), Some(Guard::ThisClient));
     assert_eq!(guard(&text, &row(1)), Some(Guard::OtherV6));
     assert_eq!(guard(&TXT::new(vec!["v=spf1 -all".into()]), &row(1)), None);

@@ -43,13 +43,18 @@ pub(super) trait Server {
 
 /// The data of the DHCID record, which identifies a name's owner (DN-06).
 pub(super) fn dhcid(duid: &[u8], fqdn: &str) -> Vec<u8> {
-    let digest =
-        Sha256::new().chain_update(duid).chain_update(encode_name(fqdn).unwrap_or_default()).finalize();
+    let digest = Sha256::new()
+        .chain_update(duid)
+        .chain_update(encode_name(fqdn).unwrap_or_default())
+        .finalize();
     [&DHCID_HEAD[..], &digest[..]].concat()
 }
 
 pub(super) fn owner(duid: &[u8], fqdn: &str) -> RData {
-    RData::Unknown { code: DHCID, rdata: NULL::with(dhcid(duid, fqdn)) }
+    RData::Unknown {
+        code: DHCID,
+        rdata: NULL::with(dhcid(duid, fqdn)),
+    }
 }
 
 /// Whether a DHCID identifies its owner by a DUID. No DHCPv6 server writes another type (RFC 4701 §3.3).
@@ -67,11 +72,21 @@ pub(super) enum Guard {
 
 pub(super) fn guard(text: &TXT, row: &NameRow) -> Option<Guard> {
     let bytes = HEXLOWER.decode(text.to_string().as_bytes()).ok()?;
-    let (kind, digest) = bytes.split_first().filter(|(_, digest)| digest.len() == 16)?;
+    let (kind, digest) = bytes
+        .split_first()
+        .filter(|(_, digest)| digest.len() == 16)?;
     // dhcpd hashes the IAID in the byte order of its machine.
-    let matches = |iaid| Md5::new().chain_update(iaid).chain_update(&row.duid).finalize()[..] == *digest;
+    let matches = |iaid| {
+        Md5::new()
+            .chain_update(iaid)
+            .chain_update(&row.duid)
+            .finalize()[..]
+            == *digest
+    };
     match kind {
-        0x02 if matches(row.iaid.to_le_bytes()) || matches(row.iaid.to_be_bytes()) => Some(Guard::ThisClient),
+        0x02 if matches(row.iaid.to_le_bytes()) || matches(row.iaid.to_be_bytes()) => {
+            Some(Guard::ThisClient)
+        }
         0x02 => Some(Guard::OtherV6),
         0x00 | 0x31 => Some(Guard::V4),
         _ => None,
@@ -96,13 +111,20 @@ fn refused(code: ResponseCode) -> Verdict {
     Verdict::Refused(code.to_string())
 }
 
-pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<Verdict, S::Problem> {
+pub(super) async fn execute<S: Server>(
+    job: &NameJob,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
     let (fqdn, removing) = job.subject();
     let [Ok(name), Ok(reverse)] =
         [fqdn, &reverse_name(job.address, 32)].map(|name| Name::from_ascii(format!("{name}.")))
     else {
         // Nothing was ever added under such a name.
-        return Ok(if removing { Verdict::Done } else { Verdict::Refused("invalid domain name".to_owned()) });
+        return Ok(if removing {
+            Verdict::Done
+        } else {
+            Verdict::Refused("invalid domain name".to_owned())
+        });
     };
     let owner = owner(&job.row.duid, &job.row.fqdn);
     let is_denied = job.row.claim() == NameClaim::Denied;
@@ -117,7 +139,10 @@ pub(super) async fn execute<S: Server>(job: &NameJob, server: &mut S) -> Result<
                 bare(&reverse, DNSClass::ANY, RecordType::PTR),
                 Record::from_rdata(reverse.clone(), job.row.ttl_secs, pointer.clone()),
             ];
-            let update = |prerequisites| Update { prerequisites, changes: changes.clone() };
+            let update = |prerequisites| Update {
+                prerequisites,
+                changes: changes.clone(),
+            };
             let attempts = if job.is_unconfirmed {
                 vec![
                     update(vec![exact(&reverse, DNSClass::IN, pointer)]),
@@ -140,7 +165,14 @@ pub(super) async fn remove_pointer<S: Server>(
 ) -> Result<Verdict, S::Problem> {
     let prerequisites = vec![exact(reverse, DNSClass::IN, RData::PTR(PTR(name)))];
     let changes = vec![bare(reverse, DNSClass::ANY, RecordType::PTR)];
-    Ok(removed(server.send(Update { prerequisites, changes }).await?))
+    Ok(removed(
+        server
+            .send(Update {
+                prerequisites,
+                changes,
+            })
+            .await?,
+    ))
 }
 
 /// Whether the job may take a name from another DHCP client.
@@ -156,22 +188,43 @@ async fn add_addresses<S: Server>(
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
     let record = |data| Record::from_rdata(name.clone(), job.row.ttl_secs, data);
-    let (any, none) = (|kind| bare(name, DNSClass::ANY, kind), |kind| bare(name, DNSClass::NONE, kind));
-    let addresses = || job.addresses.iter().map(|address| RData::AAAA(AAAA((*address).into())));
+    let (any, none) = (
+        |kind| bare(name, DNSClass::ANY, kind),
+        |kind| bare(name, DNSClass::NONE, kind),
+    );
+    let addresses = || {
+        job.addresses
+            .iter()
+            .map(|address| RData::AAAA(AAAA((*address).into())))
+    };
     let update = |prerequisites, guards: &[Record]| {
-        let changes =
-            [any(RecordType::AAAA)].into_iter().chain(addresses().map(record)).chain(guards.iter().cloned());
-        Update { prerequisites, changes: changes.collect() }
+        let changes = [any(RecordType::AAAA)]
+            .into_iter()
+            .chain(addresses().map(record))
+            .chain(guards.iter().cloned());
+        Update {
+            prerequisites,
+            changes: changes.collect(),
+        }
     };
     let mut new_owner = vec![any(DHCID), record(owner.clone())];
     let if_unused = update(vec![none(RecordType::ANY)], &new_owner);
     let is_ours = exact(name, DNSClass::IN, owner);
     if job.is_unconfirmed {
-        let present = addresses().map(|address| exact(name, DNSClass::IN, address)).collect();
+        let present = addresses()
+            .map(|address| exact(name, DNSClass::IN, address))
+            .collect();
         let has_dhcid = job.conflict_resolution != ConflictResolution::NoCheckWithoutDhcid;
         let attempts = vec![
-            Update { prerequisites: present, changes: Vec::new() },
-            if has_dhcid { if_unused } else { update(vec![none(RecordType::ANY)], &[]) },
+            Update {
+                prerequisites: present,
+                changes: Vec::new(),
+            },
+            if has_dhcid {
+                if_unused
+            } else {
+                update(vec![none(RecordType::ANY)], &[])
+            },
             update(vec![is_ours, none(RecordType::AAAA)], &[]),
         ];
         return try_in_order(attempts, server).await;
@@ -179,7 +232,9 @@ async fn add_addresses<S: Server>(
     let if_ours = update(vec![is_ours], &[]);
     let attempts = match job.conflict_resolution {
         // Servers silently ignore an address that is added to an alias.
-        ConflictResolution::NoCheckWithDhcid => vec![update(vec![none(RecordType::CNAME)], &new_owner)],
+        ConflictResolution::NoCheckWithDhcid => {
+            vec![update(vec![none(RecordType::CNAME)], &new_owner)]
+        }
         ConflictResolution::NoCheckWithoutDhcid => vec![update(vec![none(RecordType::CNAME)], &[])],
         ConflictResolution::CheckExistsWithDhcid => {
             vec![if_unused.clone(), update(vec![any(DHCID)], &new_owner)]
@@ -199,7 +254,8 @@ async fn add_addresses<S: Server>(
     let (mut unchanged, mut is_available) = (vec![none(DHCID)], false);
     for data in server.lookup(name, RecordType::TXT).await? {
         let RData::TXT(text) = data else { continue };
-        let guard = guard(&text, &job.row).filter(|guard| *guard == Guard::ThisClient || may_displace(job));
+        let guard =
+            guard(&text, &job.row).filter(|guard| *guard == Guard::ThisClient || may_displace(job));
         is_available |= guard.is_some();
         if guard.is_some_and(|guard| guard != Guard::V4) {
             new_owner.push(exact(name, DNSClass::NONE, RData::TXT(text.clone())));
@@ -216,7 +272,10 @@ async fn add_addresses<S: Server>(
 }
 
 /// Sends updates until the prerequisites of one are met.
-async fn try_in_order<S: Server>(updates: Vec<Update>, server: &mut S) -> Result<Verdict, S::Problem> {
+async fn try_in_order<S: Server>(
+    updates: Vec<Update>,
+    server: &mut S,
+) -> Result<Verdict, S::Problem> {
     for update in updates {
         match server.send(update).await? {
             ResponseCode::NoError => return Ok(Verdict::Done),
@@ -241,11 +300,17 @@ async fn remove_address<S: Server>(
     let (prerequisites, rest) = match job.conflict_resolution {
         ConflictResolution::NoCheckWithoutDhcid => (Vec::new(), None),
         ConflictResolution::NoCheckWithDhcid => (Vec::new(), Some(DHCID)),
-        ConflictResolution::CheckExistsWithDhcid => (vec![bare(name, DNSClass::ANY, DHCID)], Some(DHCID)),
-        ConflictResolution::Unspecified if may_displace(job) => {
-            (vec![bare(name, DNSClass::ANY, DHCID)], Some(RecordType::ANY))
+        ConflictResolution::CheckExistsWithDhcid => {
+            (vec![bare(name, DNSClass::ANY, DHCID)], Some(DHCID))
         }
-        ConflictResolution::Unspecified => (vec![exact(name, DNSClass::IN, owner)], Some(RecordType::ANY)),
+        ConflictResolution::Unspecified if may_displace(job) => (
+            vec![bare(name, DNSClass::ANY, DHCID)],
+            Some(RecordType::ANY),
+        ),
+        ConflictResolution::Unspecified => (
+            vec![exact(name, DNSClass::IN, owner)],
+            Some(RecordType::ANY),
+        ),
     };
     remove_records(name, job.address, prerequisites, rest, server).await
 }
@@ -257,7 +322,14 @@ pub(super) async fn remove_stray<S: Server>(
     owner: RData,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    remove_records(name, address, vec![exact(name, DNSClass::IN, owner)], Some(DHCID), server).await
+    remove_records(
+        name,
+        address,
+        vec![exact(name, DNSClass::IN, owner)],
+        Some(DHCID),
+        server,
+    )
+    .await
 }
 
 /// Removes an address, and the records of type `rest` if it was the last one.
@@ -268,23 +340,43 @@ async fn remove_records<S: Server>(
     rest: Option<RecordType>,
     server: &mut S,
 ) -> Result<Verdict, S::Problem> {
-    let changes = vec![exact(name, DNSClass::NONE, RData::AAAA(AAAA(address.into())))];
-    let code = server.send(Update { prerequisites: prerequisites.clone(), changes }).await?;
+    let changes = vec![exact(
+        name,
+        DNSClass::NONE,
+        RData::AAAA(AAAA(address.into())),
+    )];
+    let code = server
+        .send(Update {
+            prerequisites: prerequisites.clone(),
+            changes,
+        })
+        .await?;
     if code != ResponseCode::NoError {
         return Ok(removed(code));
     }
-    let Some(rest) = rest else { return Ok(Verdict::Done) };
-    prerequisites.extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
+    let Some(rest) = rest else {
+        return Ok(Verdict::Done);
+    };
+    prerequisites
+        .extend([RecordType::A, RecordType::AAAA].map(|kind| bare(name, DNSClass::NONE, kind)));
     let changes = vec![bare(name, DNSClass::ANY, rest)];
-    Ok(removed(server.send(Update { prerequisites, changes }).await?))
+    Ok(removed(
+        server
+            .send(Update {
+                prerequisites,
+                changes,
+            })
+            .await?,
+    ))
 }
 
 /// If a prerequisite of a removal fails, there is nothing of this lease to remove.
 fn removed(code: ResponseCode) -> Verdict {
     match code {
-        ResponseCode::NoError | ResponseCode::NXRRSet | ResponseCode::YXRRSet | ResponseCode::NXDomain => {
-            Verdict::Done
-        }
+        ResponseCode::NoError
+        | ResponseCode::NXRRSet
+        | ResponseCode::YXRRSet
+        | ResponseCode::NXDomain => Verdict::Done,
         code => refused(code),
     }
 }

@@ -36,19 +36,32 @@ pub(super) struct Zone {
 impl Zone {
     /// How many more updates may be sent now.
     pub(super) fn capacity(&self, now: LocalTime) -> usize {
-        self.backoff.limit(CONCURRENCY, now).saturating_sub(self.in_flight)
+        self.backoff
+            .limit(CONCURRENCY, now)
+            .saturating_sub(self.in_flight)
     }
 
     /// The server to try first.
-    pub(super) fn server<'s>(&mut self, servers: &'s [String], now: LocalTime) -> Option<&'s String> {
+    pub(super) fn server<'s>(
+        &mut self,
+        servers: &'s [String],
+        now: LocalTime,
+    ) -> Option<&'s String> {
         if self.preferred.1 <= now {
             self.preferred = (String::new(), now + FALLBACK_TIME);
         }
-        servers.iter().find(|server| **server == self.preferred.0).or(servers.first())
+        servers
+            .iter()
+            .find(|server| **server == self.preferred.0)
+            .or(servers.first())
     }
 
     /// The address of the next refused update, if its retry is due.
-    pub(super) fn next_retry(&mut self, refused: &BTreeSet<(u64, u128)>, now: LocalTime) -> Option<u128> {
+    pub(super) fn next_retry(
+        &mut self,
+        refused: &BTreeSet<(u64, u128)>,
+        now: LocalTime,
+    ) -> Option<u128> {
         if self.next_round <= now {
             (self.refusals_left, self.next_round) = (REFUSALS_PER_ROUND, now + ROUND_INTERVAL);
             self.cursor = self.cursor.filter(|cursor| Some(cursor) < refused.last());

@@ -27,7 +27,13 @@ type Key = (Vec<u8>, u32, Vec<u8>, i32, u32);
 
 fn key(holder: &Holder) -> Key {
     let prefix = holder.prefix.clone().unwrap_or_default();
-    (prefix.address, prefix.length_bits, holder.duid.clone(), holder.kind, holder.iaid)
+    (
+        prefix.address,
+        prefix.length_bits,
+        holder.duid.clone(),
+        holder.kind,
+        holder.iaid,
+    )
 }
 
 /// The smallest key with the same address.
@@ -85,23 +91,43 @@ impl Assignments {
         }
         let mut assignment = match self.open.remove(&key) {
             // The history may have a renewal or move that is missing from the backup.
-            Some(old) if is_stale => {
-                Holding { until_unix_ms: new.until_unix_ms.max(old.until_unix_ms), ..old }
-            }
+            Some(old) if is_stale => Holding {
+                until_unix_ms: new.until_unix_ms.max(old.until_unix_ms),
+                ..old
+            },
             Some(old) if old.holder.as_ref().and_then(line_ids) != line_ids(&holder) => {
                 new.from_unix_ms = change.at_unix_ms.min(new.until_unix_ms);
-                self.end(Holding { until_unix_ms: new.from_unix_ms, ..old }, "moved");
-                Holding { holder: Some(holder), ..new }
+                self.end(
+                    Holding {
+                        until_unix_ms: new.from_unix_ms,
+                        ..old
+                    },
+                    "moved",
+                );
+                Holding {
+                    holder: Some(holder),
+                    ..new
+                }
             }
-            Some(old) => Holding { until_unix_ms: new.until_unix_ms, ..old },
+            Some(old) => Holding {
+                until_unix_ms: new.until_unix_ms,
+                ..old
+            },
             // A restore revived a lease that ended after the backup. It counts only if the client renews it.
             None if !starts && maybe_restored && self.has_ended(&key, change.is_inherited) => {
                 if change.frontend.is_empty() || kind != ChangeKind::Renewed {
                     return;
                 }
-                Holding { holder: Some(holder), from_unix_ms: change.at_unix_ms, ..new }
+                Holding {
+                    holder: Some(holder),
+                    from_unix_ms: change.at_unix_ms,
+                    ..new
+                }
             }
-            None => Holding { holder: Some(holder), ..new },
+            None => Holding {
+                holder: Some(holder),
+                ..new
+            },
         };
         if !starts && kind != ChangeKind::Renewed {
             self.record_end(key.clone());
@@ -119,10 +145,17 @@ impl Assignments {
     /// Closes an address's assignments that expired before a new one started. No end is recorded if a fixed lease ran
     /// out or the end fell into a gap.
     fn end_earlier(&mut self, new: &Key, from_unix_ms: u64) {
-        let same_address =
-            self.open.range(first_key(new)..).take_while(|(key, _)| first_key(key) == first_key(new));
-        let expired = same_address.take(OPEN_SCAN_MAX).filter(|(_, old)| old.until_unix_ms < from_unix_ms);
-        for (key, old) in expired.map(|(key, old)| (key.clone(), old.clone())).collect::<Vec<_>>() {
+        let same_address = self
+            .open
+            .range(first_key(new)..)
+            .take_while(|(key, _)| first_key(key) == first_key(new));
+        let expired = same_address
+            .take(OPEN_SCAN_MAX)
+            .filter(|(_, old)| old.until_unix_ms < from_unix_ms);
+        for (key, old) in expired
+            .map(|(key, old)| (key.clone(), old.clone()))
+            .collect::<Vec<_>>()
+        {
             self.open.remove(&key);
             self.record_end(key);
             self.end(old, "expired");
@@ -147,7 +180,11 @@ impl Assignments {
     /// Returns the assignments, oldest first, and whether the list was truncated.
     pub(super) fn finish(mut self, now_unix_ms: u64) -> (Vec<Holding>, bool) {
         for assignment in std::mem::take(&mut self.open).into_values() {
-            let end = if assignment.until_unix_ms > now_unix_ms { "held" } else { "expired" };
+            let end = if assignment.until_unix_ms > now_unix_ms {
+                "held"
+            } else {
+                "expired"
+            };
             self.end(assignment, end);
         }
         self.keep_oldest();
@@ -158,7 +195,10 @@ impl Assignments {
         if assignment.from_unix_ms <= self.during.until_unix_ms
             && self.during.from_unix_ms <= assignment.until_unix_ms
         {
-            self.ended.push(Holding { end: end.to_owned(), ..assignment });
+            self.ended.push(Holding {
+                end: end.to_owned(),
+                ..assignment
+            });
         }
         if self.ended.len() >= 2 * ASSIGNMENTS_MAX {
             self.keep_oldest();

@@ -38,7 +38,9 @@ pub enum LinesTarget {
 pub enum HistoryError {
     #[error(transparent)]
     Disk(DiskError),
-    #[error("{0}; move that directory aside so that the node fetches the lease history from the other nodes")]
+    #[error(
+        "{0}; move that directory aside so that the node fetches the lease history from the other nodes"
+    )]
     Damaged(DiskError),
     /// The hash key is unusable.
     #[error(

@@ -37,7 +37,10 @@ impl LinesConfig {
 
 impl LineWriter {
     pub(super) fn new(lines: &LinesConfig) -> Result<Self, HistoryError> {
-        Ok(Self { to: lines.to.clone(), key: lines.hash_key.as_deref().map(read_key).transpose()? })
+        Ok(Self {
+            to: lines.to.clone(),
+            key: lines.hash_key.as_deref().map(read_key).transpose()?,
+        })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -56,7 +59,11 @@ impl LineWriter {
                     self.encode_line(change, &mut text)?;
                     text.push(b'\n');
                 }
-                let mut file = OpenOptions::new().append(true).create(true).mode(0o640).open(path)?;
+                let mut file = OpenOptions::new()
+                    .append(true)
+                    .create(true)
+                    .mode(0o640)
+                    .open(path)?;
                 let before = file.metadata()?.len();
                 if let Err(error) = file.write_all(&text).and_then(|()| file.sync_data()) {
                     // A partial line would corrupt the next one too.
@@ -91,13 +98,18 @@ impl LineWriter {
 
 /// Reads the secret as trimmed text, in whichever encoding an editor saved it.
 fn read_key(path: &Path) -> Result<Hmac<Sha256>, HistoryError> {
-    let unusable = |detail: String| HistoryError::Key { path: path.to_owned(), detail };
+    let unusable = |detail: String| HistoryError::Key {
+        path: path.to_owned(),
+        detail,
+    };
     let text = leasehold_proto_grpc::tls::pem_text(
         std::fs::read(path).map_err(|error| unusable(error.to_string()))?,
     );
     let secret = text.trim_ascii();
     if secret.len() < KEY_LEN_MIN {
-        return Err(unusable(format!("the key is shorter than {KEY_LEN_MIN} characters")));
+        return Err(unusable(format!(
+            "the key is shorter than {KEY_LEN_MIN} characters"
+        )));
     }
     Hmac::new_from_slice(secret).map_err(|error| unusable(error.to_string()))
 }

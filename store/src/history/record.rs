@@ -26,14 +26,22 @@ impl Clocks {
     pub(crate) fn unix_ms_at(self, time: ClusterTime) -> u64 {
         match time {
             ClusterTime::NEVER => u64::MAX,
-            time => self.unix_ms.saturating_add(time.as_millis()).saturating_sub(self.time.as_millis()),
+            time => self
+                .unix_ms
+                .saturating_add(time.as_millis())
+                .saturating_sub(self.time.as_millis()),
         }
     }
 }
 
 /// The record of a change made at `now`. Its `index` and `place` are left as 0.
 #[must_use]
-pub fn change(change: &Change, network: Option<&Network>, now: Clocks, past: &WallClock) -> v1::Change {
+pub fn change(
+    change: &Change,
+    network: Option<&Network>,
+    now: Clocks,
+    past: &WallClock,
+) -> v1::Change {
     let mut record = v1::Change::default();
     fill(change, network, now, past, &mut record);
     record
@@ -53,28 +61,58 @@ pub(super) fn fill(
             let binding = &lease.binding;
             (holder.kind, holder.iaid) = (v1::IaKind::from(binding.kind).into(), binding.iaid.0);
             holder.client_interface = LeaseExtra::interface(lease.extra.as_ref());
-            pool.as_ref().map_or("", |pool| &pool.name).clone_into(&mut holder.pool);
+            pool.as_ref()
+                .map_or("", |pool| &pool.name)
+                .clone_into(&mut holder.pool);
             // The client receives a lease before the store records it.
             let since = lease.state_since.min(lease.client_last_contact);
-            (lease.prefix, &binding.duid, binding.link, &lease.extra, since, lease.valid_until)
+            (
+                lease.prefix,
+                &binding.duid,
+                binding.link,
+                &lease.extra,
+                since,
+                lease.valid_until,
+            )
         }
         ChangedRecord::Registration(registration) => {
-            let Registration { address, duid, link, extra, since, valid_until, .. } = &**registration;
+            let Registration {
+                address,
+                duid,
+                link,
+                extra,
+                since,
+                valid_until,
+                ..
+            } = &**registration;
             (holder.kind, holder.iaid, holder.client_interface) = (0, 0, 0);
             holder.pool.clear();
-            (Prefix::address(*address), duid, *link, extra, *since, *valid_until)
+            (
+                Prefix::address(*address),
+                duid,
+                *link,
+                extra,
+                *since,
+                *valid_until,
+            )
         }
     };
     let wire_prefix = holder.prefix.get_or_insert_default();
     prefix.bits().to_be_bytes()[..].clone_into(&mut wire_prefix.address);
     wire_prefix.length_bits = prefix.len_bits().into();
     duid.as_bytes().clone_into(&mut holder.duid);
-    network.and_then(|network| network.link(link)).map_or("", |link| &link.name).clone_into(&mut holder.link);
+    network
+        .and_then(|network| network.link(link))
+        .map_or("", |link| &link.name)
+        .clone_into(&mut holder.link);
     match extra.as_ref().and_then(LeaseExtra::relay) {
         Some(relay) => relay_path::parse_into(relay, &mut holder.path),
         None => holder.path = None,
     }
-    let is_ongoing = matches!(change.kind, ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed);
+    let is_ongoing = matches!(
+        change.kind,
+        ChangeKind::Leased | ChangeKind::Registered | ChangeKind::Renewed
+    );
     record.at_unix_ms = now.unix_ms;
     record.kind = change.kind.into();
     record.since_unix_ms = now.unix_ms_at(since);
@@ -85,8 +123,16 @@ pub(super) fn fill(
         // An outage must not move the start of an earlier assignment.
         record.since_unix_ms = unix_ms.min(now.unix_ms);
     }
-    record.until_unix_ms = now.unix_ms_at(if is_ongoing { until } else { until.min(now.time) });
-    change.frontend.as_ref().map_or("", FrontendId::as_str).clone_into(&mut record.frontend);
+    record.until_unix_ms = now.unix_ms_at(if is_ongoing {
+        until
+    } else {
+        until.min(now.time)
+    });
+    change
+        .frontend
+        .as_ref()
+        .map_or("", FrontendId::as_str)
+        .clone_into(&mut record.frontend);
     record.is_inherited =
         matches!(&change.record, ChangedRecord::Lease(lease, _) if lease.created == LogIndex(0));
 }

@@ -3,7 +3,10 @@
 use leasehold_proto::v1::{Change, TimeSpan};
 
 pub(crate) fn span(from_unix_ms: u64, until_unix_ms: u64) -> TimeSpan {
-    TimeSpan { from_unix_ms, until_unix_ms }
+    TimeSpan {
+        from_unix_ms,
+        until_unix_ms,
+    }
 }
 
 pub(crate) fn overlap(one: TimeSpan, other: TimeSpan) -> bool {
@@ -15,11 +18,17 @@ pub(crate) fn add(spans: &mut Vec<TimeSpan>, mut new: TimeSpan) {
     spans.retain(|old| {
         let touches = overlap(*old, new);
         if touches {
-            new = span(new.from_unix_ms.min(old.from_unix_ms), new.until_unix_ms.max(old.until_unix_ms));
+            new = span(
+                new.from_unix_ms.min(old.from_unix_ms),
+                new.until_unix_ms.max(old.until_unix_ms),
+            );
         }
         !touches
     });
-    spans.insert(spans.partition_point(|old| old.from_unix_ms < new.from_unix_ms), new);
+    spans.insert(
+        spans.partition_point(|old| old.from_unix_ms < new.from_unix_ms),
+        new,
+    );
 }
 
 /// The parts of `whole` not covered by `spans`. They share endpoints with the adjacent spans.
@@ -53,11 +62,20 @@ mod tests {
     #[test]
     fn touching_spans_merge_and_gaps_are_found() {
         let mut spans = Vec::new();
-        for new in [span(50, 60), span(10, 20), span(70, 70), span(20, 30), span(55, 58)] {
+        for new in [
+            span(50, 60),
+            span(10, 20),
+            span(70, 70),
+            span(20, 30),
+            span(55, 58),
+        ] {
             add(&mut spans, new);
         }
         assert_eq!(spans, [span(10, 30), span(50, 60), span(70, 70)]);
-        assert_eq!(without(span(0, 65), &spans), [span(0, 10), span(30, 50), span(60, 65)]);
+        assert_eq!(
+            without(span(0, 65), &spans),
+            [span(0, 10), span(30, 50), span(60, 65)]
+        );
         assert_eq!(without(span(12, 25), &spans), []);
         assert_eq!(without(span(35, 40), &spans), [span(35, 40)]);
     }

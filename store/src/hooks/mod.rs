@@ -15,7 +15,10 @@ use crate::replica::lock;
 pub(crate) use worker::settings;
 
 pub(crate) fn open(hooks: &[HookConfig]) -> Result<Vec<(HookConfig, Receiver)>, OpenError> {
-    hooks.iter().map(|hook| Ok((hook.clone(), Receiver::open(hook)?))).collect()
+    hooks
+        .iter()
+        .map(|hook| Ok((hook.clone(), Receiver::open(hook)?)))
+        .collect()
 }
 
 /// Runs until it is cancelled, unless there are no hooks.
@@ -27,7 +30,12 @@ pub(crate) async fn run(outbox: &Outbox, hooks: &[(HookConfig, Receiver)]) {
         lock(outbox.node.replica()).hook_problems.clear();
         let mut workers = Vec::new();
         for (config, receiver) in hooks {
-            workers.push(worker::run(outbox, config, receiver, Clone::clone(&leader_until)));
+            workers.push(worker::run(
+                outbox,
+                config,
+                receiver,
+                Clone::clone(&leader_until),
+            ));
         }
         join_all(workers).map(drop)
     };

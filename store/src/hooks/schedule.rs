@@ -41,11 +41,24 @@ impl Schedule {
     /// taken yet. Returns the event's delivery.
     pub(super) fn add(&mut self, number: u64, prefix: Prefix, together: Option<u64>) -> u64 {
         // Joining must not put the event ahead of an earlier one for its address.
-        let newest = self.by_prefix.range((prefix, 0)..=(prefix, u64::MAX)).next_back();
-        let id = together.filter(|id| newest.is_none_or(|(_, newest)| newest < id)).unwrap_or(number);
-        let new =
-            || Entry { events: Vec::new(), backoff: Backoff::default(), is_taken: false, has_failed: false };
-        self.entries.entry(id).or_insert_with(new).events.push((number, prefix));
+        let newest = self
+            .by_prefix
+            .range((prefix, 0)..=(prefix, u64::MAX))
+            .next_back();
+        let id = together
+            .filter(|id| newest.is_none_or(|(_, newest)| newest < id))
+            .unwrap_or(number);
+        let new = || Entry {
+            events: Vec::new(),
+            backoff: Backoff::default(),
+            is_taken: false,
+            has_failed: false,
+        };
+        self.entries
+            .entry(id)
+            .or_insert_with(new)
+            .events
+            .push((number, prefix));
         self.by_prefix.insert((prefix, id));
         if self.oldest_of(prefix) != Some(id) {
             self.untried.remove(&id);
@@ -56,7 +69,10 @@ impl Schedule {
     }
 
     fn oldest_of(&self, prefix: Prefix) -> Option<u64> {
-        self.by_prefix.range((prefix, 0)..=(prefix, u64::MAX)).next().map(|(_, id)| *id)
+        self.by_prefix
+            .range((prefix, 0)..=(prefix, u64::MAX))
+            .next()
+            .map(|(_, id)| *id)
     }
 
     pub(super) fn events(&self, id: u64) -> &[(u64, Prefix)] {
@@ -74,7 +90,10 @@ impl Schedule {
     /// Takes the next event. A probe of an unavailable receiver prefers an untried one, since the failed event may
     /// itself be the cause.
     pub(super) fn take(&mut self, now: LocalTime, is_probe: bool) -> Option<u64> {
-        let is_due = self.retries.first().is_some_and(|(at, _)| self.retries_resume_at.max(*at) <= now);
+        let is_due = self
+            .retries
+            .first()
+            .is_some_and(|(at, _)| self.retries_resume_at.max(*at) <= now);
         let number = if is_due && (!is_probe || self.untried.is_empty()) {
             self.retries.pop_first()?.1
         } else {
@@ -89,7 +108,9 @@ impl Schedule {
     }
 
     pub(super) fn retry_later(&mut self, id: u64, is_busy: bool, now: LocalTime) {
-        let Some(entry) = self.entries.get_mut(&id) else { return };
+        let Some(entry) = self.entries.get_mut(&id) else {
+            return;
+        };
         if entry.backoff.is_failing() {
             self.retries_resume_at = now + RETRY_PAUSE;
         }
@@ -101,14 +122,22 @@ impl Schedule {
 
     /// Ignores a number that identifies no delivery.
     pub(super) fn remove(&mut self, id: u64) {
-        let Some(Entry { events, backoff, .. }) = self.entries.remove(&id) else { return };
+        let Some(Entry {
+            events, backoff, ..
+        }) = self.entries.remove(&id)
+        else {
+            return;
+        };
         self.untried.remove(&id);
         self.retries.remove(&(backoff.retry_at, id));
         for (_, prefix) in events {
             self.by_prefix.remove(&(prefix, id));
             if let Some(next) = self.oldest_of(prefix)
                 && next > id
-                && self.events(next).iter().all(|(_, prefix)| self.oldest_of(*prefix) == Some(next))
+                && self
+                    .events(next)
+                    .iter()
+                    .all(|(_, prefix)| self.oldest_of(*prefix) == Some(next))
             {
                 self.untried.insert(next);
             }
@@ -117,9 +146,13 @@ impl Schedule {
 
     /// Forgets the events that a full queue has dropped. Those being sent still block their addresses.
     pub(super) fn remove_before(&mut self, oldest: u64) {
-        let is_dropped =
-            |entry: &Entry| !entry.is_taken && entry.events.iter().all(|(number, _)| *number < oldest);
-        let dropped = self.entries.range(..oldest).filter(|(_, entry)| is_dropped(entry));
+        let is_dropped = |entry: &Entry| {
+            !entry.is_taken && entry.events.iter().all(|(number, _)| *number < oldest)
+        };
+        let dropped = self
+            .entries
+            .range(..oldest)
+            .filter(|(_, entry)| is_dropped(entry));
         for id in Vec::from_iter(dropped.map(|(id, _)| *id)) {
             self.remove(id);
         }
@@ -139,7 +172,8 @@ mod tests {
     }
 
     fn take_all(schedule: &mut Schedule, secs: u64) -> Vec<u64> {
-        std::iter::from_fn(|| schedule.take(LocalTime::ZERO + Duration::from_secs(secs), false)).collect()
+        std::iter::from_fn(|| schedule.take(LocalTime::ZERO + Duration::from_secs(secs), false))
+            .collect()
     }
 
     #[test]
@@ -150,7 +184,10 @@ mod tests {
         schedule.remove(3);
         assert_eq!(take_all(&mut schedule, 0), [4]);
         schedule.add(5, Prefix::address(9), None);
-        assert_eq!(schedule.take(LocalTime::ZERO + Duration::from_secs(1), true), Some(5));
+        assert_eq!(
+            schedule.take(LocalTime::ZERO + Duration::from_secs(1), true),
+            Some(5)
+        );
         assert_eq!(take_all(&mut schedule, 1), [1]);
         schedule.remove(1);
         assert_eq!(take_all(&mut schedule, 1), [2]);
@@ -176,14 +213,20 @@ mod tests {
         assert_eq!(take_all(&mut schedule, 0), [1, 4]);
         schedule.remove(1);
         schedule.remove_before(3);
-        assert_eq!((take_all(&mut schedule, 0), schedule.events(2).len()), (vec![2], 2));
+        assert_eq!(
+            (take_all(&mut schedule, 0), schedule.events(2).len()),
+            (vec![2], 2)
+        );
     }
 
     #[test]
     fn a_busy_receiver_is_not_held_against_an_event() {
         let mut schedule = schedule(&[7]);
         for (secs, is_busy) in [(0, true), (60, true), (120, false)] {
-            assert_eq!((take_all(&mut schedule, secs), schedule.has_failed(1)), (vec![1], false));
+            assert_eq!(
+                (take_all(&mut schedule, secs), schedule.has_failed(1)),
+                (vec![1], false)
+            );
             schedule.retry_later(1, is_busy, LocalTime::ZERO + Duration::from_secs(secs));
         }
         assert!(schedule.has_failed(1));

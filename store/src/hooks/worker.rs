@@ -11,7 +11,8 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, HookEventType};
 use leasehold_store_core::machine::{
-    Change, ChangedRecord, Command, FORMAT_HOOKS, FORMAT_LOOKUPS, HookEvent, HookTable, hook_event_type,
+    Change, ChangedRecord, Command, FORMAT_HOOKS, FORMAT_LOOKUPS, HookEvent, HookTable,
+    hook_event_type,
 };
 use leasehold_store_formats::search::Identifiers;
 use leasehold_store_hooks::{
@@ -52,7 +53,11 @@ fn wire_type(kind: EventType) -> HookEventType {
 pub(crate) fn settings(config: &HookConfig) -> v1::HookSettings {
     let mut settings = v1::HookSettings {
         name: config.name.clone(),
-        events: config.events.iter().map(|kind| wire_type(*kind).into()).collect(),
+        events: config
+            .events
+            .iter()
+            .map(|kind| wire_type(*kind).into())
+            .collect(),
         links: config.links.clone(),
         pools: config.pools.clone(),
         queue_limit_bytes: config.queue_bytes,
@@ -67,9 +72,21 @@ pub(crate) fn settings(config: &HookConfig) -> v1::HookSettings {
 
 fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option<Event> {
     let (kind, lease) = (row.kind(), Arc::new(lease));
-    let clocks = Clocks { time: ClusterTime::from_millis(row.at_ms), unix_ms: row.unix_ms };
+    let clocks = Clocks {
+        time: ClusterTime::from_millis(row.at_ms),
+        unix_ms: row.unix_ms,
+    };
     let record = ChangedRecord::Lease(Arc::clone(&lease), None);
-    let change = history::change(&Change { kind, record, frontend: None }, None, clocks, &replica.wall_clock);
+    let change = history::change(
+        &Change {
+            kind,
+            record,
+            frontend: None,
+        },
+        None,
+        clocks,
+        &replica.wall_clock,
+    );
     let accounting = row.session.map(|session| Accounting {
         is_start: (session.cluster_id, session.index, session.place)
             == (row.cluster_id, row.index, row.place),
@@ -79,19 +96,33 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         client: v1::HostQuery {
             link: row.link.clone(),
             duid: lease.binding.duid.as_bytes().to_vec(),
-            mac: Identifiers::of_lease(&lease).mac().unwrap_or_default().to_vec(),
-            relay: lease.extra.as_ref().and_then(|extra| extra.relay()).map(Into::into),
+            mac: Identifiers::of_lease(&lease)
+                .mac()
+                .unwrap_or_default()
+                .to_vec(),
+            relay: lease
+                .extra
+                .as_ref()
+                .and_then(|extra| extra.relay())
+                .map(Into::into),
             ..Default::default()
         },
     });
     let mut info = match hook_event_type(kind) {
-        HookEventType::Released => view::ended_lease(replica, &lease, LeaseState::Released, clocks.time),
-        HookEventType::Expired => view::ended_lease(replica, &lease, LeaseState::Expired, clocks.time),
-        HookEventType::Declined => view::ended_lease(replica, &lease, LeaseState::Abandoned, clocks.time),
+        HookEventType::Released => {
+            view::ended_lease(replica, &lease, LeaseState::Released, clocks.time)
+        }
+        HookEventType::Expired => {
+            view::ended_lease(replica, &lease, LeaseState::Expired, clocks.time)
+        }
+        HookEventType::Declined => {
+            view::ended_lease(replica, &lease, LeaseState::Abandoned, clocks.time)
+        }
         _ => view::lease(replica, &lease),
     };
     // Each attempt must send the same times, also after an outage.
-    info.clock.retain(|reading| reading.cluster_time_ms < row.at_ms);
+    info.clock
+        .retain(|reading| reading.cluster_time_ms < row.at_ms);
     (info.cluster_time_ms, info.unix_ms) = (row.at_ms, row.unix_ms);
     // The link, pool and session may have been removed while the event was queued.
     info.link_name.clone_from(&row.link);
@@ -99,15 +130,25 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
     if info.pool_name.is_empty() && !info.fixed {
         info.pool_name.clone_from(&row.pool);
     }
-    let mut holder = v1::Holder { link: row.link, pool: row.pool, ..change.holder? };
+    let mut holder = v1::Holder {
+        link: row.link,
+        pool: row.pool,
+        ..change.holder?
+    };
     // The history omits the address of a directly attached client.
     if let Some(relay) = lease.extra.as_ref().and_then(|extra| extra.relay()) {
         holder.path.get_or_insert_default().peer_address = relay.peer_address.octets().to_vec();
     }
-    let name = lease.extra.as_ref().and_then(|extra| extra.name()).unwrap_or_default();
+    let name = lease
+        .extra
+        .as_ref()
+        .and_then(|extra| extra.name())
+        .unwrap_or_default();
     Some(Event {
         id: format!("{:016x}-{}-{}", row.cluster_id, row.index, row.place),
-        kind: EventType::ALL.into_iter().find(|known| wire_type(*known) == hook_event_type(kind))?,
+        kind: EventType::ALL
+            .into_iter()
+            .find(|known| wire_type(*known) == hook_event_type(kind))?,
         is_requested: row.requested,
         lease: info,
         change: v1::Change {
@@ -159,7 +200,10 @@ pub(super) async fn run(
     leader_until: watch::Receiver<LocalTime>,
 ) {
     let settings = settings(config);
-    let worker = Worker { groups_events: config.is_kea(), ..register(outbox, &settings).await };
+    let worker = Worker {
+        groups_events: config.is_kea(),
+        ..register(outbox, &settings).await
+    };
     let format = || lock(outbox.node.replica()).machine.format();
     let complete_settings = async {
         while in_format(&settings, format()) != settings {
@@ -167,7 +211,10 @@ pub(super) async fn run(
         }
         register(outbox, &settings).await;
     };
-    tokio::join!(deliver(outbox, worker, config, receiver, leader_until), complete_settings);
+    tokio::join!(
+        deliver(outbox, worker, config, receiver, leader_until),
+        complete_settings
+    );
 }
 
 async fn deliver(
@@ -182,7 +229,10 @@ async fn deliver(
     loop {
         let now = clock::now();
         if now < *leader_until.borrow() && worker.uncommitted() < BATCH_MAX {
-            let capacity = worker.backoff.limit(config.concurrency, now).saturating_sub(in_flight.len());
+            let capacity = worker
+                .backoff
+                .limit(config.concurrency, now)
+                .saturating_sub(in_flight.len());
             let mut replica = lock(outbox.node.replica());
             worker.report_drops(&mut replica, now);
             for job in worker.next_jobs(&replica, capacity, now) {
@@ -190,7 +240,10 @@ async fn deliver(
             }
         }
         if committing.is_terminated() && worker.uncommitted() > 0 {
-            let results = v1::HookResults { hook: worker.id, ..std::mem::take(&mut worker.results) };
+            let results = v1::HookResults {
+                hook: worker.id,
+                ..std::mem::take(&mut worker.results)
+            };
             committing.set(commit(outbox, results).fuse());
         }
         tokio::select! {
@@ -213,12 +266,27 @@ async fn register(outbox: &Outbox, wanted: &v1::HookSettings) -> Worker {
         let (format, settings) = {
             let machine = &lock(outbox.node.replica()).machine;
             let settings = in_format(wanted, machine.format());
-            if let Some((id, hook)) = machine.hooks().iter().find(|(_, hook)| hook.settings == settings) {
-                return Worker { id, name: settings.name, drops_reported: hook.dropped, ..Worker::default() };
+            if let Some((id, hook)) = machine
+                .hooks()
+                .iter()
+                .find(|(_, hook)| hook.settings == settings)
+            {
+                return Worker {
+                    id,
+                    name: settings.name,
+                    drops_reported: hook.dropped,
+                    ..Worker::default()
+                };
             }
             (machine.format(), settings)
         };
-        if format >= if settings.accounting { FORMAT_LOOKUPS } else { FORMAT_HOOKS } {
+        if format
+            >= if settings.accounting {
+                FORMAT_LOOKUPS
+            } else {
+                FORMAT_HOOKS
+            }
+        {
             outbox.commit(Command::PutHook(settings)).await;
         }
         sleep(POLL_INTERVAL).await;
@@ -246,7 +314,8 @@ impl Worker {
             return Vec::new();
         }
         let hooks = replica.machine.hooks();
-        self.schedule.remove_before(hooks.oldest(self.id).unwrap_or(u64::MAX));
+        self.schedule
+            .remove_before(hooks.oldest(self.id).unwrap_or(u64::MAX));
         if self.schedule.untried() < capacity {
             self.read_events(hooks);
         }
@@ -255,7 +324,11 @@ impl Worker {
             && self.paused_until <= now
             && let Some(id) = self.schedule.take(now, self.backoff.is_failing())
         {
-            let mut job = Job { id, queued_at: ClusterTime::default(), events: Vec::new() };
+            let mut job = Job {
+                id,
+                queued_at: ClusterTime::default(),
+                events: Vec::new(),
+            };
             for (number, _) in self.schedule.events(id) {
                 // A full queue may have dropped some of them.
                 if let Some(event) = hooks.events_from(self.id, *number).next()
@@ -273,7 +346,9 @@ impl Worker {
     /// Adds queued events to the schedule. A frontend reports the leases of a Reply in one log entry.
     fn read_events(&mut self, hooks: &HookTable) {
         let (mut entry, mut replies) = (None, HashMap::new());
-        for (count, HookEvent { number, lease, row }) in hooks.events_from(self.id, self.unread).enumerate() {
+        for (count, HookEvent { number, lease, row }) in
+            hooks.events_from(self.id, self.unread).enumerate()
+        {
             if entry.replace(row.index) != Some(row.index) {
                 if count >= BATCH_MAX {
                     break;
@@ -291,23 +366,40 @@ impl Worker {
                 continue;
             }
             let reply = (lease.binding.link, lease.binding.duid, kind);
-            let together =
-                replies.get(&reply).copied().filter(|id| self.schedule.events(*id).len() < GROUP_MAX);
+            let together = replies
+                .get(&reply)
+                .copied()
+                .filter(|id| self.schedule.events(*id).len() < GROUP_MAX);
             replies.insert(reply, self.schedule.add(number, lease.prefix, together));
         }
     }
 
     fn numbers(&self, job: &Job) -> Vec<u64> {
-        self.schedule.events(job.id).iter().map(|(number, _)| *number).collect()
+        self.schedule
+            .events(job.id)
+            .iter()
+            .map(|(number, _)| *number)
+            .collect()
     }
 
     fn finish(&mut self, replica: &mut Replica, job: &Job, result: Result<(), Failure>) {
         let now = clock::now();
-        let Err(Failure { reason, detail, kind }) = result else {
+        let Err(Failure {
+            reason,
+            detail,
+            kind,
+        }) = result
+        else {
             self.backoff = Backoff::default();
             self.results.delivered.extend(self.numbers(job));
             if !self.schedule.has_failures() && replica.hook_problems.remove(&self.name).is_some() {
-                self.report(replica, "delivery resumed", "the receiver is accepting events", false, now);
+                self.report(
+                    replica,
+                    "delivery resumed",
+                    "the receiver is accepting events",
+                    false,
+                    now,
+                );
             }
             return;
         };
@@ -341,15 +433,29 @@ impl Worker {
             return self.results.dropped.extend(self.numbers(job));
         }
         self.schedule.retry_later(job.id, is_busy, now);
-        if replica.hook_problems.insert(self.name.clone(), reason.clone()).is_none() {
+        if replica
+            .hook_problems
+            .insert(self.name.clone(), reason.clone())
+            .is_none()
+        {
             self.report(replica, "delivery failing", &reason, true, now);
         }
     }
 
     fn report_drops(&mut self, replica: &mut Replica, now: LocalTime) {
-        let dropped = replica.machine.hooks().named(&self.name).map_or(0, |(_, hook)| hook.dropped);
+        let dropped = replica
+            .machine
+            .hooks()
+            .named(&self.name)
+            .map_or(0, |(_, hook)| hook.dropped);
         if dropped > self.drops_reported
-            && self.report(replica, "events dropped", &format!("{dropped} in total"), true, now)
+            && self.report(
+                replica,
+                "events dropped",
+                &format!("{dropped} in total"),
+                true,
+                now,
+            )
         {
             self.drops_reported = dropped;
         }

@@ -19,12 +19,20 @@ use sha2::{Digest, Sha256};
 pub(crate) const NAME_PREFIX: &str = "lookup-";
 
 pub(super) fn name_of(key: &HostKey) -> String {
-    format!("{NAME_PREFIX}{}", HEXLOWER.encode(&Sha256::digest(key.as_bytes())[..12]))
+    format!(
+        "{NAME_PREFIX}{}",
+        HEXLOWER.encode(&Sha256::digest(key.as_bytes())[..12])
+    )
 }
 
 /// The answers after this name, in order. Other hosts whose names begin alike are included, to bound the search.
-pub(crate) fn after<'m>(machine: &'m Machine, name: &str) -> impl Iterator<Item = &'m Arc<Host>> + use<'m> {
-    machine.hosts_after(name).take_while(|host| host.name.starts_with(NAME_PREFIX))
+pub(crate) fn after<'m>(
+    machine: &'m Machine,
+    name: &str,
+) -> impl Iterator<Item = &'m Arc<Host>> + use<'m> {
+    machine
+        .hosts_after(name)
+        .take_while(|host| host.name.starts_with(NAME_PREFIX))
 }
 
 /// Adds the name, the key and the query to an answer, and validates it. `old` is the client's last answer.
@@ -35,10 +43,21 @@ pub(super) fn complete(
     old: Option<&Host>,
     now: ClusterTime,
 ) -> Result<Host, String> {
-    let identifiers =
-        [&host.duid, &host.link_layer, &host.interface_id, &host.remote_id, &host.subscriber_id];
-    if identifiers.iter().any(|id| !id.is_empty()) || host.iaid.is_some() || !host.identify_by.is_empty() {
-        return Err("an answer must not identify the client; leave out `duid`, `mac` and the like".to_owned());
+    let identifiers = [
+        &host.duid,
+        &host.link_layer,
+        &host.interface_id,
+        &host.remote_id,
+        &host.subscriber_id,
+    ];
+    if identifiers.iter().any(|id| !id.is_empty())
+        || host.iaid.is_some()
+        || !host.identify_by.is_empty()
+    {
+        return Err(
+            "an answer must not identify the client; leave out `duid`, `mac` and the like"
+                .to_owned(),
+        );
     }
     if !host.link.is_empty() && host.link != query.link {
         return Err(format!("link: the client is on `{}`", query.link));
@@ -56,7 +75,11 @@ pub(super) fn complete(
     let answer = host.answer.get_or_insert_default();
     answer.since_ms = old.map_or(now.as_millis(), |old| old.since_ms);
     (answer.duid, answer.query) = (query.duid.clone(), query.encode_to_vec());
-    answer.alias = keys.alias.as_ref().map(|alias| alias.as_bytes().to_vec()).unwrap_or_default();
+    answer.alias = keys
+        .alias
+        .as_ref()
+        .map(|alias| alias.as_bytes().to_vec())
+        .unwrap_or_default();
     let checked = network.check_hosts([&host]).swap_remove(0);
     checked.map_err(|errors| Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
 }
@@ -64,12 +87,20 @@ pub(super) fn complete(
 /// The query of a stored answer, and the keys that it has in this network.
 pub(crate) fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
     let query = v1::HostQuery::decode(&host.answer()?.query[..]).ok()?;
-    let keys = AnswerKeys::of_client(network.link_named(&query.link)?, &query.duid, query.relay_data())?;
+    let keys = AnswerKeys::of_client(
+        network.link_named(&query.link)?,
+        &query.duid,
+        query.relay_data(),
+    )?;
     Some((query, keys))
 }
 
 /// Like [`query_of`], if the answer's link uses this lookup.
-pub(super) fn query_for(lookup: &str, network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
+pub(super) fn query_for(
+    lookup: &str,
+    network: &Network,
+    host: &Host,
+) -> Option<(v1::HostQuery, AnswerKeys)> {
     if network.link_named(host.key.link())?.lookup.as_ref()?.name == lookup {
         query_of(network, host)
     } else {
@@ -79,9 +110,14 @@ pub(super) fn query_for(lookup: &str, network: &Network, host: &Host) -> Option<
 
 /// The fixed leases of an answer, and its client's pool leases, including ended ones.
 pub(crate) fn leases_of(machine: &Machine, host: &Host) -> Vec<Arc<Lease>> {
-    let fixed = host.fixed.iter().filter_map(|prefix| machine.fixed_lease(machine.reservation(*prefix)?));
+    let fixed = host
+        .fixed
+        .iter()
+        .filter_map(|prefix| machine.fixed_lease(machine.reservation(*prefix)?));
     let mut leases: Vec<_> = fixed.collect();
-    if let Some(link) = machine.network().and_then(|network| network.link_named(host.key.link()))
+    if let Some(link) = machine
+        .network()
+        .and_then(|network| network.link_named(host.key.link()))
         && let Some(Ok(duid)) = host.answer().map(|answer| Duid::new(&answer.duid))
     {
         leases.extend(machine.leases_of_client(link.id, &duid));

@@ -40,7 +40,8 @@ pub(super) fn start(outbox: &Outbox) -> (Committer, impl Future<Output = ()>) {
     let committing = async move {
         let mut batch = Vec::new();
         while receiver.recv_many(&mut batch, BATCH_MAX).await > 0 {
-            let (mut command, mut put, mut removed) = (v1::ChangeAnswers::default(), Vec::new(), Vec::new());
+            let (mut command, mut put, mut removed) =
+                (v1::ChangeAnswers::default(), Vec::new(), Vec::new());
             for (change, reply) in batch.drain(..) {
                 match change {
                     Change::Put(host) => {
@@ -53,8 +54,12 @@ pub(super) fn start(outbox: &Outbox) -> (Committer, impl Future<Output = ()>) {
                     }
                 }
             }
-            if let Some(Outcome::Answers(results)) = outbox.propose(Command::ChangeAnswers(command)).await {
-                let results = results.into_iter().chain(std::iter::repeat_with(v1::HostResult::default));
+            if let Some(Outcome::Answers(results)) =
+                outbox.propose(Command::ChangeAnswers(command)).await
+            {
+                let results = results
+                    .into_iter()
+                    .chain(std::iter::repeat_with(v1::HostResult::default));
                 for (reply, result) in put.into_iter().chain(removed).zip(results) {
                     reply.send(result).ok();
                 }

@@ -30,9 +30,15 @@ pub(crate) struct Opened {
 }
 
 pub(crate) fn open(config: Option<&LookupsConfig>) -> Result<Vec<Opened>, OpenError> {
-    let Some(LookupsConfig { lookups, read_host }) = config else { return Ok(Vec::new()) };
+    let Some(LookupsConfig { lookups, read_host }) = config else {
+        return Ok(Vec::new());
+    };
     let open = |config: &LookupConfig| {
-        Ok(Opened { config: config.clone(), system: Lookup::open(config)?, read_host: *read_host })
+        Ok(Opened {
+            config: config.clone(),
+            system: Lookup::open(config)?,
+            read_host: *read_host,
+        })
     };
     lookups.iter().map(open).collect()
 }
@@ -42,10 +48,17 @@ impl Opened {
     pub(crate) fn queue(&self, old: &BTreeMap<String, LookupQueue>) -> (String, LookupQueue) {
         let info = v1::LookupInfo {
             name: self.config.name.clone(),
-            transport: if matches!(self.config.target, LookupTarget::Http(_)) { "http" } else { "radius" }
-                .to_owned(),
+            transport: if matches!(self.config.target, LookupTarget::Http(_)) {
+                "http"
+            } else {
+                "radius"
+            }
+            .to_owned(),
             answers_limit: self.config.answers_max as u64,
-            ..old.get(&self.config.name).map(|queue| queue.info.clone()).unwrap_or_default()
+            ..old
+                .get(&self.config.name)
+                .map(|queue| queue.info.clone())
+                .unwrap_or_default()
         };
         (info.name.clone(), LookupQueue::new(info))
     }
@@ -56,16 +69,31 @@ pub(crate) async fn run(outbox: &Outbox, lookups: &[Opened]) {
     let work = |_| async {
         let (committer, committing) = commit::start(outbox);
         let replica = outbox.node.replica();
-        let workers = lookups.iter().map(|Opened { config, system, read_host }| {
-            let requester =
-                Requester { replica, committer: &committer, config, system, read_host: *read_host };
-            worker::run(requester)
-        });
+        let workers = lookups.iter().map(
+            |Opened {
+                 config,
+                 system,
+                 read_host,
+             }| {
+                let requester = Requester {
+                    replica,
+                    committer: &committer,
+                    config,
+                    system,
+                    read_host: *read_host,
+                };
+                worker::run(requester)
+            },
+        );
         // Clients that the last term's worker had taken would otherwise stay pending.
         for queue in lock(replica).lookups.values_mut() {
             queue.clear();
         }
-        tokio::join!(committing, sweep::run(replica, &committer), join_all(workers));
+        tokio::join!(
+            committing,
+            sweep::run(replica, &committer),
+            join_all(workers)
+        );
     };
     outbox.while_leading(|_| false, work).await;
 }

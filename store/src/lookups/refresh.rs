@@ -21,19 +21,33 @@ pub(super) struct Schedule {
 
 impl Schedule {
     pub(super) fn new(interval: Duration, unix_ms: u64) -> Self {
-        let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
-        Self { interval_ms, round: unix_ms / interval_ms, after: name_at(unix_ms, interval_ms) }
+        let interval_ms = u64::try_from(interval.as_millis())
+            .unwrap_or(u64::MAX)
+            .max(1);
+        Self {
+            interval_ms,
+            round: unix_ms / interval_ms,
+            after: name_at(unix_ms, interval_ms),
+        }
     }
 
     /// The next answers that are due. A schedule that has fallen behind skips none, but catches up in one round.
     pub(super) fn take_due(&mut self, machine: &Machine, unix_ms: u64) -> Vec<Arc<Host>> {
-        let (round, position) = (unix_ms / self.interval_ms, name_at(unix_ms, self.interval_ms));
+        let (round, position) = (
+            unix_ms / self.interval_ms,
+            name_at(unix_ms, self.interval_ms),
+        );
         let is_due = |host: &&Arc<Host>| self.round != round || *host.name <= *position;
-        let due: Vec<_> =
-            answer::after(machine, &self.after).take_while(is_due).take(SCAN_MAX).cloned().collect();
+        let due: Vec<_> = answer::after(machine, &self.after)
+            .take_while(is_due)
+            .take(SCAN_MAX)
+            .cloned()
+            .collect();
         match due.last() {
             Some(last) => self.after = last.name.to_string(),
-            None if self.round != round => (self.round, self.after) = (round, NAME_PREFIX.to_owned()),
+            None if self.round != round => {
+                (self.round, self.after) = (round, NAME_PREFIX.to_owned())
+            }
             None => {}
         }
         due
@@ -41,5 +55,8 @@ impl Schedule {
 }
 
 fn name_at(unix_ms: u64, interval_ms: u64) -> String {
-    format!("{NAME_PREFIX}{:016x}", (u128::from(unix_ms % interval_ms) << 64) / u128::from(interval_ms))
+    format!(
+        "{NAME_PREFIX}{:016x}",
+        (u128::from(unix_ms % interval_ms) << 64) / u128::from(interval_ms)
+    )
 }

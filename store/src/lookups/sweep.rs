@@ -28,7 +28,10 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
     let (mut checked_version, mut next_round) = (0, Instant::now());
     loop {
         sleep(POLL_INTERVAL).await;
-        let version = lock(replica).machine.network().map_or(0, |network| network.version);
+        let version = lock(replica)
+            .machine
+            .network()
+            .map_or(0, |network| network.version);
         if version != checked_version || next_round <= Instant::now() {
             if round(replica, committer, version != checked_version).await {
                 checked_version = version;
@@ -44,12 +47,20 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
     loop {
         let (network, mut removed, mut kept) = {
             let replica = lock(replica);
-            let Some(network) = replica.machine.network().cloned() else { return true };
-            let hosts: Vec<_> = answer::after(&replica.machine, &after).take(BATCH_MAX).cloned().collect();
-            let Some(last) = hosts.last() else { return is_complete };
+            let Some(network) = replica.machine.network().cloned() else {
+                return true;
+            };
+            let hosts: Vec<_> = answer::after(&replica.machine, &after)
+                .take(BATCH_MAX)
+                .cloned()
+                .collect();
+            let Some(last) = hosts.last() else {
+                return is_complete;
+            };
             after = last.name.clone();
             let answers = hosts.into_iter().filter(|host| host.answer().is_some());
-            let (gone, kept): (Vec<_>, Vec<_>) = answers.partition(|host| is_gone(&replica, &network, host));
+            let (gone, kept): (Vec<_>, Vec<_>) =
+                answers.partition(|host| is_gone(&replica, &network, host));
             (network, gone, kept)
         };
         if is_new_network {
@@ -60,8 +71,9 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
                 }
             }
         }
-        is_complete &=
-            !join_all(removed.iter().map(|host| committer.remove(&host.name))).await.contains(&false);
+        is_complete &= !join_all(removed.iter().map(|host| committer.remove(&host.name)))
+            .await
+            .contains(&false);
         sleep(BATCH_PAUSE).await;
     }
 }
@@ -71,12 +83,18 @@ fn has_same_key(network: &Network, host: &Host) -> bool {
 }
 
 fn is_gone(replica: &Replica, network: &Network, host: &Host) -> bool {
-    let Some(lookup) = network.link_named(host.key.link()).and_then(|link| link.lookup.as_ref()) else {
+    let Some(lookup) = network
+        .link_named(host.key.link())
+        .and_then(|link| link.lookup.as_ref())
+    else {
         return true;
     };
     let machine = &replica.machine;
     // The answer could not be replaced, or the store may not know the client's lease.
-    if replica.lookups.get(&lookup.name).is_none_or(|queue| queue.outage().is_some())
+    if replica
+        .lookups
+        .get(&lookup.name)
+        .is_none_or(|queue| queue.outage().is_some())
         || machine.is_rolled_back()
         || machine.unconfirmed() != (0, 0)
     {

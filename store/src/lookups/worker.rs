@@ -42,8 +42,14 @@ struct Worker<'a> {
 
 /// Runs until it is cancelled.
 pub(super) async fn run(requester: Requester<'_>) {
-    let Requester { replica, config, .. } = requester;
-    let Some(wake) = lock(replica).lookups.get(&config.name).map(|queue| Arc::clone(&queue.wake)) else {
+    let Requester {
+        replica, config, ..
+    } = requester;
+    let Some(wake) = lock(replica)
+        .lookups
+        .get(&config.name)
+        .map(|queue| Arc::clone(&queue.wake))
+    else {
         return;
     };
     let permits = Semaphore::new(config.concurrency);
@@ -63,17 +69,25 @@ pub(super) async fn run(requester: Requester<'_>) {
             let replica = &mut *lock(replica);
             for (key, result) in finished.drain(..) {
                 let result: LookupResult = result;
-                worker.stored.0 += u64::from(result.changed && result.outcome == LookupOutcome::Accepted);
+                worker.stored.0 +=
+                    u64::from(result.changed && result.outcome == LookupOutcome::Accepted);
                 replica.finish_lookup(&config.name, key, &result, &mut worker.results);
             }
             for _ in 0..BATCH_MAX {
-                let permit =
-                    if unfinished.len() < UNFINISHED_MAX { permits.try_acquire().ok() } else { None };
+                let permit = if unfinished.len() < UNFINISHED_MAX {
+                    permits.try_acquire().ok()
+                } else {
+                    None
+                };
                 // Refreshes leave most permits to clients that are waiting.
                 let may_refresh = permits.available_permits() >= config.concurrency * 3 / 4;
-                match (worker.next(replica, permit.is_some(), may_refresh, unfinished.len()), permit) {
+                match (
+                    worker.next(replica, permit.is_some(), may_refresh, unfinished.len()),
+                    permit,
+                ) {
                     (Step::Ask(key, query), Some(permit)) => {
-                        unfinished.push(async move { (key, requester.look_up(&query, permit).await) });
+                        unfinished
+                            .push(async move { (key, requester.look_up(&query, permit).await) });
                     }
                     (Step::Skipped, _) => {}
                     _ => {
@@ -107,12 +121,20 @@ enum Step {
 }
 
 impl Worker<'_> {
-    fn next(&mut self, replica: &mut Replica, may_ask: bool, may_refresh: bool, unfinished: usize) -> Step {
+    fn next(
+        &mut self,
+        replica: &mut Replica,
+        may_ask: bool,
+        may_refresh: bool,
+        unfinished: usize,
+    ) -> Step {
         let (name, now) = (&self.requester.config.name, clock::now());
         if self.stored.1 <= now {
             self.stored = (replica.answers_of(name), now + TICK);
         }
-        let Some(queue) = replica.lookups.get_mut(name) else { return Step::Idle };
+        let Some(queue) = replica.lookups.get_mut(name) else {
+            return Step::Idle;
+        };
         if let Some(reason) = queue.outage().map(str::to_owned) {
             if let Some((key, query)) = queue.pop() {
                 self.probe = Some((key.clone(), query));
@@ -163,9 +185,14 @@ impl Worker<'_> {
         let machine = &replica.machine;
         let stored = || {
             let link = machine.network()?.link_named(&query.link)?;
-            machine.answer(&AnswerKeys::of_client(link, &query.duid, query.relay_data())?)
+            machine.answer(&AnswerKeys::of_client(
+                link,
+                &query.duid,
+                query.relay_data(),
+            )?)
         };
-        self.stored.0 + unfinished as u64 >= self.requester.config.answers_max as u64 && stored().is_none()
+        self.stored.0 + unfinished as u64 >= self.requester.config.answers_max as u64
+            && stored().is_none()
     }
 
     fn next_refresh(&mut self, replica: &mut Replica) -> Step {
@@ -173,16 +200,23 @@ impl Worker<'_> {
         if self.due.is_empty() && !replica.machine.is_rolled_back() {
             self.due = self.schedule.take_due(&replica.machine, clock::unix_ms());
         }
-        let Some(host) = self.due.pop() else { return Step::Idle };
+        let Some(host) = self.due.pop() else {
+            return Step::Idle;
+        };
         let is_old = |host: &&Arc<Host>| {
-            let since = host.answer().map(|answer| ClusterTime::from_millis(answer.since_ms));
+            let since = host
+                .answer()
+                .map(|answer| ClusterTime::from_millis(answer.since_ms));
             since.is_some_and(|since| since + config.refresh / 2 <= replica.time())
         };
         if let Some(host) = replica.machine.host_named(&host.name).filter(is_old)
             && let Some(network) = replica.machine.network()
             && let Some((query, keys)) = answer::query_for(&config.name, network, host)
             && keys.key == host.key
-            && replica.lookups.get_mut(&config.name).is_some_and(|queue| queue.begin(&pending_key(&keys)))
+            && replica
+                .lookups
+                .get_mut(&config.name)
+                .is_some_and(|queue| queue.begin(&pending_key(&keys)))
         {
             return Step::Ask(pending_key(&keys), Box::new(query));
         }

@@ -42,13 +42,20 @@ impl Replicated for Replica {
         for violation in &applied.violations {
             // Log reference: A store node found an inconsistency in its state, and skipped the affected record. It
             // keeps running. Save a backup, and report a bug with this message.
-            tracing::error!(event = "invariant_violated", log_index, "internal error: {violation}");
+            tracing::error!(
+                event = "invariant_violated",
+                log_index,
+                "internal error: {violation}"
+            );
         }
         self.update_wall_clock(known_event);
         if let Some(history) = &self.history {
             history.applied(AppliedChanges {
                 position: self.position(),
-                clocks: Clocks { time: self.machine.time(), unix_ms: batch.unix_ms },
+                clocks: Clocks {
+                    time: self.machine.time(),
+                    unix_ms: batch.unix_ms,
+                },
                 wall_clock: self.wall_clock.clone(),
                 network: self.machine.network().cloned(),
                 changes,
@@ -58,16 +65,21 @@ impl Replicated for Replica {
             changed.extend(applied.rows.iter().filter_map(|(key, _)| lease_of_row(key)));
         }
         self.search_index.applied(&self.machine, &applied.reindex);
-        self.recent.applied(self.entry_stamp(), std::mem::take(&mut applied.held));
+        self.recent
+            .applied(self.entry_stamp(), std::mem::take(&mut applied.held));
         if self.machine.pending_zones().next().is_some() {
             self.dns_wake.notify_one();
         }
         if self.manager.is_leading() {
             self.report_data_loss(known_losses);
         }
-        self.manager.on_applied(clock::now(), index, &applied, &self.machine);
+        self.manager
+            .on_applied(clock::now(), index, &applied, &self.machine);
         self.dispatch_outputs();
-        AppliedEntry { outcome: applied.outcomes, rows: applied.rows }
+        AppliedEntry {
+            outcome: applied.outcomes,
+            rows: applied.rows,
+        }
     }
 
     fn load(machine: &mut Machine, key: &[u8], value: &[u8]) -> Result<(), RowError> {
@@ -113,7 +125,10 @@ impl Replicated for Replica {
     fn lineage(&self) -> RaftLineage {
         RaftLineage {
             cluster_id: self.machine.cluster_id().0,
-            incarnation: self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()),
+            incarnation: self
+                .machine
+                .cluster()
+                .map_or(0, |(_, incarnation)| incarnation.into()),
             predecessors: self.machine.predecessors().iter().map(|id| id.0).collect(),
         }
     }

@@ -56,7 +56,8 @@ impl AuditQueue {
     }
 
     pub(crate) fn admit_denied(&mut self, record: &AuditRecord) -> bool {
-        self.denied.retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_INTERVAL_MS);
+        self.denied
+            .retain(|_, at| record.unix_ms.abs_diff(*at) < DENIED_INTERVAL_MS);
         let caller = (record.role.clone(), record.name.clone());
         !self.denied.contains_key(&caller) && self.denied.insert(caller, record.unix_ms).is_none()
     }

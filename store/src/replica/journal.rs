@@ -14,13 +14,30 @@ use crate::clock;
 impl Replica {
     /// Records an operator action or other event.
     pub(crate) fn record_event(&mut self, subject: &str, what: &str, reason: &str, is_alarm: bool) {
-        self.push_event(JournalEvent::new(self.time(), subject, what, reason, is_alarm));
+        self.push_event(JournalEvent::new(
+            self.time(),
+            subject,
+            what,
+            reason,
+            is_alarm,
+        ));
     }
 
     /// Raises an alarm for each record of data loss after the first `known`.
     pub(super) fn report_data_loss(&mut self, known: usize) {
-        let new: Vec<_> = self.machine.data_loss().iter().skip(known).cloned().collect();
-        for DataLoss { frontend, session, is_rollback } in new {
+        let new: Vec<_> = self
+            .machine
+            .data_loss()
+            .iter()
+            .skip(known)
+            .cloned()
+            .collect();
+        for DataLoss {
+            frontend,
+            session,
+            is_rollback,
+        } in new
+        {
             let reason = if is_rollback {
                 "the store was rolled back".to_owned()
             } else {
@@ -43,7 +60,16 @@ impl Replica {
         }
     }
 
-    pub(crate) fn push_event(&mut self, JournalEvent { at, subject, what, reason, is_alarm }: JournalEvent) {
+    pub(crate) fn push_event(
+        &mut self,
+        JournalEvent {
+            at,
+            subject,
+            what,
+            reason,
+            is_alarm,
+        }: JournalEvent,
+    ) {
         let label = event_label(&what);
         if is_alarm {
             // Log reference: A cluster event needs attention. `what` identifies it, for example
@@ -51,7 +77,13 @@ impl Replica {
             // `leasehold status --check` to see whether the problem persists.
             tracing::warn!(event = "alarm", subject, what, reason, "{subject}: {label}");
         } else {
-            tracing::info!(event = "state_changed", subject, what, reason, "{subject}: {label}");
+            tracing::info!(
+                event = "state_changed",
+                subject,
+                what,
+                reason,
+                "{subject}: {label}"
+            );
         }
         if self.pending_events.len() == EVENTS_MAX {
             self.pending_events.pop_front();
@@ -72,8 +104,8 @@ impl Replica {
     pub(crate) fn events_to_propose(&mut self, format: u32) -> Option<Command> {
         let is_due = format >= FORMAT_SECOND && !self.pending_events.is_empty();
         is_due.then(|| {
-            self.last_event_proposed =
-                self.last_event_proposed.max(self.machine.last_event()) + self.pending_events.len() as u64;
+            self.last_event_proposed = self.last_event_proposed.max(self.machine.last_event())
+                + self.pending_events.len() as u64;
             Command::RecordEvents(self.pending_events.drain(..).collect())
         })
     }
@@ -81,19 +113,43 @@ impl Replica {
     /// Whether recorded events are about to reach the journal.
     pub(crate) fn has_events_in_flight(&self) -> bool {
         self.machine.format() >= FORMAT_SECOND
-            && (!self.pending_events.is_empty() || self.machine.last_event() < self.last_event_proposed)
+            && (!self.pending_events.is_empty()
+                || self.machine.last_event() < self.last_event_proposed)
     }
 
     /// Lists the events numbered above `after`, oldest first. During an upgrade, this includes pending events.
     pub(crate) fn events(&self, after: u64) -> v1::ListEventsAnswer {
         let pending = (self.machine.last_event() + 1..).zip(&self.pending_events);
-        let pending = pending.filter(|(number, _)| self.machine.format() < FORMAT_SECOND && *number > after);
-        let events = self.machine.events_after(after).chain(pending).map(event_info);
-        v1::ListEventsAnswer { events: events.collect(), cluster_time_ms: self.time().as_millis() }
+        let pending =
+            pending.filter(|(number, _)| self.machine.format() < FORMAT_SECOND && *number > after);
+        let events = self
+            .machine
+            .events_after(after)
+            .chain(pending)
+            .map(event_info);
+        v1::ListEventsAnswer {
+            events: events.collect(),
+            cluster_time_ms: self.time().as_millis(),
+        }
     }
 }
 
 pub(crate) fn event_info((number, event): (u64, &v1::EventRow)) -> v1::EventInfo {
-    let v1::EventRow { at_ms, unix_ms, subject, what, reason, alarm } = event.clone();
-    v1::EventInfo { number, at_ms, subject, what, reason, unix_ms, alarm }
+    let v1::EventRow {
+        at_ms,
+        unix_ms,
+        subject,
+        what,
+        reason,
+        alarm,
+    } = event.clone();
+    v1::EventInfo {
+        number,
+        at_ms,
+        subject,
+        what,
+        reason,
+        unix_ms,
+        alarm,
+    }
 }

@@ -35,11 +35,19 @@ pub(crate) struct LookupResult {
 
 impl LookupResult {
     pub(crate) fn new(outcome: LookupOutcome, reason: impl Into<String>) -> Self {
-        Self { outcome, reason: reason.into(), changed: false }
+        Self {
+            outcome,
+            reason: reason.into(),
+            changed: false,
+        }
     }
 
     pub(super) fn for_query(&self, tag: v1::QueryTag) -> v1::QueryResult {
-        v1::QueryResult { tag: Some(tag), outcome: self.outcome.into(), reason: self.reason.clone() }
+        v1::QueryResult {
+            tag: Some(tag),
+            outcome: self.outcome.into(),
+            reason: self.reason.clone(),
+        }
     }
 }
 
@@ -76,13 +84,19 @@ pub(crate) struct LookupQueue {
 
 impl LookupQueue {
     pub(crate) fn new(info: v1::LookupInfo) -> Self {
-        Self { info, ..Self::default() }
+        Self {
+            info,
+            ..Self::default()
+        }
     }
 
     /// Drops everything but the counters, because a term has ended.
     pub(crate) fn clear(&mut self) {
-        *self =
-            Self { info: std::mem::take(&mut self.info), wake: Arc::clone(&self.wake), ..Self::default() };
+        *self = Self {
+            info: std::mem::take(&mut self.info),
+            wake: Arc::clone(&self.wake),
+            ..Self::default()
+        };
     }
 
     pub(crate) fn pending(&self) -> usize {
@@ -118,7 +132,10 @@ impl LookupQueue {
             if self.pending.len() >= PENDING_MAX && of_link >= PENDING_PER_LINK_MIN {
                 return None;
             }
-            self.by_link.entry(query.link.clone()).or_default().push_back((key.clone(), query));
+            self.by_link
+                .entry(query.link.clone())
+                .or_default()
+                .push_back((key.clone(), query));
             self.wake.notify_one();
         }
         Some(self.pending.entry(key).or_default())
@@ -126,7 +143,9 @@ impl LookupQueue {
 
     /// Takes the next queued client, which stays pending until [`Self::finish`].
     pub(crate) fn pop(&mut self) -> Option<(HostKey, v1::HostQuery)> {
-        let later = self.by_link.range::<str, _>((Bound::Excluded(&*self.last_link), Bound::Unbounded));
+        let later = self
+            .by_link
+            .range::<str, _>((Bound::Excluded(&*self.last_link), Bound::Unbounded));
         self.last_link = later.chain(&self.by_link).next()?.0.clone();
         let queue = self.by_link.get_mut(&self.last_link)?;
         let next = queue.pop_front();
@@ -138,10 +157,19 @@ impl LookupQueue {
 
     /// Marks a client as pending without queueing it. Returns false if it already is.
     pub(crate) fn begin(&mut self, key: &HostKey) -> bool {
-        !self.pending.contains_key(key) && self.pending.insert(key.clone(), Waiters::default()).is_none()
+        !self.pending.contains_key(key)
+            && self
+                .pending
+                .insert(key.clone(), Waiters::default())
+                .is_none()
     }
 
-    pub(super) fn finish(&mut self, key: HostKey, result: &LookupResult, now: LocalTime) -> Waiters {
+    pub(super) fn finish(
+        &mut self,
+        key: HostKey,
+        result: &LookupResult,
+        now: LocalTime,
+    ) -> Waiters {
         let waiters = self.pending.remove(&key).unwrap_or_default();
         if result.outcome != LookupOutcome::Failed {
             if self.results[0].len() >= RESULTS_PER_GENERATION {
@@ -160,7 +188,13 @@ mod tests {
 
     fn client(link: &str, number: usize) -> (HostKey, v1::HostQuery) {
         let key = HostKey::from_bytes(format!("{link} {number}").as_bytes()).unwrap();
-        (key, v1::HostQuery { link: link.into(), ..Default::default() })
+        (
+            key,
+            v1::HostQuery {
+                link: link.into(),
+                ..Default::default()
+            },
+        )
     }
 
     #[test]
@@ -171,16 +205,35 @@ mod tests {
             assert_eq!(queue.push(key, query).is_some(), number < PENDING_MAX);
         }
         let (key, query) = client("quiet", 0);
-        assert!(queue.push(key.clone(), query.clone()).is_some() && queue.push(key.clone(), query).is_some());
-        assert_eq!(queue.pending(), PENDING_MAX + 1, "the second query was merged");
-        assert_eq!([queue.pop().unwrap().0, queue.pop().unwrap().0], [client("flooded", 0).0, key]);
+        assert!(
+            queue.push(key.clone(), query.clone()).is_some()
+                && queue.push(key.clone(), query).is_some()
+        );
+        assert_eq!(
+            queue.pending(),
+            PENDING_MAX + 1,
+            "the second query was merged"
+        );
+        assert_eq!(
+            [queue.pop().unwrap().0, queue.pop().unwrap().0],
+            [client("flooded", 0).0, key]
+        );
         let refused = LookupResult::new(LookupOutcome::Refused, "");
         while let Some((key, _)) = queue.pop() {
             queue.finish(key, &refused, LocalTime::ZERO);
         }
-        assert!(queue.results.iter().all(|results| results.len() <= RESULTS_PER_GENERATION));
+        assert!(
+            queue
+                .results
+                .iter()
+                .all(|results| results.len() <= RESULTS_PER_GENERATION)
+        );
         let (last, _) = client("flooded", PENDING_MAX - 1);
         assert!(queue.recent_result(&last, LocalTime::ZERO).is_some());
-        assert!(queue.recent_result(&last, LocalTime::ZERO + RESULT_LIFETIME).is_none());
+        assert!(
+            queue
+                .recent_result(&last, LocalTime::ZERO + RESULT_LIFETIME)
+                .is_none()
+        );
     }
 }

@@ -26,8 +26,8 @@ use leasehold_proto::types::{FrontendId, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Command, FORMAT_SECOND, Machine};
 use leasehold_store_core::manager::{
-    ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates, SessionManager,
-    Token, TraceOutput,
+    ConnectionId, FullPools, LeaderClock, ManagerOutput, ManagerSettings, RelationshipStates,
+    SessionManager, Token, TraceOutput,
 };
 use leasehold_store_formats::wall_clock::WallClock;
 use tokio::sync::{Notify, watch};
@@ -167,7 +167,9 @@ impl Replica {
     /// Keeps leases, registrations, hosts and names from being unloaded for a snapshot. Whatever reads them on a
     /// follower needs the guard, or it might report that there are none.
     pub(crate) fn keep_records(&self) -> Result<RecordsGuard, Status> {
-        self.records.clone().ok_or_else(|| Status::unavailable("this node is loading a snapshot"))
+        self.records
+            .clone()
+            .ok_or_else(|| Status::unavailable("this node is loading a snapshot"))
     }
 
     /// Receives the reason if an entry cannot be applied.
@@ -177,7 +179,9 @@ impl Replica {
 
     /// The current cluster time on the leader; elsewhere, the time of the last applied entry.
     pub(crate) fn time(&self) -> ClusterTime {
-        self.clock.map_or(self.machine.time(), |c| c.stamp(clock::now()).max(self.machine.time()))
+        self.clock.map_or(self.machine.time(), |c| {
+            c.stamp(clock::now()).max(self.machine.time())
+        })
     }
 
     /// The wall-clock time for the next entry.
@@ -192,12 +196,20 @@ impl Replica {
 
     /// The timestamps of the last applied entry, if its wall-clock time is known.
     pub(crate) fn last_clocks(&self) -> Option<Clocks> {
-        (self.last_unix_ms > 0).then(|| Clocks { time: self.machine.time(), unix_ms: self.last_unix_ms })
+        (self.last_unix_ms > 0).then(|| Clocks {
+            time: self.machine.time(),
+            unix_ms: self.last_unix_ms,
+        })
     }
 
     /// The incarnation of the cluster, and the index of the last entry applied.
     fn position(&self) -> (u32, u64) {
-        (self.machine.cluster().map_or(0, |(_, incarnation)| incarnation.into()), self.machine.applied().0)
+        (
+            self.machine
+                .cluster()
+                .map_or(0, |(_, incarnation)| incarnation.into()),
+            self.machine.applied().0,
+        )
     }
 
     /// Identifies the cluster in the positions that callers resume from. It takes the place of the incarnation, which
@@ -220,7 +232,17 @@ impl Replica {
     fn entry_stamp(&self) -> EntryStamp {
         let (incarnation, index) = self.position();
         // Nodes of older releases would not recognise the label.
-        let label = if self.machine.format() > FORMAT_SECOND { self.label() } else { incarnation };
-        EntryStamp { incarnation, label, index, time: self.machine.time(), unix_ms: self.last_unix_ms }
+        let label = if self.machine.format() > FORMAT_SECOND {
+            self.label()
+        } else {
+            incarnation
+        };
+        EntryStamp {
+            incarnation,
+            label,
+            index,
+            time: self.machine.time(),
+            unix_ms: self.last_unix_ms,
+        }
     }
 }

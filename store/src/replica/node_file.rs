@@ -10,7 +10,10 @@ use super::Replica;
 
 /// The settings that a cluster with this log format can store.
 pub(crate) fn in_format(settings: &v1::HookSettings, format: u32) -> v1::HookSettings {
-    v1::HookSettings { kea: settings.kea && format >= FORMAT_REQUEST_EVENTS, ..settings.clone() }
+    v1::HookSettings {
+        kea: settings.kea && format >= FORMAT_REQUEST_EVENTS,
+        ..settings.clone()
+    }
 }
 
 impl Replica {
@@ -19,12 +22,22 @@ impl Replica {
     }
 
     pub(crate) fn hooks_in_use(&self) -> Vec<&str> {
-        self.machine.hooks().iter().map(|(_, hook)| hook.settings.name.as_str()).collect()
+        self.machine
+            .hooks()
+            .iter()
+            .map(|(_, hook)| hook.settings.name.as_str())
+            .collect()
     }
 
     pub(crate) fn lookups_in_use(&self) -> BTreeSet<&str> {
-        let links = self.machine.network().into_iter().flat_map(|network| &network.links);
-        links.filter_map(|link| Some(link.lookup.as_ref()?.name.as_str())).collect()
+        let links = self
+            .machine
+            .network()
+            .into_iter()
+            .flat_map(|network| &network.links);
+        links
+            .filter_map(|link| Some(link.lookup.as_ref()?.name.as_str()))
+            .collect()
     }
 
     fn missing(&self) -> Vec<(WarningCode, String)> {
@@ -54,26 +67,40 @@ impl Replica {
             // The error may quote the file, so only the log has it.
             let text = "the node file could not be reloaded, so the previous hooks and lookups are still in use; see \
                         this node's log";
-            warnings.push(Warning::new(WarningCode::HookMisconfigured, text.to_owned()));
+            warnings.push(Warning::new(
+                WarningCode::HookMisconfigured,
+                text.to_owned(),
+            ));
         }
         if self.machine.network().is_none() {
             return warnings;
         }
         for (code, name) in self.missing() {
-            warnings.push(Warning::new(code, format!("{name} is missing from this node's file")));
+            warnings.push(Warning::new(
+                code,
+                format!("{name} is missing from this node's file"),
+            ));
         }
         let format = self.machine.format();
         for own in &self.own_hooks {
             let problem = match self.machine.hooks().named(&own.name) {
                 Some((_, hook)) if hook.settings == in_format(own, format) => continue,
                 Some(_) => "has other filters or another queue size than on the leader",
-                None if format < if own.accounting { FORMAT_LOOKUPS } else { FORMAT_HOOKS } => {
+                None if format
+                    < if own.accounting {
+                        FORMAT_LOOKUPS
+                    } else {
+                        FORMAT_HOOKS
+                    } =>
+                {
                     "is inactive until all store nodes are upgraded"
                 }
                 None => "is inactive because it is missing from the leader's file",
             };
-            warnings
-                .push(Warning::new(WarningCode::HookMisconfigured, format!("hook {} {problem}", own.name)));
+            warnings.push(Warning::new(
+                WarningCode::HookMisconfigured,
+                format!("hook {} {problem}", own.name),
+            ));
         }
         warnings
     }

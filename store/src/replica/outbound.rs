@@ -64,7 +64,13 @@ pub(crate) struct Queue {
 pub(crate) fn outbound() -> (Outbound, Queue) {
     let (sender, receiver) = mpsc::channel(MESSAGES_MAX);
     let state = Arc::new(QueueState::default());
-    (Outbound { sender, state: Arc::clone(&state) }, Queue { receiver, state })
+    (
+        Outbound {
+            sender,
+            state: Arc::clone(&state),
+        },
+        Queue { receiver, state },
+    )
 }
 
 impl Outbound {
@@ -127,7 +133,11 @@ impl Queue {
 
     fn on_dequeue(&self, message: &FromStore, resume: &impl Fn()) {
         let records = records(message);
-        let left = self.state.records.fetch_sub(records, Ordering::Relaxed).saturating_sub(records);
+        let left = self
+            .state
+            .records
+            .fetch_sub(records, Ordering::Relaxed)
+            .saturating_sub(records);
         let caught_up = self.receiver.len() <= MESSAGES_MAX / PAUSE_DIVISOR / 2
             && left <= RECORDS_MAX / PAUSE_DIVISOR / 2;
         if caught_up && self.state.paused.swap(false, Ordering::Relaxed) {
@@ -162,14 +172,23 @@ mod tests {
     use leasehold_proto::types::LogIndex;
 
     fn heartbeat() -> FromStore {
-        FromStore::HeartbeatAck { log_index: LogIndex(1), successor_ended: false }
+        FromStore::HeartbeatAck {
+            log_index: LogIndex(1),
+            successor_ended: false,
+        }
     }
 
     #[tokio::test]
     async fn slow_reader_is_paused_then_disconnected() {
         let (outbound, queue) = outbound();
-        let results: Vec<PushResult> = (0..=MESSAGES_MAX).map(|_| outbound.push(heartbeat())).collect();
-        assert_eq!(results.iter().filter(|p| **p == PushResult::Pause).count(), 1, "paused only once");
+        let results: Vec<PushResult> = (0..=MESSAGES_MAX)
+            .map(|_| outbound.push(heartbeat()))
+            .collect();
+        assert_eq!(
+            results.iter().filter(|p| **p == PushResult::Pause).count(),
+            1,
+            "paused only once"
+        );
         assert_eq!(results.last(), Some(&PushResult::Lost { slow: true }));
         let mut stream = Box::pin(queue.into_stream(|| {}));
         let ended = stream.next().await.unwrap().unwrap_err();
@@ -196,7 +215,10 @@ mod tests {
             message.unwrap();
             received += 1;
         }
-        assert_eq!((received, resumed.load(Ordering::Relaxed)), (MESSAGES_MAX / 2, 1));
+        assert_eq!(
+            (received, resumed.load(Ordering::Relaxed)),
+            (MESSAGES_MAX / 2, 1)
+        );
     }
 
     #[test]

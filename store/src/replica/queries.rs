@@ -21,7 +21,11 @@ pub(crate) type Results = BTreeMap<ConnectionId, Vec<v1::QueryResult>>;
 
 impl Replica {
     /// Returns the results that are known at once.
-    pub(super) fn receive_queries(&mut self, id: ConnectionId, queries: Vec<v1::TaggedQuery>) -> Results {
+    pub(super) fn receive_queries(
+        &mut self,
+        id: ConnectionId,
+        queries: Vec<v1::TaggedQuery>,
+    ) -> Results {
         let mut results = Results::new();
         for tagged in queries {
             if let (Some(tag), Some(query)) = (tagged.tag, tagged.query)
@@ -48,7 +52,10 @@ impl Replica {
         let (Some(keys), ..=QUERY_LEN_MAX) = (keys, query.encoded_len()) else {
             return Some(LookupResult::new(LookupOutcome::Refused, ""));
         };
-        let (key, stored) = (pending_key(&keys), self.machine.answer(&keys).and_then(|host| host.answer()));
+        let (key, stored) = (
+            pending_key(&keys),
+            self.machine.answer(&keys).and_then(|host| host.answer()),
+        );
         // While the lookup is pending, the reservations of a stored answer may not have started yet.
         if queue.waiters(&key).is_none() {
             let own = stored.filter(|answer| answer.duid == query.duid);
@@ -75,13 +82,19 @@ impl Replica {
 
     /// The links that use a lookup.
     pub(crate) fn links_of(&self, lookup: &str) -> impl Iterator<Item = &Link> {
-        let links = self.machine.network().into_iter().flat_map(|network| &network.links);
+        let links = self
+            .machine
+            .network()
+            .into_iter()
+            .flat_map(|network| &network.links);
         links.filter(move |link| link.lookup.as_ref().is_some_and(|own| own.name == lookup))
     }
 
     /// The number of a lookup's stored answers.
     pub(crate) fn answers_of(&self, lookup: &str) -> u64 {
-        self.links_of(lookup).map(|link| self.machine.answers_on(&link.name) as u64).sum()
+        self.links_of(lookup)
+            .map(|link| self.machine.answers_on(&link.name) as u64)
+            .sum()
     }
 
     /// Ends a client's pending lookup, and adds the result for each frontend that waits for it.
@@ -92,7 +105,9 @@ impl Replica {
         result: &LookupResult,
         out: &mut Results,
     ) {
-        let Some(queue) = self.lookups.get_mut(lookup) else { return };
+        let Some(queue) = self.lookups.get_mut(lookup) else {
+            return;
+        };
         let waiters = queue.finish(key, result, clock::now());
         for (id, tag) in waiters.frontends {
             out.entry(id).or_default().push(result.for_query(tag));

@@ -19,17 +19,27 @@ impl Replica {
             return;
         }
         self.check_wall_clock();
-        let Some(network) = self.machine.network().cloned() else { return };
+        let Some(network) = self.machine.network().cloned() else {
+            return;
+        };
         let statuses = self.partner_statuses();
-        let status_of = |f: &FrontendId| statuses.get(f).copied().unwrap_or(PartnerStatus::NeverSeen);
+        let status_of =
+            |f: &FrontendId| statuses.get(f).copied().unwrap_or(PartnerStatus::NeverSeen);
         let at = self.time();
-        let mut events = self.states.evaluate(at, network.relationships.iter(), status_of);
+        let mut events = self
+            .states
+            .evaluate(at, network.relationships.iter(), status_of);
         let serving_partners = |f: &FrontendId, link| {
             let mut partners = self.manager.partners_on(f, link);
             partners.retain(|partner| status_of(partner) == PartnerStatus::Serving);
             partners
         };
-        events.extend(self.states.evaluate_links(at, &network, self.manager.links(), serving_partners));
+        events.extend(self.states.evaluate_links(
+            at,
+            &network,
+            self.manager.links(),
+            serving_partners,
+        ));
         if self.full_pools.count(&self.machine) {
             let fills: Vec<_> = self.full_pools.fills(&self.machine).collect();
             events.extend(self.full_pools.evaluate(at, fills.into_iter()));
@@ -60,15 +70,22 @@ impl Replica {
             };
             (s.frontend, status)
         });
-        let refused =
-            self.machine.data_loss().iter().filter(|loss| !self.manager.is_connected(&loss.frontend));
-        status.chain(refused.map(|loss| (loss.frontend.clone(), PartnerStatus::Refused))).collect()
+        let refused = self
+            .machine
+            .data_loss()
+            .iter()
+            .filter(|loss| !self.manager.is_connected(&loss.frontend));
+        status
+            .chain(refused.map(|loss| (loss.frontend.clone(), PartnerStatus::Refused)))
+            .collect()
     }
 
     /// Refreshes the relationship states if liveness has changed or the interval has elapsed.
     pub(crate) fn refresh_states_if_due(&mut self) {
         let now = clock::now();
-        if self.manager.status_changes() != self.liveness_seen || now >= self.refreshed_at + STATES_INTERVAL {
+        if self.manager.status_changes() != self.liveness_seen
+            || now >= self.refreshed_at + STATES_INTERVAL
+        {
             (self.liveness_seen, self.refreshed_at) = (self.manager.status_changes(), now);
             self.refresh_states();
         }

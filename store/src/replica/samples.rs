@@ -39,7 +39,11 @@ fn traffic(
     old: &FrontendActivity,
     new: &FrontendActivity,
 ) -> Option<v1::TrafficSample> {
-    let times = new.answer_times.iter().zip(&old.answer_times).map(|(new, old)| new.checked_sub(*old));
+    let times = new
+        .answer_times
+        .iter()
+        .zip(&old.answer_times)
+        .map(|(new, old)| new.checked_sub(*old));
     Some(v1::TrafficSample {
         frontend: frontend.to_string(),
         duration_ms: new.at_ms.checked_sub(old.at_ms).filter(|ms| *ms > 0)?,
@@ -59,16 +63,24 @@ impl Replica {
         if now < *self.sampler.since.get_or_insert(now) + interval {
             return None;
         }
-        let mut sample = v1::SampleRow { unix_ms: clock::unix_ms(), ..Default::default() };
+        let mut sample = v1::SampleRow {
+            unix_ms: clock::unix_ms(),
+            ..Default::default()
+        };
         for (frontend, process) in &self.frontend_processes {
-            if let (Some(old), Some(new)) = (self.sampler.counters.get_mut(frontend), &process.activity) {
+            if let (Some(old), Some(new)) =
+                (self.sampler.counters.get_mut(frontend), &process.activity)
+            {
                 sample.traffic.extend(traffic(frontend, old, new));
                 old.clone_from(new);
             }
         }
         let mut usage = BTreeMap::<u64, u64>::new();
         for pool in self.machine.pool_views() {
-            let leases = pool.leases.iter().filter(|(state, _)| *state != LeaseState::Free);
+            let leases = pool
+                .leases
+                .iter()
+                .filter(|(state, _)| *state != LeaseState::Free);
             let set_aside = u64::try_from(self.full_pools.set_aside(pool.id)).unwrap_or(0);
             let in_use = leases.map(|(_, count)| count).sum::<u64>() + set_aside;
             if in_use > 0 {
@@ -82,6 +94,9 @@ impl Replica {
 
     /// Starts counting a frontend's traffic with its first report.
     pub(super) fn start_counting(&mut self, frontend: &FrontendId, activity: &FrontendActivity) {
-        self.sampler.counters.entry(frontend.clone()).or_insert_with(|| activity.clone());
+        self.sampler
+            .counters
+            .entry(frontend.clone())
+            .or_insert_with(|| activity.clone());
     }
 }

@@ -9,7 +9,9 @@ use leasehold_proto::trace::TracedClient;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, WarningCode};
 use leasehold_store_core::machine::Outcome;
-use leasehold_store_core::manager::{ConnectionId, LeaderClock, ManagerOutput, Token, TraceId, TraceRefusal};
+use leasehold_store_core::manager::{
+    ConnectionId, LeaderClock, ManagerOutput, Token, TraceId, TraceRefusal,
+};
 use tokio::sync::mpsc;
 
 use super::Replica;
@@ -55,9 +57,20 @@ impl Replica {
 
     /// Keeps a frontend's report, and records an event for each new reason why clients get no response.
     pub(crate) fn receive_report(&mut self, frontend: &FrontendId, process: v1::ProcessInfo) {
-        let known = self.frontend_processes.remove(frontend).unwrap_or_default().coded_problems;
-        for problem in process.coded_problems.iter().filter(|problem| !known.contains(problem)) {
-            if matches!(problem.code(), WarningCode::RelayIgnored | WarningCode::ClientsUnanswered) {
+        let known = self
+            .frontend_processes
+            .remove(frontend)
+            .unwrap_or_default()
+            .coded_problems;
+        for problem in process
+            .coded_problems
+            .iter()
+            .filter(|problem| !known.contains(problem))
+        {
+            if matches!(
+                problem.code(),
+                WarningCode::RelayIgnored | WarningCode::ClientsUnanswered
+            ) {
                 self.record_event(frontend.as_str(), "clients unanswered", &problem.text, true);
             }
         }
@@ -74,8 +87,19 @@ impl Replica {
         node: &str,
     ) -> Result<(TraceId, mpsc::Receiver<v1::TraceAnswer>), TraceRefusal> {
         let id = self.manager.start_trace(client)?;
-        let frontends = self.manager.connected().iter().map(ToString::to_string).collect();
-        let responses = self.subscribers.add(id, v1::TraceStarted { node: node.to_owned(), frontends });
+        let frontends = self
+            .manager
+            .connected()
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        let responses = self.subscribers.add(
+            id,
+            v1::TraceStarted {
+                node: node.to_owned(),
+                frontends,
+            },
+        );
         self.dispatch_outputs();
         Ok((id, responses))
     }
@@ -102,7 +126,8 @@ impl Replica {
                 self.send_results(results);
             }
             message => {
-                self.manager.receive(clock::now(), id, message, &self.machine);
+                self.manager
+                    .receive(clock::now(), id, message, &self.machine);
                 self.dispatch_outputs();
             }
         }
@@ -111,7 +136,11 @@ impl Replica {
     /// Sends the results of lookups, except to a frontend that is behind. Its clients will retransmit.
     pub(crate) fn send_results(&mut self, results: Results) {
         for (id, results) in results {
-            if self.connections.get(&id).is_some_and(|outbound| !outbound.is_behind()) {
+            if self
+                .connections
+                .get(&id)
+                .is_some_and(|outbound| !outbound.is_behind())
+            {
                 self.dispatch(ManagerOutput::Send(id, FromStore::QueryResults(results)));
                 self.dispatch_outputs();
             }
@@ -143,10 +172,14 @@ impl Replica {
     }
 
     /// Handles the outcomes of an entry that this node proposed. `Err` means that the outcome is unknown.
-    pub(crate) fn proposed(&mut self, outcomes: impl Iterator<Item = (Token, Result<Outcome, ()>)>) {
+    pub(crate) fn proposed(
+        &mut self,
+        outcomes: impl Iterator<Item = (Token, Result<Outcome, ()>)>,
+    ) {
         let now = clock::now();
         for (token, outcome) in outcomes {
-            self.manager.on_proposal_outcome(now, token, outcome, &self.machine);
+            self.manager
+                .on_proposal_outcome(now, token, outcome, &self.machine);
         }
         self.dispatch_outputs();
         for outbound in self.connections.values() {
@@ -173,7 +206,10 @@ impl Replica {
             self.subscribers.deliver(traced);
         }
         self.refresh_states_if_due();
-        let sooner = self.manager.next_deadline().is_some_and(|deadline| deadline < self.next_wake);
+        let sooner = self
+            .manager
+            .next_deadline()
+            .is_some_and(|deadline| deadline < self.next_wake);
         if !self.proposals.is_empty() || sooner {
             self.wake.notify_one();
         }
@@ -182,7 +218,11 @@ impl Replica {
     /// Drops all pending commands if they exceed `bytes_max`. Their frontends are disconnected and resend them;
     /// sequence numbers identify the batches that the store already has.
     fn limit_proposals(&mut self, bytes_max: usize) {
-        let bytes: usize = self.proposals.iter().map(|(_, command)| size(command).1).sum();
+        let bytes: usize = self
+            .proposals
+            .iter()
+            .map(|(_, command)| size(command).1)
+            .sum();
         if bytes <= bytes_max {
             return;
         }
@@ -196,7 +236,8 @@ impl Replica {
             "the commit queue is full: dropping updates, which frontends will resend"
         );
         for (token, _) in std::mem::take(&mut self.proposals) {
-            self.manager.on_proposal_outcome(clock::now(), token, Err(()), &self.machine);
+            self.manager
+                .on_proposal_outcome(clock::now(), token, Err(()), &self.machine);
         }
     }
 
@@ -212,7 +253,9 @@ impl Replica {
                 self.connections.remove(&id);
             }
             ManagerOutput::Send(id, message) => {
-                let Some(outbound) = self.connections.get(&id) else { return };
+                let Some(outbound) = self.connections.get(&id) else {
+                    return;
+                };
                 match outbound.push(message) {
                     PushResult::Queued => {}
                     PushResult::Pause => self.manager.pause(id, true),

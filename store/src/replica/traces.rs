@@ -23,15 +23,29 @@ struct Subscriber {
 impl Subscriber {
     fn push(&mut self, body: Body) {
         let is_event = matches!(body, Body::Event(_));
-        if !self.report_dropped() || self.sender.try_send(v1::TraceAnswer { body: Some(body) }).is_err() {
+        if !self.report_dropped()
+            || self
+                .sender
+                .try_send(v1::TraceAnswer { body: Some(body) })
+                .is_err()
+        {
             self.dropped += u64::from(is_event);
         }
     }
 
     fn report_dropped(&mut self) -> bool {
         if self.dropped > 0 {
-            let dropped = Body::Dropped(v1::TraceDropped { by: String::new(), events: self.dropped });
-            if self.sender.try_send(v1::TraceAnswer { body: Some(dropped) }).is_err() {
+            let dropped = Body::Dropped(v1::TraceDropped {
+                by: String::new(),
+                events: self.dropped,
+            });
+            if self
+                .sender
+                .try_send(v1::TraceAnswer {
+                    body: Some(dropped),
+                })
+                .is_err()
+            {
                 return false;
             }
             self.dropped = 0;
@@ -45,7 +59,11 @@ pub(crate) struct Subscribers(BTreeMap<TraceId, Subscriber>);
 
 impl Subscribers {
     /// Adds a subscriber and queues `first` for it.
-    pub(crate) fn add(&mut self, id: TraceId, first: v1::TraceStarted) -> mpsc::Receiver<v1::TraceAnswer> {
+    pub(crate) fn add(
+        &mut self,
+        id: TraceId,
+        first: v1::TraceStarted,
+    ) -> mpsc::Receiver<v1::TraceAnswer> {
         let (sender, responses) = mpsc::channel(QUEUE_LEN);
         let mut subscriber = Subscriber { sender, dropped: 0 };
         subscriber.push(Body::Started(first));
@@ -66,15 +84,27 @@ impl Subscribers {
     pub(crate) fn deliver(&mut self, traced: TraceOutput) {
         match traced {
             TraceOutput::Listening(id, frontend) => {
-                self.push(id, || Body::Listening(v1::TraceListening { frontend: frontend.to_string() }));
+                self.push(id, || {
+                    Body::Listening(v1::TraceListening {
+                        frontend: frontend.to_string(),
+                    })
+                });
             }
             TraceOutput::Dropped(id, frontend, events) => {
-                self.push(id, || Body::Dropped(v1::TraceDropped { by: frontend.to_string(), events }));
+                self.push(id, || {
+                    Body::Dropped(v1::TraceDropped {
+                        by: frontend.to_string(),
+                        events,
+                    })
+                });
             }
             TraceOutput::Event(event) => {
                 for id in event.traces.clone() {
                     self.push(TraceId(id), || {
-                        Body::Event(v1::TraceEvent { traces: vec![id], ..*event.clone() })
+                        Body::Event(v1::TraceEvent {
+                            traces: vec![id],
+                            ..*event.clone()
+                        })
                     });
                 }
             }
@@ -94,11 +124,17 @@ mod tests {
     use leasehold_proto::types::FrontendId;
 
     fn event(number: u64, traces: &[u64]) -> TraceOutput {
-        TraceOutput::Event(Box::new(v1::TraceEvent { number, traces: traces.to_vec(), ..Default::default() }))
+        TraceOutput::Event(Box::new(v1::TraceEvent {
+            number,
+            traces: traces.to_vec(),
+            ..Default::default()
+        }))
     }
 
     fn bodies(responses: &mut mpsc::Receiver<v1::TraceAnswer>) -> Vec<Body> {
-        std::iter::from_fn(|| responses.try_recv().ok()).filter_map(|a| a.body).collect()
+        std::iter::from_fn(|| responses.try_recv().ok())
+            .filter_map(|a| a.body)
+            .collect()
     }
 
     #[test]
@@ -106,16 +142,31 @@ mod tests {
         let mut subscribers = Subscribers::default();
         let mut one = subscribers.add(TraceId(1), v1::TraceStarted::default());
         let mut two = subscribers.add(TraceId(2), v1::TraceStarted::default());
-        subscribers.deliver(TraceOutput::Listening(TraceId(2), FrontendId::new("fe-a").unwrap()));
+        subscribers.deliver(TraceOutput::Listening(
+            TraceId(2),
+            FrontendId::new("fe-a").unwrap(),
+        ));
         subscribers.deliver(event(7, &[1, 2, 3]));
         subscribers.deliver(event(8, &[1]));
         let numbers = |bodies: &[Body]| {
-            let events = bodies.iter().filter_map(|b| if let Body::Event(e) = b { Some(e) } else { None });
-            events.map(|e| (e.number, e.traces.clone())).collect::<Vec<_>>()
+            let events = bodies.iter().filter_map(|b| {
+                if let Body::Event(e) = b {
+                    Some(e)
+                } else {
+                    None
+                }
+            });
+            events
+                .map(|e| (e.number, e.traces.clone()))
+                .collect::<Vec<_>>()
         };
         let (one, two) = (bodies(&mut one), bodies(&mut two));
         assert!(matches!(one[0], Body::Started(_)));
-        assert_eq!(numbers(&one), [(7, vec![1]), (8, vec![1])], "other trace IDs are not disclosed");
+        assert_eq!(
+            numbers(&one),
+            [(7, vec![1]), (8, vec![1])],
+            "other trace IDs are not disclosed"
+        );
         assert!(matches!(&two[1], Body::Listening(l) if l.frontend == "fe-a"));
         assert_eq!(numbers(&two), [(7, vec![2])]);
     }
@@ -127,10 +178,17 @@ mod tests {
         for number in 0..QUEUE_LEN as u64 + 99 {
             subscribers.deliver(event(number, &[1]));
         }
-        assert_eq!(bodies(&mut slow).len(), QUEUE_LEN, "the start message and as many events as fit");
+        assert_eq!(
+            bodies(&mut slow).len(),
+            QUEUE_LEN,
+            "the start message and as many events as fit"
+        );
         subscribers.deliver(event(7, &[1]));
         let after = bodies(&mut slow);
-        assert!(matches!(&after[0], Body::Dropped(d) if d.events == 100 && d.by.is_empty()), "{after:?}");
+        assert!(
+            matches!(&after[0], Body::Dropped(d) if d.events == 100 && d.by.is_empty()),
+            "{after:?}"
+        );
         assert!(matches!(&after[1], Body::Event(e) if e.number == 7));
     }
 }

@@ -19,30 +19,45 @@ fn is_reading(event: &EventRow) -> bool {
 
 impl Replica {
     pub(super) fn load_wall_clock(&mut self) {
-        let events = self.machine.events_after(0).map(|(_, event)| event).filter(|event| event.unix_ms > 0);
+        let events = self
+            .machine
+            .events_after(0)
+            .map(|(_, event)| event)
+            .filter(|event| event.unix_ms > 0);
         // The oldest event stands in for the readings that the journal has dropped.
         self.wall_clock = events
             .enumerate()
             .filter(|(position, event)| *position == 0 || is_reading(event))
-            .map(|(_, event)| ClockReading { cluster_time_ms: event.at_ms, unix_ms: event.unix_ms })
+            .map(|(_, event)| ClockReading {
+                cluster_time_ms: event.at_ms,
+                unix_ms: event.unix_ms,
+            })
             .collect::<WallClock>();
     }
 
     /// Takes the events after the one numbered `known` into account.
     pub(super) fn update_wall_clock(&mut self, known: u64) {
-        if self.machine.events_after(known).any(|(_, event)| is_reading(event)) {
+        if self
+            .machine
+            .events_after(known)
+            .any(|(_, event)| is_reading(event))
+        {
             self.load_wall_clock();
         }
     }
 
     /// Leader only: records an event if the wall clock has been stepped.
     pub(super) fn check_wall_clock(&mut self) {
-        let Some(expected) = self.wall_clock.unix_ms(self.time().as_millis()) else { return };
+        let Some(expected) = self.wall_clock.unix_ms(self.time().as_millis()) else {
+            return;
+        };
         let now = clock::unix_ms();
         if now.abs_diff(expected) >= STEP_MIN_MS && !self.has_events_in_flight() {
             let direction = if now > expected { "forward" } else { "back" };
-            let reason =
-                format!("the leader's clock moved {direction} by {}", format_millis(now.abs_diff(expected)));
+            let reason = format!(
+                "the leader's clock moved {direction} by {}",
+                format_millis(now.abs_diff(expected))
+            );
             self.record_event("store", CLOCK_CHANGED, &reason, false);
         }
     }

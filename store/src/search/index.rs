@@ -45,7 +45,10 @@ pub(crate) struct SearchIndex {
 impl Default for SearchIndex {
     fn default() -> Self {
         Self {
-            blocks: table_starts().into_iter().map(|start| (start, Block::default())).collect(),
+            blocks: table_starts()
+                .into_iter()
+                .map(|start| (start, Block::default()))
+                .collect(),
             outdated: table_starts().into(),
             hasher: RandomState::new(),
             cluster: None,
@@ -61,16 +64,23 @@ impl SearchIndex {
         // A restore loads records without reporting them.
         let cluster = machine.cluster().map(|_| machine.cluster_id());
         if self.cluster != cluster {
-            *self = Self { cluster, ..Self::default() };
+            *self = Self {
+                cluster,
+                ..Self::default()
+            };
         }
         let version = machine.network().map(|network| network.version);
         if std::mem::replace(&mut self.network_version, version) != version {
-            let hosts = self.blocks.range(RecordKey::NetworkHost(0)..=RecordKey::NetworkHost(usize::MAX));
+            let hosts = self
+                .blocks
+                .range(RecordKey::NetworkHost(0)..=RecordKey::NetworkHost(usize::MAX));
             self.outdated.extend(hosts.map(|(start, _)| *start));
         }
         self.recent_changes += changed.len();
         for key in changed {
-            let Some((start, block)) = self.blocks.range_mut(..*key).next_back() else { continue };
+            let Some((start, block)) = self.blocks.range_mut(..*key).next_back() else {
+                continue;
+            };
             block.changes += 1;
             if self.recent_changes > CHANGES_MAX || block.changes > 2 * BLOCK_LEN {
                 self.outdated.insert(*start);
@@ -95,7 +105,9 @@ impl SearchIndex {
 
     /// Rebuilds one outdated block. Returns false if there is none.
     pub(crate) fn rebuild_next(&mut self, machine: &Machine) -> bool {
-        let Some(start) = self.outdated.pop_first() else { return false };
+        let Some(start) = self.outdated.pop_first() else {
+            return false;
+        };
         self.rebuild(machine, start);
         true
     }
@@ -122,7 +134,10 @@ impl SearchIndex {
                 return (Vec::new(), next);
             }
         }
-        let records = self.rest_of_block(machine, after).filter_map(|(_, record)| record).collect();
+        let records = self
+            .rest_of_block(machine, after)
+            .filter_map(|(_, record)| record)
+            .collect();
         (records, self.block_end(after))
     }
 
@@ -133,7 +148,9 @@ impl SearchIndex {
             if discriminant(start) != discriminant(&after) {
                 break;
             }
-            let has_term = wanted.iter().any(|hash| block.hashes.binary_search(hash).is_ok());
+            let has_term = wanted
+                .iter()
+                .any(|hash| block.hashes.binary_search(hash).is_ok());
             if has_term || self.outdated.contains(start) || skipped == SKIP_MAX {
                 return Some(after.max(*start));
             }
@@ -151,7 +168,10 @@ impl SearchIndex {
     }
 
     fn rebuild(&mut self, machine: &Machine, start: RecordKey) {
-        let mut records: Vec<_> = self.rest_of_block(machine, start).take(2 * BLOCK_LEN).collect();
+        let mut records: Vec<_> = self
+            .rest_of_block(machine, start)
+            .take(2 * BLOCK_LEN)
+            .collect();
         if records.len() == 2 * BLOCK_LEN {
             records.truncate(BLOCK_LEN);
             let rest = records[BLOCK_LEN - 1].0;
@@ -167,18 +187,34 @@ impl SearchIndex {
         }
         hashes.sort_unstable();
         hashes.dedup();
-        self.blocks.insert(start, Block { hashes: hashes.as_slice().into(), changes: 0 });
+        self.blocks.insert(
+            start,
+            Block {
+                hashes: hashes.as_slice().into(),
+                changes: 0,
+            },
+        );
     }
 
     /// The key of the block that covers the records just after `after`.
     fn block_start(&self, after: RecordKey) -> RecordKey {
-        self.blocks.range(..=after).next_back().map_or(after, |(start, _)| *start)
+        self.blocks
+            .range(..=after)
+            .next_back()
+            .map_or(after, |(start, _)| *start)
     }
 
     /// The last key that the same block covers, or `None` for the last block of a table.
     fn block_end(&self, after: RecordKey) -> Option<RecordKey> {
-        let (next, _) = self.blocks.range((Bound::Excluded(after), Bound::Unbounded)).next()?;
-        if discriminant(next) == discriminant(&after) { Some(*next) } else { None }
+        let (next, _) = self
+            .blocks
+            .range((Bound::Excluded(after), Bound::Unbounded))
+            .next()?;
+        if discriminant(next) == discriminant(&after) {
+            Some(*next)
+        } else {
+            None
+        }
     }
 
     fn rest_of_block(
@@ -193,10 +229,18 @@ impl SearchIndex {
 
 fn hashes_of(hasher: &RandomState, record: &Record) -> Vec<u32> {
     let link = hash(hasher, &record.link_term());
-    record.identifiers().terms().map(|(_, term)| hash(hasher, term)).chain([link]).collect()
+    record
+        .identifiers()
+        .terms()
+        .map(|(_, term)| hash(hasher, term))
+        .chain([link])
+        .collect()
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "a collision only costs reading a block")]
+#[expect(
+    clippy::cast_possible_truncation,
+    reason = "a collision only costs reading a block"
+)]
 fn hash(hasher: &RandomState, term: &[u8]) -> u32 {
     hasher.hash_one(term.to_ascii_lowercase()) as u32
 }

@@ -63,12 +63,17 @@ pub(crate) fn table_starts() -> [RecordKey; 4] {
 
 pub(super) fn record_at(machine: &Machine, key: RecordKey) -> Option<Record> {
     let before = match key {
-        RecordKey::Lease(prefix) => RecordKey::Lease(Prefix::address(prefix.bits().saturating_sub(1))),
+        RecordKey::Lease(prefix) => {
+            RecordKey::Lease(Prefix::address(prefix.bits().saturating_sub(1)))
+        }
         RecordKey::Registration(address) => RecordKey::Registration(address.saturating_sub(1)),
         RecordKey::NetworkHost(number) => RecordKey::NetworkHost(number.saturating_sub(1)),
         RecordKey::Host(number) => RecordKey::Host(number.saturating_sub(1)),
     };
-    records_after(machine, before).find(|(at, _)| *at >= key).filter(|(at, _)| *at == key)?.1
+    records_after(machine, before)
+        .find(|(at, _)| *at >= key)
+        .filter(|(at, _)| *at == key)?
+        .1
 }
 
 /// The records after a key, to the end of its table. As in [`leases_above`], a key may have no record.
@@ -82,15 +87,29 @@ pub(super) fn records_after(
             leases_above(machine, Some(after))
                 .map(|(at, lease)| (RecordKey::Lease(at), lease.map(Record::Lease))),
         ),
-        RecordKey::Registration(after) => Box::new(machine.registrations_above(Some(after)).map(|record| {
-            (RecordKey::Registration(record.address), Some(Record::Registration(Arc::clone(record))))
-        })),
+        RecordKey::Registration(after) => {
+            Box::new(machine.registrations_above(Some(after)).map(|record| {
+                (
+                    RecordKey::Registration(record.address),
+                    Some(Record::Registration(Arc::clone(record))),
+                )
+            }))
+        }
         RecordKey::NetworkHost(after) => {
-            let hosts = machine.network().and_then(|network| network.hosts.get(after..)).unwrap_or_default();
-            Box::new((after + 1..).map(RecordKey::NetworkHost).zip(hosts.iter().map(host)))
+            let hosts = machine
+                .network()
+                .and_then(|network| network.hosts.get(after..))
+                .unwrap_or_default();
+            Box::new(
+                (after + 1..)
+                    .map(RecordKey::NetworkHost)
+                    .zip(hosts.iter().map(host)),
+            )
         }
         RecordKey::Host(after) => Box::new(
-            machine.hosts_from(after).map(move |(row, record)| (RecordKey::Host(row + 1), host(record))),
+            machine
+                .hosts_from(after)
+                .map(move |(row, record)| (RecordKey::Host(row + 1), host(record))),
         ),
     }
 }
@@ -101,7 +120,9 @@ pub(crate) fn leases_above(
     machine: &Machine,
     after: Option<Prefix>,
 ) -> impl Iterator<Item = (Prefix, Option<Arc<Lease>>)> {
-    let mut pool_leases = machine.leases_from(after.map_or(Bound::Unbounded, Bound::Excluded)).peekable();
+    let mut pool_leases = machine
+        .leases_from(after.map_or(Bound::Unbounded, Bound::Excluded))
+        .peekable();
     let mut reserved = machine.reservations_above(after).peekable();
     std::iter::from_fn(move || {
         let at = pool_leases
@@ -111,7 +132,9 @@ pub(crate) fn leases_above(
             .chain(reserved.peek().map(|r| r.prefix))
             .min()?;
         let pool_lease = pool_leases.next_if(|lease| lease.prefix == at);
-        let fixed = reserved.next_if(|r| r.prefix == at).and_then(|r| machine.fixed_lease(r));
+        let fixed = reserved
+            .next_if(|r| r.prefix == at)
+            .and_then(|r| machine.fixed_lease(r));
         Some((at, fixed.or(pool_lease)))
     })
 }

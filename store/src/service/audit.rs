@@ -32,7 +32,9 @@ pub(super) fn call_name(uri: &http::Uri) -> Option<&str> {
 }
 
 /// Stores the RPC's path in the request's extensions.
-pub(crate) fn attach_path(mut request: http::Request<tonic::body::Body>) -> http::Request<tonic::body::Body> {
+pub(crate) fn attach_path(
+    mut request: http::Request<tonic::body::Body>,
+) -> http::Request<tonic::body::Body> {
     let uri = request.uri().clone();
     if let Some(call) = call_name(&uri).filter(|call| !call.starts_with("Raft/")) {
         tracing::debug!(call, "request received");
@@ -57,24 +59,50 @@ fn truncate(text: &str) -> String {
 fn record_of<T>(request: &Request<T>, subject: &str) -> AuditRecord {
     let peer = request.extensions().get::<PeerInfo>();
     let identity = peer.and_then(|peer| peer.caller.identity());
-    let call = request.extensions().get::<Path>().and_then(|path| call_name(&path.0));
+    let call = request
+        .extensions()
+        .get::<Path>()
+        .and_then(|path| call_name(&path.0));
     let unix_ms = clock::unix_ms();
     AuditRecord {
         id: getrandom::u64().unwrap_or(unix_ms),
         unix_ms,
         call: call.unwrap_or_default().to_owned(),
         subject: truncate(subject),
-        role: identity.map(|who| who.role().to_string()).unwrap_or_default(),
-        name: identity.map(|who| who.name().to_owned()).unwrap_or_default(),
-        certificate: peer.and_then(|peer| peer.serial.as_deref()).unwrap_or_default().to_owned(),
-        token: request.extensions().get::<Principal>().and_then(|who| who.token.clone()).unwrap_or_default(),
-        from: peer.map(|peer| peer.address.to_string()).unwrap_or_default(),
+        role: identity
+            .map(|who| who.role().to_string())
+            .unwrap_or_default(),
+        name: identity
+            .map(|who| who.name().to_owned())
+            .unwrap_or_default(),
+        certificate: peer
+            .and_then(|peer| peer.serial.as_deref())
+            .unwrap_or_default()
+            .to_owned(),
+        token: request
+            .extensions()
+            .get::<Principal>()
+            .and_then(|who| who.token.clone())
+            .unwrap_or_default(),
+        from: peer
+            .map(|peer| peer.address.to_string())
+            .unwrap_or_default(),
         ..Default::default()
     }
 }
 
 fn log(record: &AuditRecord) {
-    let AuditRecord { call, subject, role, name, certificate, from, result, reason, .. } = record;
+    let AuditRecord {
+        call,
+        subject,
+        role,
+        name,
+        certificate,
+        from,
+        result,
+        reason,
+        ..
+    } = record;
     let token = (!record.token.is_empty()).then_some(record.token.as_str());
     if result == "denied" {
         // Log reference: The caller's role does not allow the request. Issue a certificate or token with another
@@ -114,7 +142,10 @@ pub(crate) fn authorize<T>(
     subject: &str,
 ) -> Result<Caller, Status> {
     require_role(request, roles).inspect_err(|_| {
-        let record = AuditRecord { result: "denied".into(), ..record_of(request, subject) };
+        let record = AuditRecord {
+            result: "denied".into(),
+            ..record_of(request, subject)
+        };
         log(&record);
         let mut replica = lock(replica);
         if replica.audit_queue.admit_denied(&record) {
@@ -153,16 +184,36 @@ impl AuditedCall {
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
                 && (&last.certificate, &last.token, &last.call, &last.subject)
-                    == (&record.certificate, &record.token, &record.call, &record.subject)
+                    == (
+                        &record.certificate,
+                        &record.token,
+                        &record.call,
+                        &record.subject,
+                    )
         };
-        let record = locked.audit_queue.repeated.take_if(is_repeat).map_or(record, |(first, _)| first);
-        locked.audit_queue.in_flight.insert(record.id, (record.clone(), false));
-        Ok(Self { replica: Arc::clone(replica), record, by: by(&caller), caller })
+        let record = locked
+            .audit_queue
+            .repeated
+            .take_if(is_repeat)
+            .map_or(record, |(first, _)| first);
+        locked
+            .audit_queue
+            .in_flight
+            .insert(record.id, (record.clone(), false));
+        Ok(Self {
+            replica: Arc::clone(replica),
+            record,
+            by: by(&caller),
+            caller,
+        })
     }
 
     /// Records a result ahead of a step after which this node can record nothing. [`Self::end`] replaces it.
     pub(crate) fn predict(&self, result: &str) {
-        lock(&self.replica).record_call(&AuditRecord { result: result.to_owned(), ..self.record.clone() });
+        lock(&self.replica).record_call(&AuditRecord {
+            result: result.to_owned(),
+            ..self.record.clone()
+        });
     }
 
     /// Records that the change is incomplete and the caller will retry.
@@ -182,10 +233,24 @@ impl AuditedCall {
         result: Result<ChangeHostsAnswer, Status>,
     ) -> Result<Response<ChangeHostsAnswer>, Status> {
         self.finish(result, |ChangeHostsAnswer { results, .. }| {
-            let rejected: Vec<_> = results.iter().filter(|host| !host.refusal.is_empty()).collect();
-            let Some(first) = rejected.first() else { return ("done".to_owned(), String::new()) };
-            let outcome = if rejected.len() == results.len() { "refused" } else { "done" };
-            let reason = format!("{} of {} rejected: {}", rejected.len(), results.len(), first.refusal);
+            let rejected: Vec<_> = results
+                .iter()
+                .filter(|host| !host.refusal.is_empty())
+                .collect();
+            let Some(first) = rejected.first() else {
+                return ("done".to_owned(), String::new());
+            };
+            let outcome = if rejected.len() == results.len() {
+                "refused"
+            } else {
+                "done"
+            };
+            let reason = format!(
+                "{} of {} rejected: {}",
+                rejected.len(),
+                results.len(),
+                first.refusal
+            );
             (outcome.to_owned(), truncate(&reason))
         })
     }
@@ -202,7 +267,10 @@ impl AuditedCall {
             Err(status) => describe_failure(status),
         };
         // A redirected call is logged by the leader.
-        if !result.as_ref().is_err_and(|status| status.metadata().contains_key(LEADER_METADATA)) {
+        if !result
+            .as_ref()
+            .is_err_and(|status| status.metadata().contains_key(LEADER_METADATA))
+        {
             log(&record);
         }
         let mut replica = lock(&self.replica);
@@ -229,7 +297,11 @@ pub(crate) struct JoinAudit<'a> {
 }
 
 impl<'a> JoinAudit<'a> {
-    pub(crate) fn new(replica: &'a SharedReplica, peer: SocketAddr, token_id: Option<&str>) -> Self {
+    pub(crate) fn new(
+        replica: &'a SharedReplica,
+        peer: SocketAddr,
+        token_id: Option<&str>,
+    ) -> Self {
         let record = AuditRecord {
             call: "Join".to_owned(),
             role: "token".to_owned(),
@@ -243,11 +315,17 @@ impl<'a> JoinAudit<'a> {
     /// Must be called before the token's use is proposed.
     pub(crate) fn start(&mut self, granted: &Identity) {
         self.record.subject = format!("{} {}", granted.role(), granted.name());
-        lock(self.replica).audit_queue.in_flight.insert(self.record.id, (self.record.clone(), false));
+        lock(self.replica)
+            .audit_queue
+            .in_flight
+            .insert(self.record.id, (self.record.clone(), false));
     }
 
     pub(crate) fn end(self, failure: Option<&Status>) {
-        let Self { replica, mut record } = self;
+        let Self {
+            replica,
+            mut record,
+        } = self;
         (record.result, record.reason) =
             failure.map_or_else(|| ("done".to_owned(), String::new()), describe_failure);
         let mut replica = lock(replica);
@@ -263,6 +341,10 @@ impl<'a> JoinAudit<'a> {
 
 /// The result and reason to record. If the store was unavailable, the result is unknown.
 fn describe_failure(status: &Status) -> (String, String) {
-    let result = if status.code() == Code::Unavailable { "" } else { "refused" };
+    let result = if status.code() == Code::Unavailable {
+        ""
+    } else {
+        "refused"
+    };
     (result.to_owned(), truncate(status.message()))
 }

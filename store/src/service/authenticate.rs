@@ -68,26 +68,48 @@ impl Authenticator {
             Err(status) => return status.into_http(),
         };
         let Ok(response) = services.oneshot(request).await;
-        let Some(credential) = credential else { return response };
+        let Some(credential) = credential else {
+            return response;
+        };
         response.map(|body| until_revoked(body, self.revoked(credential)))
     }
 
-    async fn replace_caller(&self, request: &mut Request<Body>) -> Result<Option<Credential>, Status> {
-        let Some(Forwarded { credential, address }) = Forwarded::from_headers(request.headers())? else {
+    async fn replace_caller(
+        &self,
+        request: &mut Request<Body>,
+    ) -> Result<Option<Credential>, Status> {
+        let Some(Forwarded {
+            credential,
+            address,
+        }) = Forwarded::from_headers(request.headers())?
+        else {
             return Ok(None);
         };
         let peer = request.extensions().get::<PeerInfo>();
-        if peer.is_none_or(|peer| peer.caller.identity().is_some_and(|who| who.role() != Role::Store)) {
-            return Err(Status::permission_denied("only a store node may call on behalf of someone else"));
+        if peer.is_none_or(|peer| {
+            peer.caller
+                .identity()
+                .is_some_and(|who| who.role() != Role::Store)
+        }) {
+            return Err(Status::permission_denied(
+                "only a store node may call on behalf of someone else",
+            ));
         }
         let call = call_name(request.uri()).unwrap_or_default();
         if !FORWARDABLE.iter().any(|prefix| call.starts_with(prefix)) {
-            return Err(Status::permission_denied("this RPC cannot be called on behalf of someone else"));
+            return Err(Status::permission_denied(
+                "this RPC cannot be called on behalf of someone else",
+            ));
         }
         let principal = self.check(&credential).await?;
         let caller = Caller::Authenticated(Arc::new(principal.identity.clone()));
         let serial = principal.serial.as_deref().map(Arc::from);
-        request.extensions_mut().insert(PeerInfo { address, caller, serial, chain: [].into() });
+        request.extensions_mut().insert(PeerInfo {
+            address,
+            caller,
+            serial,
+            chain: [].into(),
+        });
         request.extensions_mut().insert(principal);
         Ok(Some(credential))
     }
@@ -112,12 +134,20 @@ impl Authenticator {
     }
 
     fn check_certificate(&self, chain: &[CertificateDer<'static>]) -> Result<Principal, String> {
-        if chain.iter().map(|der| der.len() + size_of::<u32>()).sum::<usize>() > CHAIN_BYTES_MAX {
+        if chain
+            .iter()
+            .map(|der| der.len() + size_of::<u32>())
+            .sum::<usize>()
+            > CHAIN_BYTES_MAX
+        {
             return Err(format!("its chain is longer than {CHAIN_BYTES_MAX} bytes"));
         }
-        let material = self.security.material().ok_or("this cluster does not use certificates")?;
-        let info =
-            certificate_info(chain.first().ok_or("it is empty")?).map_err(|error| error.to_string())?;
+        let material = self
+            .security
+            .material()
+            .ok_or("this cluster does not use certificates")?;
+        let info = certificate_info(chain.first().ok_or("it is empty")?)
+            .map_err(|error| error.to_string())?;
         if let Some(why) = material.distrust_reason(chain) {
             return Err(why);
         }
@@ -125,7 +155,10 @@ impl Authenticator {
             return Err("it has expired; renew it".to_owned());
         }
         if info.identity.role().is_node() || info.identity.cluster() != self.cluster {
-            return Err(format!("{} is not an admin, operator or viewer of this cluster", info.identity));
+            return Err(format!(
+                "{} is not an admin, operator or viewer of this cluster",
+                info.identity
+            ));
         }
         Ok(Principal {
             identity: info.identity,
@@ -142,11 +175,29 @@ impl Authenticator {
             Some(answer) => answer?,
             None => find_token(&lock(self.node.replica()), hash)?,
         };
-        let v1::TokenInfo { id, role, name, expires_unix_secs, .. } = info.unwrap_or_default();
-        let identity = (role.parse().and_then(|role| Identity::new(self.cluster.as_str(), role, name)))
-            .map_err(|error| Status::unauthenticated(error.to_string()))?;
-        let (token, session) = if parent.is_empty() { (id, None) } else { (parent, Some(id)) };
-        Ok(Principal { identity, expires_unix_secs, serial: None, token: Some(token), session })
+        let v1::TokenInfo {
+            id,
+            role,
+            name,
+            expires_unix_secs,
+            ..
+        } = info.unwrap_or_default();
+        let identity = (role
+            .parse()
+            .and_then(|role| Identity::new(self.cluster.as_str(), role, name)))
+        .map_err(|error| Status::unauthenticated(error.to_string()))?;
+        let (token, session) = if parent.is_empty() {
+            (id, None)
+        } else {
+            (parent, Some(id))
+        };
+        Ok(Principal {
+            identity,
+            expires_unix_secs,
+            serial: None,
+            token: Some(token),
+            session,
+        })
     }
 
     /// A follower may not have applied a token's creation or revocation yet. Neither may a leader that is still
@@ -157,12 +208,16 @@ impl Authenticator {
         }
         let address = self.node.metrics_now().leader?.address;
         let mut leader = CredentialsClient::new(self.connections.get(&address).ok()?);
-        let request = v1::CheckTokenRequest { hash: hash.to_vec() };
-        match timeout(LEADER_TIMEOUT, leader.check_token(request)).await.ok()? {
+        let request = v1::CheckTokenRequest {
+            hash: hash.to_vec(),
+        };
+        match timeout(LEADER_TIMEOUT, leader.check_token(request))
+            .await
+            .ok()?
+        {
             Ok(response) => Some(Ok(response.into_inner())),
-            Err(status) => {
-                (status.code() == Code::NotFound).then(|| Err(Status::unauthenticated(status.message())))
-            }
+            Err(status) => (status.code() == Code::NotFound)
+                .then(|| Err(Status::unauthenticated(status.message()))),
         }
     }
 }
@@ -170,7 +225,9 @@ impl Authenticator {
 /// Looks up an API token or a session in this node's state.
 pub(super) fn find_token(replica: &Replica, hash: &[u8]) -> Result<v1::CheckTokenAnswer, Status> {
     if replica.machine.cluster().is_none() {
-        return Err(Status::unavailable("this node has not joined a cluster yet"));
+        return Err(Status::unavailable(
+            "this node has not joined a cluster yet",
+        ));
     }
     let row = replica.machine.api_token(hash, unix_secs()).ok_or_else(|| {
         Status::unauthenticated(
@@ -178,7 +235,10 @@ pub(super) fn find_token(replica: &Replica, hash: &[u8]) -> Result<v1::CheckToke
              `leasehold token create --api`",
         )
     })?;
-    Ok(v1::CheckTokenAnswer { info: row.info.clone(), parent: row.parent.clone() })
+    Ok(v1::CheckTokenAnswer {
+        info: row.info.clone(),
+        parent: row.parent.clone(),
+    })
 }
 
 pub(super) fn unix_secs() -> i64 {

@@ -72,7 +72,12 @@ impl InFlight {
         entry.next += 1;
         entry.streams.insert(number, evicted.clone());
         drop(frontends);
-        StreamPermit { tracker: Arc::clone(self), frontend: frontend.clone(), number, evicted }
+        StreamPermit {
+            tracker: Arc::clone(self),
+            frontend: frontend.clone(),
+            number,
+            evicted,
+        }
     }
 
     /// Whether it is time to log (again) that a frontend is waiting.
@@ -88,7 +93,9 @@ impl InFlight {
 
     fn frontends(&self) -> MutexGuard<'_, BTreeMap<FrontendId, Frontend>> {
         // No panic leaves the table half changed.
-        self.frontends.lock().unwrap_or_else(PoisonError::into_inner)
+        self.frontends
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -103,7 +110,9 @@ impl StreamPermit {
     /// Whether reading from this frontend must pause.
     pub(super) fn is_full(&self) -> bool {
         let mut frontends = self.tracker.frontends();
-        frontends.get_mut(&self.frontend).is_some_and(|entry| entry.waiting() > WAITING_BYTES_MAX)
+        frontends
+            .get_mut(&self.frontend)
+            .is_some_and(|entry| entry.waiting() > WAITING_BYTES_MAX)
     }
 }
 
@@ -144,7 +153,10 @@ mod tests {
     #[test]
     fn sec_11_stream_limit_evicts_only_the_frontends_oldest() {
         let tracker = Arc::new(InFlight::default());
-        let (a, b) = (FrontendId::new("fe-a").unwrap(), FrontendId::new("fe-b").unwrap());
+        let (a, b) = (
+            FrontendId::new("fe-a").unwrap(),
+            FrontendId::new("fe-b").unwrap(),
+        );
         let other = tracker.enter(&b);
         let permits: Vec<StreamPermit> = (0..STREAMS_MAX + 2).map(|_| tracker.enter(&a)).collect();
         let evicted: Vec<bool> = permits.iter().map(|p| p.evicted.is_cancelled()).collect();
@@ -157,7 +169,10 @@ mod tests {
     #[test]
     fn waiting_frontend_is_logged_once_a_minute() {
         let tracker = InFlight::default();
-        let (a, b) = (FrontendId::new("fe-a").unwrap(), FrontendId::new("fe-b").unwrap());
+        let (a, b) = (
+            FrontendId::new("fe-a").unwrap(),
+            FrontendId::new("fe-b").unwrap(),
+        );
         let start = Instant::now();
         let at = |secs| start + Duration::from_secs(secs);
         assert!(tracker.should_log(&a, at(0)) && tracker.should_log(&b, at(1)));

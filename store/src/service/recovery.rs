@@ -104,7 +104,14 @@ impl RecoveryService {
 
     /// Waits until another cluster has replaced this node's, and saves a plan to join it.
     async fn join_successor(&self) -> std::io::Result<()> {
-        let (v1::RaftLineage { cluster_id, incarnation, .. }, node) = self.node.successor().await;
+        let (
+            v1::RaftLineage {
+                cluster_id,
+                incarnation,
+                ..
+            },
+            node,
+        ) = self.node.successor().await;
         // Log reference: The cluster was restored while this node was unreachable. The node moves its data to
         // `replaced-N` in the data directory and joins the restored cluster. No action is needed.
         tracing::warn!(
@@ -112,19 +119,31 @@ impl RecoveryService {
             "{node} belongs to a restored cluster that replaces this node's; setting the old data aside to \
              join it"
         );
-        let plan = v1::RecoveryPlan { cluster_id, incarnation, members: vec![member(&node)], restore: None };
+        let plan = v1::RecoveryPlan {
+            cluster_id,
+            incarnation,
+            members: vec![member(&node)],
+            restore: None,
+        };
         let _busy = self.busy.lock().await;
         if self.plans.next()?.is_some() {
             return Ok(());
         }
-        self.plans.save(&v1::SavedPlan { plan: Some(plan), call: None })
+        self.plans.save(&v1::SavedPlan {
+            plan: Some(plan),
+            call: None,
+        })
     }
 
     /// The node's state, except for `is_leader`.
     fn state(&self) -> v1::NodeState {
         let metrics = self.node.metrics_now();
         let replica = lock(self.node.replica());
-        let v1::RaftLineage { cluster_id, incarnation, .. } = replica.lineage();
+        let v1::RaftLineage {
+            cluster_id,
+            incarnation,
+            ..
+        } = replica.lineage();
         v1::NodeState {
             raft_id: metrics.raft_id,
             cluster_id,
@@ -141,32 +160,50 @@ impl RecoveryService {
 
     fn failed(&self, error: impl Display) -> Status {
         let (name, dir) = (&self.config.name, self.config.data_dir.display());
-        Status::internal(format!("{name} cannot use its data directory {dir}: {error}"))
+        Status::internal(format!(
+            "{name} cannot use its data directory {dir}: {error}"
+        ))
     }
 
     async fn download(&self) -> Result<Pieces, Status> {
         let _busy = self.busy.lock().await;
         let (node, data_dir) = (self.node.clone(), self.config.data_dir.clone());
-        let encode = move || export::replay(node.read_data()?, &data_dir).map(|(export, _)| export.encode());
+        let encode =
+            move || export::replay(node.read_data()?, &data_dir).map(|(export, _)| export.encode());
         let bytes = spawn_blocking(encode).await.map_err(|e| self.failed(e))?;
         let bytes = bytes.map_err(|error| Status::failed_precondition(error.to_string()))?;
-        let pieces = (0..bytes.len()).step_by(CHUNK_BYTES).map(move |start| v1::BackupPiece {
-            octets: bytes[start..bytes.len().min(start + CHUNK_BYTES)].to_vec(),
-        });
+        let pieces = (0..bytes.len())
+            .step_by(CHUNK_BYTES)
+            .map(move |start| v1::BackupPiece {
+                octets: bytes[start..bytes.len().min(start + CHUNK_BYTES)].to_vec(),
+            });
         Ok(futures::stream::iter(pieces).map(Ok).boxed())
     }
 
-    async fn upload(&self, mut pieces: Streaming<v1::BackupPiece>) -> Result<v1::UploadExportAnswer, Status> {
+    async fn upload(
+        &self,
+        mut pieces: Streaming<v1::BackupPiece>,
+    ) -> Result<v1::UploadExportAnswer, Status> {
         let _busy = self.busy.lock().await;
         let file = self.plans.temp_file().map_err(|e| self.failed(e))?;
-        let (mut draft, mut digest) = (Draft::for_backup(&file).map_err(|e| self.failed(e))?, Sha256::new());
+        let (mut draft, mut digest) = (
+            Draft::for_backup(&file).map_err(|e| self.failed(e))?,
+            Sha256::new(),
+        );
         let stalled = |_| Status::deadline_exceeded("the upload has stalled");
-        while let Some(piece) = timeout(UPLOAD_TIMEOUT, pieces.message()).await.map_err(stalled)?? {
+        while let Some(piece) = timeout(UPLOAD_TIMEOUT, pieces.message())
+            .await
+            .map_err(stalled)??
+        {
             digest.update(&piece.octets);
             draft.append(&piece.octets).map_err(|e| self.failed(e))?;
         }
-        let report = spawn_blocking(|| draft.verify_and_persist(false)).await.map_err(|e| self.failed(e))?;
-        let cluster = report.map_err(|error| Status::invalid_argument(error.to_string()))?.cluster;
+        let report = spawn_blocking(|| draft.verify_and_persist(false))
+            .await
+            .map_err(|e| self.failed(e))?;
+        let cluster = report
+            .map_err(|error| Status::invalid_argument(error.to_string()))?
+            .cluster;
         if cluster != self.config.cluster {
             return Err(Status::invalid_argument(format!(
                 "the export is from cluster `{cluster}`, but {} is configured for `{}`",
@@ -174,12 +211,21 @@ impl RecoveryService {
             )));
         }
         let export = digest.finalize().to_vec();
-        self.plans.add_export(&file, &export).map_err(|e| self.failed(e))?;
+        self.plans
+            .add_export(&file, &export)
+            .map_err(|e| self.failed(e))?;
         Ok(v1::UploadExportAnswer { export })
     }
 
-    async fn start(&self, request: v1::StartPlanRequest, call: v1::AuditRecord) -> Result<(), Status> {
-        let (plan, inspected) = (request.plan.unwrap_or_default(), request.inspected.unwrap_or_default());
+    async fn start(
+        &self,
+        request: v1::StartPlanRequest,
+        call: v1::AuditRecord,
+    ) -> Result<(), Status> {
+        let (plan, inspected) = (
+            request.plan.unwrap_or_default(),
+            request.inspected.unwrap_or_default(),
+        );
         validate(&plan).map_err(|why| Status::invalid_argument(format!("invalid plan: {why}")))?;
         let _busy = self.busy.lock().await;
         let (state, name) = (self.state(), &self.config.name);
@@ -197,21 +243,36 @@ impl RecoveryService {
             )));
         }
         if plan.incarnation <= state.incarnation {
-            let message = format!("invalid plan: the incarnation must exceed {}", state.incarnation);
+            let message = format!(
+                "invalid plan: the incarnation must exceed {}",
+                state.incarnation
+            );
             return Err(Status::invalid_argument(message));
         }
         let is_member = plan.members.iter().any(|member| member.name == *name);
-        if is_member && export_of(&plan).is_some_and(|digest| !self.plans.export_file(digest).exists()) {
-            return Err(Status::failed_precondition(format!("the export has not been uploaded to {name}")));
+        if is_member
+            && export_of(&plan).is_some_and(|digest| !self.plans.export_file(digest).exists())
+        {
+            return Err(Status::failed_precondition(format!(
+                "the export has not been uploaded to {name}"
+            )));
         }
-        self.plans.save(&v1::SavedPlan { plan: Some(plan), call: Some(call) }).map_err(|e| self.failed(e))?;
+        self.plans
+            .save(&v1::SavedPlan {
+                plan: Some(plan),
+                call: Some(call),
+            })
+            .map_err(|e| self.failed(e))?;
         self.plan_saved.notify_one();
         Ok(())
     }
 }
 
 fn member(node: &NodeAddress) -> v1::PlanMember {
-    v1::PlanMember { name: node.name.clone(), address: node.address.clone() }
+    v1::PlanMember {
+        name: node.name.clone(),
+        address: node.address.clone(),
+    }
 }
 
 fn validate(plan: &v1::RecoveryPlan) -> Result<(), String> {
@@ -220,15 +281,22 @@ fn validate(plan: &v1::RecoveryPlan) -> Result<(), String> {
     }
     let names: BTreeSet<&String> = plan.members.iter().map(|member| &member.name).collect();
     if !(1..=MEMBERS_MAX).contains(&names.len()) || names.len() != plan.members.len() {
-        return Err(format!("expected 1 to {MEMBERS_MAX} members with different names"));
+        return Err(format!(
+            "expected 1 to {MEMBERS_MAX} members with different names"
+        ));
     }
     for member in &plan.members {
         check_name("node name", &member.name).map_err(|error| error.to_string())?;
         tls::endpoint(&member.address).map_err(|error| error.to_string())?;
     }
-    let predecessors = plan.restore.as_ref().map_or(&[][..], |restore| &restore.predecessors);
+    let predecessors = plan
+        .restore
+        .as_ref()
+        .map_or(&[][..], |restore| &restore.predecessors);
     if predecessors.len() > PREDECESSORS_MAX || predecessors.contains(&plan.cluster_id) {
-        return Err(format!("expected at most {PREDECESSORS_MAX} predecessors, excluding the new cluster"));
+        return Err(format!(
+            "expected at most {PREDECESSORS_MAX} predecessors, excluding the new cluster"
+        ));
     }
     Ok(())
 }
@@ -236,13 +304,18 @@ fn validate(plan: &v1::RecoveryPlan) -> Result<(), String> {
 /// Describes a plan for the audit log.
 fn subject(plan: &v1::RecoveryPlan) -> String {
     let id = ClusterId(plan.cluster_id);
-    let Some(restore) = &plan.restore else { return format!("new cluster {id}") };
+    let Some(restore) = &plan.restore else {
+        return format!("new cluster {id}");
+    };
     let options = [
         (restore.same_network, " --same-network"),
         (restore.trust_renewals, " --trust-renewals"),
         (restore.without_waiting, " --without-waiting"),
     ];
-    let options: String = options.into_iter().filter_map(|(is_set, name)| is_set.then_some(name)).collect();
+    let options: String = options
+        .into_iter()
+        .filter_map(|(is_set, name)| is_set.then_some(name))
+        .collect();
     format!("restore as cluster {id}{options}")
 }
 
@@ -253,7 +326,10 @@ fn listed(config: &StoreConfig) -> Vec<v1::PlanMember> {
         let learned = members::load(&files.cert)
             .into_iter()
             .filter(|node| config.nodes.iter().all(|listed| listed.name != node.name));
-        all.extend(learned.map(|node| v1::PlanMember { name: node.name, address: node.address }));
+        all.extend(learned.map(|node| v1::PlanMember {
+            name: node.name,
+            address: node.address,
+        }));
     }
     all
 }
@@ -264,7 +340,10 @@ impl Recovery for RecoveryService {
 
     async fn inspect(&self, request: Request<v1::InspectRequest>) -> RpcResult<v1::InspectAnswer> {
         authorize(self.node.replica(), &request, &[Role::Admin], "")?;
-        let is_leader = matches!(timeout(CONFIRM_TIMEOUT, self.node.linearizable()).await, Ok(Ok(_)));
+        let is_leader = matches!(
+            timeout(CONFIRM_TIMEOUT, self.node.linearizable()).await,
+            Ok(Ok(_))
+        );
         // Read the plan first, so that a node that has just finished it is not reported as empty.
         let plan = self.plans.latest().map_err(|e| self.failed(e))?;
         let (state, metrics) = (self.state(), self.node.metrics_now());
@@ -280,17 +359,31 @@ impl Recovery for RecoveryService {
             plan: plan.filter(|plan| plan.cluster_id != state.cluster_id),
             exports: self.plans.exports(),
             hellos: self.hellos.list(),
-            uptime_ms: self.started.elapsed().as_millis().try_into().unwrap_or(u64::MAX),
+            uptime_ms: self
+                .started
+                .elapsed()
+                .as_millis()
+                .try_into()
+                .unwrap_or(u64::MAX),
             predecessors,
             restored_index,
             bootstraps: self.config.bootstrap || self.config.restore.is_some(),
-            first_start: self.forms_cluster && !self.config.bootstrap && self.config.restore.is_none(),
+            first_start: self.forms_cluster
+                && !self.config.bootstrap
+                && self.config.restore.is_none(),
             had_cluster: first_start::had_cluster(&self.config),
-            election_blocked: metrics.blocked.as_ref().map(ToString::to_string).unwrap_or_default(),
+            election_blocked: metrics
+                .blocked
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
         }))
     }
 
-    async fn download_export(&self, request: Request<v1::DownloadExportRequest>) -> RpcResult<Pieces> {
+    async fn download_export(
+        &self,
+        request: Request<v1::DownloadExportRequest>,
+    ) -> RpcResult<Pieces> {
         let call = self.audited(&request, "")?;
         call.end(self.download().await)
     }
@@ -303,10 +396,27 @@ impl Recovery for RecoveryService {
         call.end(self.upload(request.into_inner()).await)
     }
 
-    async fn start_plan(&self, request: Request<v1::StartPlanRequest>) -> RpcResult<v1::StartPlanAnswer> {
-        let call =
-            self.audited(&request, &request.get_ref().plan.as_ref().map(subject).unwrap_or_default())?;
-        let record = v1::AuditRecord { result: "done".into(), ..call.record.clone() };
-        call.end(self.start(request.into_inner(), record).await.map(|()| v1::StartPlanAnswer {}))
+    async fn start_plan(
+        &self,
+        request: Request<v1::StartPlanRequest>,
+    ) -> RpcResult<v1::StartPlanAnswer> {
+        let call = self.audited(
+            &request,
+            &request
+                .get_ref()
+                .plan
+                .as_ref()
+                .map(subject)
+                .unwrap_or_default(),
+        )?;
+        let record = v1::AuditRecord {
+            result: "done".into(),
+            ..call.record.clone()
+        };
+        call.end(
+            self.start(request.into_inner(), record)
+                .await
+                .map(|()| v1::StartPlanAnswer {}),
+        )
     }
 }

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
-use leasehold_model::session::{FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore};
+use leasehold_model::session::{
+    FromStore, Hello, PROTOCOL_VERSION, RefusalReason, Refused, ToStore,
+};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
 use leasehold_proto::v1::frontend_message::Body;
@@ -47,7 +49,12 @@ pub(crate) struct SessionService {
 
 impl SessionService {
     pub(crate) fn new(node: RaftNode<Replica>) -> Self {
-        Self { replica: Arc::clone(node.replica()), in_flight: Arc::default(), hellos: Arc::default(), node }
+        Self {
+            replica: Arc::clone(node.replica()),
+            in_flight: Arc::default(),
+            hellos: Arc::default(),
+            node,
+        }
     }
 }
 
@@ -60,7 +67,9 @@ impl FrontendSession for SessionService {
 
     async fn session(&self, request: Request<Messages>) -> Result<Response<Responses>, Status> {
         let Some(peer) = request.extensions().get::<PeerInfo>().cloned() else {
-            return Err(Status::unauthenticated("the connection is not authenticated"));
+            return Err(Status::unauthenticated(
+                "the connection is not authenticated",
+            ));
         };
         let (outbound, queue) = outbound();
         let allowed = require_role(&request, &[Role::Frontend]);
@@ -89,7 +98,10 @@ impl FrontendSession for SessionService {
         tokio::spawn(async move {
             let mut messages = request.into_inner();
             match read_hello(&mut messages, &caller, &hellos).await {
-                Ok(hello) if hello.resume_epoch.is_none() && opens_too_often(&replica, &hello.frontend) => {
+                Ok(hello)
+                    if hello.resume_epoch.is_none()
+                        && opens_too_often(&replica, &hello.frontend) =>
+                {
                     let detail = format!(
                         "frontend `{}` has opened {OPENED_MAX} sessions within {} minutes and is \
                          temporarily rejected: check for a crash loop or a second process with the same \
@@ -116,15 +128,18 @@ impl FrontendSession for SessionService {
             }
         });
         let (metrics, mut last_sent) = (self.node.metrics(), Vec::new());
-        let responses = responses
-            .map(move |response| response.map(|message| with_nodes(message, &metrics, &mut last_sent)));
+        let responses = responses.map(move |response| {
+            response.map(|message| with_nodes(message, &metrics, &mut last_sent))
+        });
         Ok(Response::new(Box::pin(responses)))
     }
 }
 
 /// Reports to Raft how much of this cluster's log a frontend has seen (R11).
 fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
-    let Some(session) = hello.evidence() else { return };
+    let Some(session) = hello.evidence() else {
+        return;
+    };
     let machine = &lock(node.replica()).machine;
     // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
     let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
@@ -132,7 +147,9 @@ fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
             && (session.cluster.is_none() || session.cluster == machine.cluster_id())
     });
     if may_be_own {
-        let open = machine.sessions().filter(|other| other.current && !other.closed);
+        let open = machine
+            .sessions()
+            .filter(|other| other.current && !other.closed);
         let frontends = open.map(|other| other.frontend.to_string()).collect();
         node.record_witness(hello.frontend.as_str(), session.index.0, frontends);
     }
@@ -145,8 +162,12 @@ fn with_nodes(
     last_sent: &mut Vec<String>,
 ) -> v1::StoreMessage {
     if let Some(v1::store_message::Body::Heartbeat(_)) = message.body {
-        let current: Vec<String> =
-            metrics.borrow().members.iter().map(|member| member.node.address.clone()).collect();
+        let current: Vec<String> = metrics
+            .borrow()
+            .members
+            .iter()
+            .map(|member| member.node.address.clone())
+            .collect();
         if current != *last_sent {
             message.store_addresses.clone_from(&current);
             *last_sent = current;
@@ -160,8 +181,12 @@ fn with_nodes(
 fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
     let replica = lock(replica);
     let now = replica.time();
-    let is_recent = |s: &SessionView| !s.closed && now.saturating_since(s.opened_at) < OPENED_WITHIN;
-    let mut opened = replica.machine.sessions().filter(|s| s.frontend == *frontend && is_recent(s));
+    let is_recent =
+        |s: &SessionView| !s.closed && now.saturating_since(s.opened_at) < OPENED_WITHIN;
+    let mut opened = replica
+        .machine
+        .sessions()
+        .filter(|s| s.frontend == *frontend && is_recent(s));
     replica.manager.is_leading() && opened.nth(OPENED_MAX - 1).is_some()
 }
 
@@ -169,8 +194,10 @@ fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
 fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) {
     let frontend = &hello.frontend;
     let replica = lock(replica);
-    let (is_named, is_configured) =
-        (replica.machine.is_configured(frontend), replica.machine.network().is_some());
+    let (is_named, is_configured) = (
+        replica.machine.is_configured(frontend),
+        replica.machine.network().is_some(),
+    );
     let waits = replica.manager.is_leading()
         && replica.machine.data_loss().is_empty()
         && !(is_named && is_configured);
@@ -197,7 +224,11 @@ fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) 
 }
 
 fn refused(reason: RefusalReason, detail: &str) -> FromStore {
-    FromStore::Refused(Refused { reason, detail: detail.to_owned(), leader_address: None })
+    FromStore::Refused(Refused {
+        reason,
+        detail: detail.to_owned(),
+        leader_address: None,
+    })
 }
 
 fn send_refusal(outbound: &Outbound, peer: &PeerInfo, message: FromStore) {

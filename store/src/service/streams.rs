@@ -16,9 +16,9 @@ const LAG_MAX: u64 = 64;
 const READ_TIMEOUT: Duration = Duration::from_secs(360);
 
 pub(super) fn acquire_permit(permits: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
-    Arc::clone(permits)
-        .try_acquire_owned()
-        .map_err(|_| Status::resource_exhausted("too many open streams on this node: try another node"))
+    Arc::clone(permits).try_acquire_owned().map_err(|_| {
+        Status::resource_exhausted("too many open streams on this node: try another node")
+    })
 }
 
 /// Returns false if the caller has disconnected or timed out.
@@ -29,7 +29,9 @@ pub(super) async fn send<P>(chunks: &mpsc::Sender<P>, chunk: P) -> bool {
 /// Fails if a caller's position is from another cluster.
 pub(super) fn require_own_label(replica: &Replica, label: u32) -> Result<(), Status> {
     if !replica.is_own_label(label) {
-        return Err(Status::out_of_range("the cluster has been restored or replaced: restart the watch"));
+        return Err(Status::out_of_range(
+            "the cluster has been restored or replaced: restart the watch",
+        ));
     }
     Ok(())
 }
@@ -41,7 +43,9 @@ pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(
         && (raft.role != NodeRole::Leader || raft.has_quorum())
         && raft.applied.unwrap_or(0) + LAG_MAX >= raft.last_log.unwrap_or(0);
     if lock(node.replica()).machine.cluster().is_none() {
-        Err(Status::unavailable("this node has not joined a cluster yet"))
+        Err(Status::unavailable(
+            "this node has not joined a cluster yet",
+        ))
     } else if !stale && !is_current {
         Err(Status::unavailable("this node has no leader or is lagging"))
     } else {

@@ -3,9 +3,9 @@
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::tls::{Security, TlsFiles};
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType, SerialNumber,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -25,11 +25,20 @@ impl TestCa {
         let dir = tempfile::tempdir().unwrap();
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::default();
-        params.distinguished_name.push(DnType::CommonName, "test authority");
+        params
+            .distinguished_name
+            .push(DnType::CommonName, "test authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        write(&dir.path().join("ca.pem"), &params.self_signed(&key).unwrap().pem());
-        let ca = Self { dir, issuer: Issuer::new(params, key), issued: Mutex::default() };
+        write(
+            &dir.path().join("ca.pem"),
+            &params.self_signed(&key).unwrap().pem(),
+        );
+        let ca = Self {
+            dir,
+            issuer: Issuer::new(params, key),
+            issued: Mutex::default(),
+        };
         ca.write_crl();
         ca
     }
@@ -52,8 +61,11 @@ impl TestCa {
 
     fn write_crl(&self) {
         let issued = self.issued.lock().unwrap();
-        let revoked =
-            issued.iter().zip(1u64..).filter(|((_, revoked), _)| *revoked).map(|(_, serial)| serial);
+        let revoked = issued
+            .iter()
+            .zip(1u64..)
+            .filter(|((_, revoked), _)| *revoked)
+            .map(|(_, serial)| serial);
         let now = date_time_ymd(2020, 1, 1);
         let revoked = revoked.map(|serial| RevokedCertParams {
             serial_number: SerialNumber::from(serial),
@@ -69,22 +81,31 @@ impl TestCa {
             revoked_certs: revoked.collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        write(&self.dir.path().join("crl.pem"), &list.signed_by(&self.issuer).unwrap().pem().unwrap());
+        write(
+            &self.dir.path().join("crl.pem"),
+            &list.signed_by(&self.issuer).unwrap().pem().unwrap(),
+        );
     }
 
     pub(crate) fn issue(&self, cluster: &str, role: Role, name: &str) -> TlsFiles {
         let identity = Identity::new(cluster, role, name).unwrap();
         let mut params = CertificateParams::default();
         params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into().unwrap())];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ClientAuth, ExtendedKeyUsagePurpose::ServerAuth];
+        params.extended_key_usages = vec![
+            ExtendedKeyUsagePurpose::ClientAuth,
+            ExtendedKeyUsagePurpose::ServerAuth,
+        ];
         let mut issued = self.issued.lock().unwrap();
         issued.push((identity.to_string(), false));
         params.serial_number = Some(SerialNumber::from(issued.len() as u64));
         drop(issued);
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        let path = |suffix: &str| self.dir.path().join(format!("{cluster}-{role}-{name}.{suffix}"));
+        let path = |suffix: &str| {
+            self.dir
+                .path()
+                .join(format!("{cluster}-{role}-{name}.{suffix}"))
+        };
         let files = TlsFiles {
             ca: self.dir.path().join("ca.pem"),
             cert: path("pem"),

@@ -45,7 +45,9 @@ async fn wait_for<T>(what: &str, find: impl Fn() -> Option<T>) -> T {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
+    tokio::time::timeout(TIMEOUT, waiting)
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 impl Cluster {
@@ -56,15 +58,34 @@ impl Cluster {
     /// Starts a cluster. With `restore`, it is restored from the export.
     pub(crate) async fn start_from(ca: Option<TestCa>, restore: Option<RestoreFrom>) -> Self {
         // Tests keep talking to the leader that they found, so a busy machine must not cause an election.
-        Self::start_with(ca, restore, Timing { silence: Duration::from_secs(3), ..Timing::default() }).await
+        Self::start_with(
+            ca,
+            restore,
+            Timing {
+                silence: Duration::from_secs(3),
+                ..Timing::default()
+            },
+        )
+        .await
     }
 
-    pub(crate) async fn start_with(ca: Option<TestCa>, restore: Option<RestoreFrom>, timing: Timing) -> Self {
+    pub(crate) async fn start_with(
+        ca: Option<TestCa>,
+        restore: Option<RestoreFrom>,
+        timing: Timing,
+    ) -> Self {
         let names = ["s1", "s2", "s3"];
         let dir = tempfile::tempdir().unwrap();
         let nodes = addresses(&names);
-        let mut cluster =
-            Self { nodes, dir, ca, restore, timing, keeps_history: false, running: BTreeMap::new() };
+        let mut cluster = Self {
+            nodes,
+            dir,
+            ca,
+            restore,
+            timing,
+            keeps_history: false,
+            running: BTreeMap::new(),
+        };
         for name in names {
             cluster.launch(name).await;
         }
@@ -98,11 +119,13 @@ impl Cluster {
                 state_buffer_bytes: small,
                 block_cache_bytes: small,
             },
-            history: self.keeps_history.then(|| leasehold_store::history::HistoryConfig {
-                dir: self.dir.path().join(name).join("history"),
-                keep: Duration::from_secs(3600),
-                lines: None,
-            }),
+            history: self
+                .keeps_history
+                .then(|| leasehold_store::history::HistoryConfig {
+                    dir: self.dir.path().join(name).join("history"),
+                    keep: Duration::from_secs(3600),
+                    lines: None,
+                }),
             restore: self.restore.clone(),
         }
     }
@@ -131,19 +154,31 @@ impl Cluster {
     /// Waits for a leader and returns its name.
     pub(crate) async fn leader(&self) -> String {
         let current = || {
-            let leaders = self.running.iter().filter(|(_, node)| *node.leading().borrow());
+            let leaders = self
+                .running
+                .iter()
+                .filter(|(_, node)| *node.leading().borrow());
             // A former leader may not know yet that it was deposed.
-            leaders.max_by_key(|(_, node)| node.metrics().borrow().term).map(|(name, _)| name.clone())
+            leaders
+                .max_by_key(|(_, node)| node.metrics().borrow().term)
+                .map(|(name, _)| name.clone())
         };
         wait_for("a leader", current).await
     }
 
     pub(crate) fn address(&self, name: &str) -> String {
-        self.nodes.iter().find(|n| n.name == name).unwrap().address.clone()
+        self.nodes
+            .iter()
+            .find(|n| n.name == name)
+            .unwrap()
+            .address
+            .clone()
     }
 
     pub(crate) fn security(&self, role: Role, name: &str) -> Security {
-        self.ca.as_ref().map_or(Security::InsecureLoopback, |a| a.security(role, name))
+        self.ca
+            .as_ref()
+            .map_or(Security::InsecureLoopback, |a| a.security(role, name))
     }
 
     pub(crate) fn channel(&self, node: &str, role: Role, name: &str) -> Channel {
@@ -153,12 +188,16 @@ impl Cluster {
 
     /// A channel on which a peer with the role `by` calls on behalf of `caller`.
     pub(crate) fn forward(&self, node: &str, by: Role, caller: &Credential) -> StoreChannel {
-        let client = Forwarded { credential: caller.clone(), address: "[::1]:9".parse().unwrap() };
+        let client = Forwarded {
+            credential: caller.clone(),
+            address: "[::1]:9".parse().unwrap(),
+        };
         StoreChannel::new(self.channel(node, by, "gateway"), (&client).into())
     }
 
     pub(crate) fn admin_at(&self, node: &str) -> AdminClient<Channel> {
-        AdminClient::new(self.channel(node, Role::Admin, "root")).max_decoding_message_size(64 << 20)
+        AdminClient::new(self.channel(node, Role::Admin, "root"))
+            .max_decoding_message_size(64 << 20)
     }
 
     /// Calls the leader, retrying while there is none.
@@ -170,7 +209,9 @@ impl Cluster {
             let leader = self.leader().await;
             match call(self.admin_at(&leader)).await {
                 Ok(response) => return response.into_inner(),
-                Err(status) if matches!(status.code(), Code::Unavailable | Code::FailedPrecondition) => {
+                Err(status)
+                    if matches!(status.code(), Code::Unavailable | Code::FailedPrecondition) =>
+                {
                     tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 Err(status) => panic!("{status}"),
@@ -180,8 +221,13 @@ impl Cluster {
     }
 
     pub(crate) async fn apply_network(&self, network: v1::Network) -> u64 {
-        let request = v1::ApplyNetworkRequest { network: Some(network), ..Default::default() };
-        self.admin(async |mut admin| admin.apply_network(request.clone()).await).await.version
+        let request = v1::ApplyNetworkRequest {
+            network: Some(network),
+            ..Default::default()
+        };
+        self.admin(async |mut admin| admin.apply_network(request.clone()).await)
+            .await
+            .version
     }
 
     pub(crate) async fn leases(&self, request: v1::ListLeasesRequest) -> Vec<v1::LeaseInfo> {
@@ -204,7 +250,12 @@ impl Cluster {
 }
 
 pub(crate) fn redirect_address(status: &Status) -> Option<String> {
-    status.metadata().get(LEADER_METADATA)?.to_str().ok().map(str::to_owned)
+    status
+        .metadata()
+        .get(LEADER_METADATA)?
+        .to_str()
+        .ok()
+        .map(str::to_owned)
 }
 
 pub(crate) fn address_bytes(text: &str) -> Vec<u8> {
@@ -216,7 +267,10 @@ pub(crate) fn network() -> v1::Network {
     v1::Network {
         links: vec![v1::Link {
             name: "lan".into(),
-            prefixes: vec![v1::Prefix { address: address_bytes("2001:db8::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix {
+                address: address_bytes("2001:db8::"),
+                length_bits: 64,
+            }],
             ..Default::default()
         }],
         pools: vec![v1::Pool {
@@ -244,8 +298,12 @@ pub(crate) fn network() -> v1::Network {
 pub(crate) fn addresses(names: &[&str]) -> Vec<NodeAddress> {
     let of = |name: &&str| {
         let [b, c, ..] = getrandom::u32().unwrap().to_le_bytes();
-        let listener = std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, b, c, 2), 0)).unwrap();
-        NodeAddress { name: (*name).to_owned(), address: listener.local_addr().unwrap().to_string() }
+        let listener =
+            std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, b, c, 2), 0)).unwrap();
+        NodeAddress {
+            name: (*name).to_owned(),
+            address: listener.local_addr().unwrap().to_string(),
+        }
     };
     names.iter().map(of).collect()
 }

@@ -8,7 +8,9 @@ use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
 use leasehold_proto_grpc::signer::{Signer, signing_request};
-use leasehold_proto_grpc::tls::{self, ExpectedServer, Material, Security, TlsFiles, certificate_info};
+use leasehold_proto_grpc::tls::{
+    self, ExpectedServer, Material, Security, TlsFiles, certificate_info,
+};
 use leasehold_proto_grpc::token::{Token, sha256};
 use leasehold_store::{RestoreFrom, export};
 use leasehold_store_raft::rocks::DiskLimits;
@@ -21,10 +23,15 @@ const HOUR: i64 = 3600;
 /// The nodes share a directory, and therefore the signer's file.
 async fn start() -> (Cluster, String) {
     let ca = TestCa::new();
-    let request = v1::InstallSignerRequest { signer: ca.signer() };
+    let request = v1::InstallSignerRequest {
+        signer: ca.signer(),
+    };
     let cluster = Cluster::start(Some(ca)).await;
     cluster.apply_network(network()).await;
-    admin(&cluster, async |mut store| store.install_signer(request.clone()).await).await;
+    admin(&cluster, async |mut store| {
+        store.install_signer(request.clone()).await
+    })
+    .await;
     (cluster, request.signer)
 }
 
@@ -34,7 +41,12 @@ pub(crate) async fn admin<T>(
 ) -> T {
     cluster
         .admin(async |_| {
-            call(CredentialsClient::new(cluster.channel(&cluster.leader().await, Role::Admin, "root"))).await
+            call(CredentialsClient::new(cluster.channel(
+                &cluster.leader().await,
+                Role::Admin,
+                "root",
+            )))
+            .await
         })
         .await
 }
@@ -48,7 +60,13 @@ async fn token(cluster: &Cluster, role: &str, name: &str) -> Token {
         certificate_secs: 3600,
         api: false,
     };
-    admin(cluster, async |mut store| store.create_token(request.clone()).await).await.token.parse().unwrap()
+    admin(cluster, async |mut store| {
+        store.create_token(request.clone()).await
+    })
+    .await
+    .token
+    .parse()
+    .unwrap()
 }
 
 async fn join(token: &Token, name: &str, key: &KeyPair) -> Result<v1::Joined, Status> {
@@ -66,12 +84,18 @@ async fn join(token: &Token, name: &str, key: &KeyPair) -> Result<v1::Joined, St
 }
 
 async fn expect_refusal(token: &Token, name: &str, why: &str) {
-    let status = join(token, name, &KeyPair::generate().unwrap()).await.unwrap_err();
+    let status = join(token, name, &KeyPair::generate().unwrap())
+        .await
+        .unwrap_err();
     assert!(status.message().contains(why), "{status}");
 }
 
 fn save(cluster: &Cluster, label: &str, certificate: &str, key: &KeyPair) -> TlsFiles {
-    let files = cluster.ca.as_ref().unwrap().issue("berlin", Role::Viewer, label);
+    let files = cluster
+        .ca
+        .as_ref()
+        .unwrap()
+        .issue("berlin", Role::Viewer, label);
     write(&files.cert, certificate);
     write(&files.key, &key.serialize_pem());
     files
@@ -85,19 +109,37 @@ fn age(files: &TlsFiles, signer: &str, secs: i64) {
     let signer = Signer::parse(signer, material.cas()).unwrap();
     write(
         &files.cert,
-        &signer.sign(&old.identity, &old.hosts, &old.public_key, &old.origin, then, HOUR).unwrap(),
+        &signer
+            .sign(
+                &old.identity,
+                &old.hosts,
+                &old.public_key,
+                &old.origin,
+                then,
+                HOUR,
+            )
+            .unwrap(),
     );
 }
 
 fn client(cluster: &Cluster, node: &str, files: &TlsFiles) -> CredentialsClient<Channel> {
     let security = Security::open(files.clone()).unwrap();
     CredentialsClient::new(
-        tls::channel(&cluster.address(node), &security, ExpectedServer::any_store("berlin")).unwrap(),
+        tls::channel(
+            &cluster.address(node),
+            &security,
+            ExpectedServer::any_store("berlin"),
+        )
+        .unwrap(),
     )
 }
 
 async fn renew(cluster: &Cluster, node: &str, files: &TlsFiles) -> v1::RenewAnswer {
-    client(cluster, node, files).renew(v1::RenewRequest {}).await.unwrap().into_inner()
+    client(cluster, node, files)
+        .renew(v1::RenewRequest {})
+        .await
+        .unwrap()
+        .into_inner()
 }
 
 async fn until_revoked(mut client: CredentialsClient<Channel>) {
@@ -116,14 +158,20 @@ async fn until_revoked(mut client: CredentialsClient<Channel>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_token_is_used_once_despite_races_elections_and_restores() {
     let (mut cluster, signer) = start().await;
-    let (first, spare) = (token(&cluster, "frontend", "").await, token(&cluster, "admin", "").await);
+    let (first, spare) = (
+        token(&cluster, "frontend", "").await,
+        token(&cluster, "admin", "").await,
+    );
     let store = token(&cluster, "store", "").await;
     for (token, name) in [(&first, "fe-a"), (&spare, "root"), (&store, "s1")] {
         expect_refusal(token, name, "is taken").await;
     }
     let leader = cluster.leader().await;
     expect_refusal(&token(&cluster, "store", &leader).await, "", "is running").await;
-    let request = v1::RevokeCertificatesRequest { role: "operator".into(), name: "fe-a".into() };
+    let request = v1::RevokeCertificatesRequest {
+        role: "operator".into(),
+        name: "fe-a".into(),
+    };
     let revoke = async |mut store: CredentialsClient<Channel>| match store
         .revoke_certificates(request.clone())
         .await
@@ -134,9 +182,20 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
         other => other.map(|_| Response::new(String::new())),
     };
     assert!(admin(&cluster, revoke).await.contains("--role frontend"));
-    expect_refusal(&Token { role: Role::Admin, ..first.clone() }, "", "role frontend").await;
+    expect_refusal(
+        &Token {
+            role: Role::Admin,
+            ..first.clone()
+        },
+        "",
+        "role frontend",
+    )
+    .await;
     let request = v1::RevokeTokenRequest { id: store.id() };
-    admin(&cluster, async |mut store| store.revoke_token(request.clone()).await).await;
+    admin(&cluster, async |mut store| {
+        store.revoke_token(request.clone()).await
+    })
+    .await;
     expect_refusal(&store, "", "revoked").await;
 
     let keys = [(); 4].map(|()| KeyPair::generate().unwrap());
@@ -147,12 +206,19 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
     let leader = cluster.leader().await;
     let as_api_token =
         cluster.running[&leader].authenticate()(Credential::Token(sha256(&spare.secret))).await;
-    assert_eq!(as_api_token.unwrap_err().code(), tonic::Code::Unauthenticated);
+    assert_eq!(
+        as_api_token.unwrap_err().code(),
+        tonic::Code::Unauthenticated
+    );
     let retried = join(&first, "", winner).await.unwrap();
-    assert_eq!((retried.name.as_str(), retried.signer.as_str()), ("fe-c", ""));
+    assert_eq!(
+        (retried.name.as_str(), retried.signer.as_str()),
+        ("fe-c", "")
+    );
     expect_refusal(&first, "fe-c", "already been used").await;
-    let audit =
-        cluster.admin(async |mut store| store.list_audit(v1::ListAuditRequest::default()).await).await;
+    let audit = cluster
+        .admin(async |mut store| store.list_audit(v1::ListAuditRequest::default()).await)
+        .await;
     let mut records = audit.records.into_iter().filter_map(|info| info.record);
     assert!(records.any(|record| record.name == first.id() && record.subject == "frontend fe-c"));
 
@@ -160,14 +226,38 @@ async fn a_token_is_used_once_despite_races_elections_and_restores() {
         node.shutdown().await;
     }
     let file = cluster.dir.path().join("export");
-    export::export(&cluster.dir.path().join(leader), &DiskLimits::default(), &file).unwrap();
+    export::export(
+        &cluster.dir.path().join(leader),
+        &DiskLimits::default(),
+        &file,
+    )
+    .unwrap();
     let bytes = std::fs::read(&file).unwrap();
     let contains = |part: &[u8]| bytes.windows(part.len()).any(|window| window == part);
     assert!(contains(spare.id().as_bytes()) && !contains(&spare.secret));
-    assert!(!signer.lines().filter(|line| line.len() > 16).any(|line| contains(line.as_bytes())));
-    let restored =
-        Cluster::start_from(cluster.ca.take(), Some(RestoreFrom { file, ..Default::default() })).await;
-    expect_refusal(&Token { store: vec![restored.address("s1")], ..spare }, "", "unknown").await;
+    assert!(
+        !signer
+            .lines()
+            .filter(|line| line.len() > 16)
+            .any(|line| contains(line.as_bytes()))
+    );
+    let restored = Cluster::start_from(
+        cluster.ca.take(),
+        Some(RestoreFrom {
+            file,
+            ..Default::default()
+        }),
+    )
+    .await;
+    expect_refusal(
+        &Token {
+            store: vec![restored.address("s1")],
+            ..spare
+        },
+        "",
+        "unknown",
+    )
+    .await;
     restored.stop().await;
 }
 
@@ -182,21 +272,46 @@ async fn revocation_covers_earlier_and_later_certificates() {
     until_revoked(client(&cluster, "s1", &offline)).await;
 
     let files = save(&cluster, "joined", &joined.certificate, &key);
-    assert_eq!(renew(&cluster, "s2", &files).await.certificate, "", "not due yet");
+    assert_eq!(
+        renew(&cluster, "s2", &files).await.certificate,
+        "",
+        "not due yet"
+    );
     age(&files, &signer, HOUR / 2);
-    let renewed = save(&cluster, "renewed", &renew(&cluster, "s2", &files).await.certificate, &key);
+    let renewed = save(
+        &cluster,
+        "renewed",
+        &renew(&cluster, "s2", &files).await.certificate,
+        &key,
+    );
     let viewer = save(&cluster, "viewer", &joined.viewer_certificate, &key);
-    let mut open =
-        [("s1", files), ("s2", renewed), ("s3", viewer)].map(|(node, files)| client(&cluster, node, &files));
+    let mut open = [("s1", files), ("s2", renewed), ("s3", viewer)]
+        .map(|(node, files)| client(&cluster, node, &files));
     for client in &mut open {
         client.renew(v1::RenewRequest {}).await.unwrap();
     }
-    let request = v1::RevokeCertificatesRequest { role: "frontend".into(), name: "fe-a".into() };
-    admin(&cluster, async |mut store| store.revoke_certificates(request.clone()).await).await;
+    let request = v1::RevokeCertificatesRequest {
+        role: "frontend".into(),
+        name: "fe-a".into(),
+    };
+    admin(&cluster, async |mut store| {
+        store.revoke_certificates(request.clone()).await
+    })
+    .await;
     futures::future::join_all(open.map(until_revoked)).await;
-    assert!(join(&named, "", &key).await.is_err(), "a retry must not undo a revocation");
-    let again = join(&token(&cluster, "frontend", "fe-a").await, "", &key).await.unwrap();
-    renew(&cluster, &cluster.leader().await, &save(&cluster, "again", &again.certificate, &key)).await;
+    assert!(
+        join(&named, "", &key).await.is_err(),
+        "a retry must not undo a revocation"
+    );
+    let again = join(&token(&cluster, "frontend", "fe-a").await, "", &key)
+        .await
+        .unwrap();
+    renew(
+        &cluster,
+        &cluster.leader().await,
+        &save(&cluster, "again", &again.certificate, &key),
+    )
+    .await;
     cluster.stop().await;
 }
 
@@ -210,11 +325,14 @@ async fn members_renew_without_quorum() {
     let ca = cluster.ca.as_ref().unwrap();
     let own = ca.issue("berlin", Role::Store, &last);
     age(&own, &signer, 100 * HOUR);
-    let is_valid = || Material::load(&own).unwrap().not_after_unix_secs() > (unix_ms() / 1000).cast_signed();
+    let is_valid =
+        || Material::load(&own).unwrap().not_after_unix_secs() > (unix_ms() / 1000).cast_signed();
     until("the node to renew its expired certificate", is_valid).await;
-    for (role, name, is_member) in
-        [(Role::Frontend, "fe-a", true), (Role::Frontend, "fe-x", false), (Role::Store, "s9", false)]
-    {
+    for (role, name, is_member) in [
+        (Role::Frontend, "fe-a", true),
+        (Role::Frontend, "fe-x", false),
+        (Role::Store, "s9", false),
+    ] {
         let files = ca.issue("berlin", role, name);
         age(&files, &signer, HOUR / 2);
         let answer = renew(&cluster, &last, &files).await;

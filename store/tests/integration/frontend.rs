@@ -37,7 +37,10 @@ impl Connection {
     pub(crate) async fn open(channel: Channel) -> Result<Self, Status> {
         let (sender, receiver) = mpsc::channel(64);
         let mut client = FrontendSessionClient::new(channel).max_decoding_message_size(64 << 20);
-        let stream = client.session(ReceiverStream::new(receiver)).await?.into_inner();
+        let stream = client
+            .session(ReceiverStream::new(receiver))
+            .await?
+            .into_inner();
         Ok(Self { sender, stream })
     }
 
@@ -47,8 +50,9 @@ impl Connection {
 
     /// The next message, or `None` if the connection closed or failed.
     pub(crate) async fn next(&mut self) -> Option<FromStore> {
-        let message =
-            tokio::time::timeout(TIMEOUT, self.stream.message()).await.expect("no message from the store");
+        let message = tokio::time::timeout(TIMEOUT, self.stream.message())
+            .await
+            .expect("no message from the store");
         message.ok()?.map(|m| FromStore::try_from(&m).unwrap())
     }
 
@@ -142,7 +146,9 @@ impl Frontend {
                 Some(FromStore::Welcome(welcome)) => {
                     self.on_welcome(&welcome);
                     for batch in &self.unacknowledged {
-                        connection.send_message(&ToStore::Batch(Arc::clone(batch))).await;
+                        connection
+                            .send_message(&ToStore::Batch(Arc::clone(batch)))
+                            .await;
                     }
                     self.connection = Some(connection);
                     self.connects += 1;
@@ -164,8 +170,14 @@ impl Frontend {
 
     fn on_refused(&mut self, refused: &Refused) {
         self.is_unlisted = refused.reason == RefusalReason::Forbidden
-            && refused.detail.contains("is not in the network configuration");
-        assert!(self.is_unlisted || refused.reason == RefusalReason::NotLeader, "{}", refused.detail);
+            && refused
+                .detail
+                .contains("is not in the network configuration");
+        assert!(
+            self.is_unlisted || refused.reason == RefusalReason::NotLeader,
+            "{}",
+            refused.detail
+        );
         self.connection = None;
     }
 
@@ -178,13 +190,19 @@ impl Frontend {
         self.secret.clone_from(&welcome.reconfigure_secret);
         if !welcome.resumed {
             // Outcomes of these batches are not resent. The Welcome confirms only that they were applied.
-            self.unacknowledged.retain(|b| b.sequence > welcome.applied_sequence);
+            self.unacknowledged
+                .retain(|b| b.sequence > welcome.applied_sequence);
         }
     }
 
     /// Reads until a condition holds, reconnecting as needed. Returns early if the store refuses this frontend as
     /// unlisted.
-    pub(crate) async fn until(&mut self, cluster: &Cluster, what: &str, condition: impl Fn(&Self) -> bool) {
+    pub(crate) async fn until(
+        &mut self,
+        cluster: &Cluster,
+        what: &str,
+        condition: impl Fn(&Self) -> bool,
+    ) {
         let name = self.name.clone();
         let reading = async {
             while !condition(self) && !self.is_unlisted {
@@ -207,14 +225,21 @@ impl Frontend {
             FromStore::Entry(entry) => {
                 assert!(entry.index > self.index, "entries come in order, once each");
                 self.index = entry.index;
-                entry.events.into_iter().for_each(|event| self.read_event(event));
+                entry
+                    .events
+                    .into_iter()
+                    .for_each(|event| self.read_event(event));
             }
             FromStore::Load(chunk) => {
                 for lease in chunk.leases {
                     self.leases.insert(lease.prefix, lease);
                 }
-                self.registered.extend(chunk.registrations.into_iter().map(|r| (r.address, r)));
-                let own = chunk.ranges.iter().filter(|r| r.owner == self.epoch && !r.closed);
+                self.registered
+                    .extend(chunk.registrations.into_iter().map(|r| (r.address, r)));
+                let own = chunk
+                    .ranges
+                    .iter()
+                    .filter(|r| r.owner == self.epoch && !r.closed);
                 self.ranges.extend(own.map(|r| r.range));
                 self.loaded |= chunk.done.is_some();
                 self.index = self.index.max(chunk.done.unwrap_or_default());
@@ -237,7 +262,8 @@ impl Frontend {
     fn read_event(&mut self, event: StoreEvent) {
         match event {
             StoreEvent::Batch(outcome) => {
-                self.unacknowledged.retain(|b| b.sequence != outcome.sequence);
+                self.unacknowledged
+                    .retain(|b| b.sequence != outcome.sequence);
                 self.outcomes.push(outcome);
             }
             StoreEvent::Lease(lease) => {
@@ -268,7 +294,10 @@ impl Frontend {
         }
     }
 
-    pub(crate) async fn send(&mut self, change: impl FnOnce(&mut SessionBatch)) -> Arc<SessionBatch> {
+    pub(crate) async fn send(
+        &mut self,
+        change: impl FnOnce(&mut SessionBatch),
+    ) -> Arc<SessionBatch> {
         self.sequence += 1;
         let mut batch = SessionBatch {
             nonce: 0,
@@ -314,10 +343,15 @@ impl Frontend {
 
     /// Connects, loads the state and acquires a range.
     pub(crate) async fn ready(&mut self, cluster: &Cluster) {
-        self.until(cluster, "the load", |f| f.loaded && f.network.is_some()).await;
+        self.until(cluster, "the load", |f| f.loaded && f.network.is_some())
+            .await;
         let pool = self.network.as_ref().unwrap().pools[0].id;
-        self.send(|b| b.requests.push(RangeRequest::new(pool, 1))).await;
-        self.until(cluster, "a range", |f| !f.ranges.is_empty() && f.is_acknowledged()).await;
+        self.send(|b| b.requests.push(RangeRequest::new(pool, 1)))
+            .await;
+        self.until(cluster, "a range", |f| {
+            !f.ranges.is_empty() && f.is_acknowledged()
+        })
+        .await;
     }
 
     pub(crate) fn is_acknowledged(&self) -> bool {

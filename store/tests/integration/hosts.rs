@@ -9,7 +9,12 @@ use leasehold_proto::v1;
 use tonic::Code;
 
 fn host(name: &str, duid: &[u8], fixed: Prefix) -> v1::Host {
-    v1::Host { name: name.into(), duid: duid.into(), fixed: vec![fixed.into()], ..Default::default() }
+    v1::Host {
+        name: name.into(),
+        duid: duid.into(),
+        fixed: vec![fixed.into()],
+        ..Default::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -21,23 +26,51 @@ async fn hosts_are_refused_with_an_older_frontend_or_an_oversized_request() {
     old.ready(&cluster).await;
     let mut admin = cluster.admin_at(&cluster.leader().await);
     let one = host("h", &[0, 3, 1], old.address(1));
-    let large = v1::Host { hostname: "n".repeat(1 << 20), ..one.clone() };
+    let large = v1::Host {
+        hostname: "n".repeat(1 << 20),
+        ..one.clone()
+    };
     for hosts in [vec![one.clone(); 1001], vec![large]] {
         let refused = admin
-            .put_hosts(v1::PutHostsRequest { hosts, replace: false, ..Default::default() })
+            .put_hosts(v1::PutHostsRequest {
+                hosts,
+                replace: false,
+                ..Default::default()
+            })
             .await
             .unwrap_err();
         assert_eq!(refused.code(), Code::InvalidArgument);
     }
-    let put = v1::PutHostsRequest { hosts: vec![one.clone()], replace: false, ..Default::default() };
-    let apply = v1::ApplyNetworkRequest {
-        network: Some(v1::Network { hosts: vec![one], ..network() }),
+    let put = v1::PutHostsRequest {
+        hosts: vec![one.clone()],
+        replace: false,
         ..Default::default()
     };
-    for refused in [admin.put_hosts(put).await.unwrap_err(), admin.apply_network(apply).await.unwrap_err()] {
-        assert!(refused.message().contains("upgrade fe-a first"), "{refused}");
+    let apply = v1::ApplyNetworkRequest {
+        network: Some(v1::Network {
+            hosts: vec![one],
+            ..network()
+        }),
+        ..Default::default()
+    };
+    for refused in [
+        admin.put_hosts(put).await.unwrap_err(),
+        admin.apply_network(apply).await.unwrap_err(),
+    ] {
+        assert!(
+            refused.message().contains("upgrade fe-a first"),
+            "{refused}"
+        );
     }
-    assert_eq!(cluster.apply_network(v1::Network { legacy: true, ..network() }).await, 2);
+    assert_eq!(
+        cluster
+            .apply_network(v1::Network {
+                legacy: true,
+                ..network()
+            })
+            .await,
+        2
+    );
     cluster.stop().await;
 }
 
@@ -48,20 +81,40 @@ async fn fixed_lease_shadows_the_pool_record() {
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
     let (own, other) = (a.promise(1), a.promise(2));
-    a.send(|batch| batch.updates = vec![own.clone(), other.clone()]).await;
-    a.until(&cluster, "the leases", Frontend::is_acknowledged).await;
+    a.send(|batch| batch.updates = vec![own.clone(), other.clone()])
+        .await;
+    a.until(&cluster, "the leases", Frontend::is_acknowledged)
+        .await;
     let mut admin = cluster.admin_at(&cluster.leader().await);
-    let hosts =
-        vec![host("holder", own.binding.duid.as_bytes(), own.prefix), host("new", &[0, 3, 1], other.prefix)];
+    let hosts = vec![
+        host("holder", own.binding.duid.as_bytes(), own.prefix),
+        host("new", &[0, 3, 1], other.prefix),
+    ];
     let among = admin
-        .put_hosts(v1::PutHostsRequest { hosts, replace: false, ..Default::default() })
+        .put_hosts(v1::PutHostsRequest {
+            hosts,
+            replace: false,
+            ..Default::default()
+        })
         .await
         .unwrap()
         .into_inner()
         .waiting;
-    assert_eq!(among, [other.prefix.into()], "a host need not wait for its own lease");
-    let request = v1::ListReservationWaitsRequest { among, ..Default::default() };
-    let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
+    assert_eq!(
+        among,
+        [other.prefix.into()],
+        "a host need not wait for its own lease"
+    );
+    let request = v1::ListReservationWaitsRequest {
+        among,
+        ..Default::default()
+    };
+    let waits = admin
+        .list_reservation_waits(request)
+        .await
+        .unwrap()
+        .into_inner()
+        .waits;
     assert!(waits[0].holder_duid.is_empty(), "{waits:?}");
     assert!(
         waits[0]
@@ -70,25 +123,74 @@ async fn fixed_lease_shadows_the_pool_record() {
             .any(|o| o.who == other.binding.duid.to_string() && o.at_most_ms > Some(3_000_000))
     );
 
-    a.until(&cluster, "the reservations", |f| f.reserved.len() == 2).await;
-    let fixed = LeaseUpdate { pool: PoolId(0), base_version: a.reserved[&own.prefix].since, ..own.clone() };
-    a.send(|batch| batch.fixed.push(fixed)).await;
-    a.until(&cluster, "the fixed lease", Frontend::is_acknowledged).await;
-    let listed = async |request| {
-        cluster.leases(request).await.into_iter().map(|l| l.host + &l.pool_name).collect::<Vec<_>>()
+    a.until(&cluster, "the reservations", |f| f.reserved.len() == 2)
+        .await;
+    let fixed = LeaseUpdate {
+        pool: PoolId(0),
+        base_version: a.reserved[&own.prefix].since,
+        ..own.clone()
     };
-    assert_eq!(listed(v1::ListLeasesRequest::default()).await, ["holder", "pool"]);
-    assert_eq!(listed(v1::ListLeasesRequest { pool: "pool".into(), ..Default::default() }).await, ["pool"]);
-    let status = admin.status(v1::StatusRequest::default()).await.unwrap().into_inner();
-    assert_eq!((status.fixed_leases, status.reservations, status.reservations_waiting), (1, 2, 1));
+    a.send(|batch| batch.fixed.push(fixed)).await;
+    a.until(&cluster, "the fixed lease", Frontend::is_acknowledged)
+        .await;
+    let listed = async |request| {
+        cluster
+            .leases(request)
+            .await
+            .into_iter()
+            .map(|l| l.host + &l.pool_name)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        listed(v1::ListLeasesRequest::default()).await,
+        ["holder", "pool"]
+    );
+    assert_eq!(
+        listed(v1::ListLeasesRequest {
+            pool: "pool".into(),
+            ..Default::default()
+        })
+        .await,
+        ["pool"]
+    );
+    let status = admin
+        .status(v1::StatusRequest::default())
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        (
+            status.fixed_leases,
+            status.reservations,
+            status.reservations_waiting
+        ),
+        (1, 2, 1)
+    );
     let address = own.prefix.bits().to_be_bytes().to_vec();
-    let found =
-        admin.find_lease(v1::FindLeaseRequest { address: address.clone(), stale: false }).await.unwrap();
+    let found = admin
+        .find_lease(v1::FindLeaseRequest {
+            address: address.clone(),
+            stale: false,
+        })
+        .await
+        .unwrap();
     assert!(found.into_inner().fixed);
-    let freed =
-        admin.free_lease(v1::FreeLeaseRequest { address, prefix_length: 0 }).await.unwrap().into_inner();
-    assert_eq!((freed.host.as_str(), freed.lease.unwrap().state()), ("holder", v1::LeaseState::Released));
-    let active = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
+    let freed = admin
+        .free_lease(v1::FreeLeaseRequest {
+            address,
+            prefix_length: 0,
+        })
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        (freed.host.as_str(), freed.lease.unwrap().state()),
+        ("holder", v1::LeaseState::Released)
+    );
+    let active = v1::ListLeasesRequest {
+        state: v1::LeaseState::Active.into(),
+        ..Default::default()
+    };
     assert_eq!(listed(active).await, ["pool"]);
     cluster.stop().await;
 }
@@ -101,13 +203,29 @@ async fn a_lease_under_another_iaid_is_not_reported_as_the_hosts() {
     a.ready(&cluster).await;
     let own = a.promise(1);
     a.send(|batch| batch.updates = vec![own.clone()]).await;
-    a.until(&cluster, "the lease", Frontend::is_acknowledged).await;
+    a.until(&cluster, "the lease", Frontend::is_acknowledged)
+        .await;
     let mut admin = cluster.admin_at(&cluster.leader().await);
     for (iaid, is_host) in [(own.binding.iaid.0, true), (own.binding.iaid.0 + 1, false)] {
-        let hosts = vec![v1::Host { iaid: Some(iaid), ..host("h", own.binding.duid.as_bytes(), own.prefix) }];
-        admin.put_hosts(v1::PutHostsRequest { hosts, replace: true, ..Default::default() }).await.unwrap();
+        let hosts = vec![v1::Host {
+            iaid: Some(iaid),
+            ..host("h", own.binding.duid.as_bytes(), own.prefix)
+        }];
+        admin
+            .put_hosts(v1::PutHostsRequest {
+                hosts,
+                replace: true,
+                ..Default::default()
+            })
+            .await
+            .unwrap();
         let request = v1::ListReservationWaitsRequest::default();
-        let waits = admin.list_reservation_waits(request).await.unwrap().into_inner().waits;
+        let waits = admin
+            .list_reservation_waits(request)
+            .await
+            .unwrap()
+            .into_inner()
+            .waits;
         assert_eq!(waits.is_empty(), is_host, "{waits:?}");
     }
     cluster.stop().await;
@@ -126,15 +244,38 @@ async fn invalid_hostnames_are_reported_per_host_once_there_are_zones() {
             hostname: hostname.into(),
             ..Default::default()
         });
-        v1::PutHostsRequest { hosts: hosts.collect(), replace: false, ..Default::default() }
+        v1::PutHostsRequest {
+            hosts: hosts.collect(),
+            replace: false,
+            ..Default::default()
+        }
     };
     admin.put_hosts(put(&[(1, "db_1")])).await.unwrap();
-    let zones = vec![v1::Zone { name: "lab".into(), servers: vec!["[::1]:53".into()], key: String::new() }];
-    let apply =
-        v1::ApplyNetworkRequest { network: Some(v1::Network { zones, ..network() }), ..Default::default() };
-    let warnings = admin.apply_network(apply).await.unwrap().into_inner().warnings.concat();
-    assert!(warnings.contains("host h1") && warnings.contains("use `db-1`"), "{warnings}");
-    let answer = admin.put_hosts(put(&[(2, "db_2"), (3, "db3"), (4, "db_4")])).await.unwrap().into_inner();
+    let zones = vec![v1::Zone {
+        name: "lab".into(),
+        servers: vec!["[::1]:53".into()],
+        key: String::new(),
+    }];
+    let apply = v1::ApplyNetworkRequest {
+        network: Some(v1::Network { zones, ..network() }),
+        ..Default::default()
+    };
+    let warnings = admin
+        .apply_network(apply)
+        .await
+        .unwrap()
+        .into_inner()
+        .warnings
+        .concat();
+    assert!(
+        warnings.contains("host h1") && warnings.contains("use `db-1`"),
+        "{warnings}"
+    );
+    let answer = admin
+        .put_hosts(put(&[(2, "db_2"), (3, "db3"), (4, "db_4")]))
+        .await
+        .unwrap()
+        .into_inner();
     let changes: Vec<_> = answer.results.iter().map(v1::HostResult::change).collect();
     assert_eq!(changes, [Refused, Added, Refused]);
     cluster.stop().await;

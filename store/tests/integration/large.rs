@@ -12,22 +12,35 @@ async fn a_configuration_of_7_mib_is_applied_shown_and_reaches_frontends() {
     large.hosts = (0..45_000u32)
         .map(|n| {
             let duid = [&[0, 3, 0, 1][..], &n.to_be_bytes(), &[7; 90]].concat();
-            v1::Host { name: format!("host-{n:055}"), duid, ..Default::default() }
+            v1::Host {
+                name: format!("host-{n:055}"),
+                duid,
+                ..Default::default()
+            }
         })
         .collect();
     let bytes = large.encoded_len();
     assert!((7 << 20..8 << 20).contains(&bytes), "{bytes}");
     let first = cluster.apply_network(large.clone()).await;
-    let shown = cluster.admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await).await;
+    let shown = cluster
+        .admin(async |mut a| a.show_network(v1::ShowNetworkRequest::default()).await)
+        .await;
     assert_eq!(shown.hosts.len(), large.hosts.len());
     let mut frontend = Frontend::new("fe-a");
     frontend.ready(&cluster).await;
-    assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), large.hosts.len());
+    assert_eq!(
+        frontend.network.as_ref().unwrap().hosts.len(),
+        large.hosts.len()
+    );
     // Connected frontends receive the next configuration on their stream.
     large.hosts.pop();
     let next = cluster.apply_network(large).await;
     assert!(next > first, "{next} after {first}");
-    frontend.until(&cluster, "the next", |f| f.network.as_ref().is_some_and(|n| n.version == next)).await;
+    frontend
+        .until(&cluster, "the next", |f| {
+            f.network.as_ref().is_some_and(|n| n.version == next)
+        })
+        .await;
     assert_eq!(frontend.network.as_ref().unwrap().hosts.len(), 44_999);
     cluster.stop().await;
 }

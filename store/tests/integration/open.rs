@@ -32,8 +32,15 @@ async fn sec_05_status_warns_of_open_interfaces_and_unknown_links() {
         interfaces: vec![
             interface("eth0", false),
             interface("eth1", true),
-            InterfaceHealth { link: "home".into(), ..interface("eth2", false) },
-            InterfaceHealth { link: "meant".into(), carrier: false, ..interface("eth2", false) },
+            InterfaceHealth {
+                link: "home".into(),
+                ..interface("eth2", false)
+            },
+            InterfaceHealth {
+                link: "meant".into(),
+                carrier: false,
+                ..interface("eth2", false)
+            },
         ],
         relays_seen: Vec::new(),
         serving: true,
@@ -42,20 +49,33 @@ async fn sec_05_status_warns_of_open_interfaces_and_unknown_links() {
     a.send_message(&ToStore::Heartbeat(heartbeat)).await;
     let mut warnings = Vec::new();
     for _ in 0..1000 {
-        let status = cluster.admin(async |mut a| a.status(v1::StatusRequest { stale: false }).await).await;
+        let status = cluster
+            .admin(async |mut a| a.status(v1::StatusRequest { stale: false }).await)
+            .await;
         warnings = status.warnings;
         // The frontend may count as down until the leader has processed the heartbeat.
-        if warnings.iter().any(|warning| warning.contains("impersonate a relay")) {
+        if warnings
+            .iter()
+            .any(|warning| warning.contains("impersonate a relay"))
+        {
             break;
         }
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    let [warning, unknown, release] = &warnings[..] else { panic!("{warnings:?}") };
+    let [warning, unknown, release] = &warnings[..] else {
+        panic!("{warnings:?}")
+    };
     assert!(
         release.contains("upgrade fe-a (0.1.0)"),
         "it reports no version, like the first release: {release}"
     );
-    assert!(unknown.starts_with("fe-a: interface eth2 has `link = \"home\"`"), "{unknown}");
-    assert!(warning.starts_with("fe-a: any host on interface eth1 can impersonate a relay"), "{warning}");
+    assert!(
+        unknown.starts_with("fe-a: interface eth2 has `link = \"home\"`"),
+        "{unknown}"
+    );
+    assert!(
+        warning.starts_with("fe-a: any host on interface eth1 can impersonate a relay"),
+        "{warning}"
+    );
     cluster.stop().await;
 }

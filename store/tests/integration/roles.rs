@@ -86,24 +86,37 @@ impl Decoder for RawCodec {
 /// Every call as `Service/Method`, with its path.
 fn calls() -> BTreeMap<String, String> {
     let set = Files::decode(leasehold_proto::DESCRIPTORS).unwrap();
-    let services = set.files.iter().flat_map(|f| f.services.iter().map(move |s| (&f.package, s)));
+    let services = set
+        .files
+        .iter()
+        .flat_map(|f| f.services.iter().map(move |s| (&f.package, s)));
     let methods = services.flat_map(|(package, s)| {
-        s.methods
-            .iter()
-            .map(move |m| (format!("{}/{}", s.name, m.name), format!("/{package}.{}/{}", s.name, m.name)))
+        s.methods.iter().map(move |m| {
+            (
+                format!("{}/{}", s.name, m.name),
+                format!("/{package}.{}/{}", s.name, m.name),
+            )
+        })
     });
     methods.collect()
 }
 
 /// The table in the docs: the roles that may make each call.
 fn table() -> BTreeMap<String, Vec<Role>> {
-    let rows = TABLE.lines().filter(|line| line.starts_with("| `") && line.contains("/"));
+    let rows = TABLE
+        .lines()
+        .filter(|line| line.starts_with("| `") && line.contains("/"));
     let rows = rows.filter_map(|line| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let [_, call, store, frontend, admin, operator, viewer, _] = cells[..] else { return None };
+        let [_, call, store, frontend, admin, operator, viewer, _] = cells[..] else {
+            return None;
+        };
         let cells = [store, frontend, admin, operator, viewer];
-        let allowed =
-            Role::ALL.into_iter().zip(cells).filter(|(_, cell)| *cell == "yes").map(|(role, _)| role);
+        let allowed = Role::ALL
+            .into_iter()
+            .zip(cells)
+            .filter(|(_, cell)| *cell == "yes")
+            .map(|(role, _)| role);
         Some((call.trim_matches('`').to_owned(), allowed.collect()))
     });
     rows.collect()
@@ -124,7 +137,10 @@ async fn is_allowed(channel: StoreChannel, path: &str) -> bool {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.unwrap();
     let request = Request::new(tokio_stream::iter([Vec::new()]));
-    let response = match client.streaming(request, PathAndQuery::try_from(path).unwrap(), RawCodec).await {
+    let response = match client
+        .streaming(request, PathAndQuery::try_from(path).unwrap(), RawCodec)
+        .await
+    {
         Ok(response) => response.into_inner().message().await,
         Err(status) => Err(status),
     };
@@ -137,7 +153,9 @@ async fn is_allowed(channel: StoreChannel, path: &str) -> bool {
         // A session is refused with a message rather than a status.
         Ok(Some(bytes)) if path.ends_with("/Session") => {
             let message = v1::StoreMessage::decode(&bytes[..]).unwrap();
-            let Some(v1::store_message::Body::Refused(refused)) = message.body else { panic!("{message:?}") };
+            let Some(v1::store_message::Body::Refused(refused)) = message.body else {
+                panic!("{message:?}")
+            };
             refused.reason != i32::from(v1::RefusalReason::Forbidden)
         }
         Ok(_) => true,
@@ -171,14 +189,23 @@ async fn fo_305_every_rpc_enforces_the_documented_roles() {
         let (token, _) = api_tokens::create(&cluster, role).await;
         let channel = cluster.forward(&leader, Role::Store, &token);
         for (call, path) in &calls {
-            let is_direct_only = ["Recovery/", "Credentials/Renew", "Credentials/InstallSigner"]
-                .iter()
-                .any(|prefix| call.starts_with(prefix));
+            let is_direct_only = [
+                "Recovery/",
+                "Credentials/Renew",
+                "Credentials/InstallSigner",
+            ]
+            .iter()
+            .any(|prefix| call.starts_with(prefix));
             let expected = table[call].contains(&role) && !is_direct_only;
-            assert_eq!(is_allowed(channel.clone(), path).await, expected, "{call} with a token for {role}");
+            assert_eq!(
+                is_allowed(channel.clone(), path).await,
+                expected,
+                "{call} with a token for {role}"
+            );
         }
         for by in Role::ALL {
-            let is_accepted = is_allowed(cluster.forward(&leader, by, &token), &calls["Admin/Status"]).await;
+            let is_accepted =
+                is_allowed(cluster.forward(&leader, by, &token), &calls["Admin/Status"]).await;
             assert_eq!(is_accepted, by == Role::Store, "forwarded by {by}");
         }
     }

@@ -19,8 +19,12 @@ async fn fo_301_fo_305_certificate_determines_permissions() {
     let leader = cluster.leader().await;
 
     // A frontend acts only as itself.
-    let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b")).await.unwrap();
-    connection.send_message(&Frontend::new("fe-a").hello()).await;
+    let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b"))
+        .await
+        .unwrap();
+    connection
+        .send_message(&Frontend::new("fe-a").hello())
+        .await;
     let refused = connection.refused().await;
     assert_eq!(refused.reason, RefusalReason::Forbidden);
     assert!(
@@ -29,31 +33,60 @@ async fn fo_301_fo_305_certificate_determines_permissions() {
         refused.detail
     );
     // An administrator cannot have a session.
-    let mut connection = Connection::open(cluster.channel(&leader, Role::Admin, "root")).await.unwrap();
-    connection.send_message(&Frontend::new("fe-a").hello()).await;
+    let mut connection = Connection::open(cluster.channel(&leader, Role::Admin, "root"))
+        .await
+        .unwrap();
+    connection
+        .send_message(&Frontend::new("fe-a").hello())
+        .await;
     assert_eq!(connection.refused().await.reason, RefusalReason::Forbidden);
 
     let code = async |role: Role, change: bool| {
         let mut admin = AdminClient::new(cluster.channel(&leader, role, "somebody"));
         let result = if change {
-            let request =
-                v1::ApplyNetworkRequest { network: Some(network()), dry_run: true, ..Default::default() };
+            let request = v1::ApplyNetworkRequest {
+                network: Some(network()),
+                dry_run: true,
+                ..Default::default()
+            };
             admin.apply_network(request).await.map(drop)
         } else {
-            admin.status(v1::StatusRequest { stale: true }).await.map(drop)
+            admin
+                .status(v1::StatusRequest { stale: true })
+                .await
+                .map(drop)
         };
         result.err().map(|status| status.code())
     };
     let denied = Some(Code::PermissionDenied);
-    assert_eq!((code(Role::Admin, false).await, code(Role::Admin, true).await), (None, None));
-    assert_eq!((code(Role::Viewer, false).await, code(Role::Viewer, true).await), (None, denied));
-    assert_eq!((code(Role::Frontend, false).await, code(Role::Frontend, true).await), (denied, denied));
+    assert_eq!(
+        (
+            code(Role::Admin, false).await,
+            code(Role::Admin, true).await
+        ),
+        (None, None)
+    );
+    assert_eq!(
+        (
+            code(Role::Viewer, false).await,
+            code(Role::Viewer, true).await
+        ),
+        (None, denied)
+    );
+    assert_eq!(
+        (
+            code(Role::Frontend, false).await,
+            code(Role::Frontend, true).await
+        ),
+        (denied, denied)
+    );
     assert_eq!(code(Role::Store, false).await, denied);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can_be_declared_down() {
+async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can_be_declared_down()
+{
     let cluster = Cluster::start(Some(TestCa::new())).await;
     cluster.apply_network(network()).await;
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
@@ -61,15 +94,28 @@ async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can
     b.ready(&cluster).await;
     let leader = cluster.leader().await;
     let mut admin = cluster.admin_at(&leader);
-    let declare = v1::DeclareFrontendDownRequest { frontend: "fe-b".to_owned(), withdraw: false };
-    let refused = admin.declare_frontend_down(declare.clone()).await.unwrap_err();
-    assert!(refused.message().contains("still sending heartbeats"), "{refused}");
+    let declare = v1::DeclareFrontendDownRequest {
+        frontend: "fe-b".to_owned(),
+        withdraw: false,
+    };
+    let refused = admin
+        .declare_frontend_down(declare.clone())
+        .await
+        .unwrap_err();
+    assert!(
+        refused.message().contains("still sending heartbeats"),
+        "{refused}"
+    );
 
     let ca = cluster.ca.as_ref().unwrap();
     ca.revoke(Role::Frontend, "fe-b");
     let start = std::time::Instant::now();
     b.until_disconnected().await;
-    assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
+    assert!(
+        start.elapsed() < Duration::from_secs(5),
+        "{:?}",
+        start.elapsed()
+    );
     let mut declared = admin.declare_frontend_down(declare.clone()).await;
     for _ in 0..500 {
         if declared.is_ok() {
@@ -81,16 +127,31 @@ async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can
     // Its partner is unaffected.
     let update = a.promise(0);
     a.send(|batch| batch.updates.push(update)).await;
-    a.until(&cluster, "it is acknowledged", Frontend::is_acknowledged).await;
+    a.until(&cluster, "it is acknowledged", Frontend::is_acknowledged)
+        .await;
     assert_eq!(a.connects, 1);
 
     // Revoking a store node's certificate also closes its Raft connections.
-    let follower = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
+    let follower = cluster
+        .nodes
+        .iter()
+        .find(|n| n.name != leader)
+        .unwrap()
+        .name
+        .clone();
     ca.revoke(Role::Store, &follower);
     let reachable = async || {
-        let nodes = cluster
-            .admin(async |mut admin| admin.list_store_nodes(v1::ListStoreNodesRequest::default()).await);
-        nodes.await.nodes.iter().find(|n| n.name == follower).is_none_or(|n| n.reachable)
+        let nodes = cluster.admin(async |mut admin| {
+            admin
+                .list_store_nodes(v1::ListStoreNodesRequest::default())
+                .await
+        });
+        nodes
+            .await
+            .nodes
+            .iter()
+            .find(|n| n.name == follower)
+            .is_none_or(|n| n.reachable)
     };
     let disconnected = async {
         while reachable().await {
@@ -104,7 +165,10 @@ async fn fo_301_fo_704_a_revoked_frontend_is_disconnected_within_seconds_and_can
 }
 
 async fn failure(node: &StoreHandle) -> String {
-    match tokio::time::timeout(TIMEOUT, node.wait()).await.expect("the node did not stop") {
+    match tokio::time::timeout(TIMEOUT, node.wait())
+        .await
+        .expect("the node did not stop")
+    {
         StopReason::Failed(reason) => reason,
         other => panic!("{other:?}"),
     }
@@ -120,17 +184,29 @@ async fn misconfigured_nodes_are_refused_with_a_reason() {
     let mut config = cluster.config("s1");
     config.security = SecurityConfig::Tls(as_frontend);
     let error = StoreProcess::start(config).await.unwrap_err();
-    assert!(matches!(&error, StartError::WrongCertificate { .. }), "{error}");
+    assert!(
+        matches!(&error, StartError::WrongCertificate { .. }),
+        "{error}"
+    );
     assert!(error.to_string().contains("berlin/frontend/s9"), "{error}");
     let mut config = cluster.config("s1");
     config.security = SecurityConfig::Tls(as_other);
-    assert!(matches!(StoreProcess::start(config).await, Err(StartError::WrongCertificate { .. })));
+    assert!(matches!(
+        StoreProcess::start(config).await,
+        Err(StartError::WrongCertificate { .. })
+    ));
     let error = StoreProcess::start(cluster.config("s1")).await.unwrap_err();
     assert!(matches!(error, StartError::Listen { .. }), "{error}");
 
     // A second node with a follower's name, at another address and with a certificate of its own.
     let leader = cluster.leader().await;
-    let name = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
+    let name = cluster
+        .nodes
+        .iter()
+        .find(|n| n.name != leader)
+        .unwrap()
+        .name
+        .clone();
     let mut config = cluster.config(&name);
     let other_address = addresses(&["x"])[0].address.clone();
     config.listen = other_address.parse().unwrap();
@@ -138,7 +214,10 @@ async fn misconfigured_nodes_are_refused_with_a_reason() {
     config.data_dir = cluster.dir.path().join("second");
     let node = StoreProcess::start(config).await.unwrap();
     let reason = failure(&node).await;
-    assert!(reason.contains(&format!("`{name}` is in use by a running node")), "{reason}");
+    assert!(
+        reason.contains(&format!("`{name}` is in use by a running node")),
+        "{reason}"
+    );
     node.shutdown().await;
     cluster.stop().await;
 }

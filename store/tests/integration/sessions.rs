@@ -16,13 +16,19 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
     a.ready(&cluster).await;
     b.ready(&cluster).await;
     assert_ne!(a.ranges, b.ranges, "a range has one owner");
-    let duid = |f: &Frontend| f.network.as_ref().unwrap().relationships[0].server_duid.clone();
+    let duid = |f: &Frontend| {
+        f.network.as_ref().unwrap().relationships[0]
+            .server_duid
+            .clone()
+    };
     assert_eq!(duid(&a), duid(&b), "FO-908");
 
     let mut promised = BTreeSet::new();
     for round in 0..3 {
         for batch in 0..10 {
-            let updates: Vec<_> = (0..5).map(|n| a.promise(round * 50 + batch * 5 + n)).collect();
+            let updates: Vec<_> = (0..5)
+                .map(|n| a.promise(round * 50 + batch * 5 + n))
+                .collect();
             promised.extend(updates.iter().map(|u| u.prefix));
             a.send(|b| b.updates = updates).await;
         }
@@ -30,19 +36,31 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
             // The leader dies with these in flight.
             let leader = cluster.leader().await;
             cluster.kill(&leader).await;
-            a.until(&cluster, "all is acknowledged by the next leader", Frontend::is_acknowledged).await;
+            a.until(
+                &cluster,
+                "all is acknowledged by the next leader",
+                Frontend::is_acknowledged,
+            )
+            .await;
             cluster.launch(&leader).await;
         }
     }
-    a.until(&cluster, "all is acknowledged", Frontend::is_acknowledged).await;
+    a.until(&cluster, "all is acknowledged", Frontend::is_acknowledged)
+        .await;
     assert!(a.connects >= 3, "{} connections", a.connects);
     let mut numbers: Vec<u64> = a.outcomes.iter().map(|o| o.sequence.0).collect();
     let outcome_count = numbers.len();
     numbers.dedup();
     assert_eq!(numbers.len(), outcome_count, "each batch is answered once");
-    assert!(a.outcomes.iter().all(|o| o.refused.is_empty() && o.extended));
-    b.until(&cluster, "the partner knows them all", |f| promised.iter().all(|p| f.leases.contains_key(p)))
-        .await;
+    assert!(
+        a.outcomes
+            .iter()
+            .all(|o| o.refused.is_empty() && o.extended)
+    );
+    b.until(&cluster, "the partner knows them all", |f| {
+        promised.iter().all(|p| f.leases.contains_key(p))
+    })
+    .await;
     let listed = cluster.leases(v1::ListLeasesRequest::default()).await;
     assert_eq!(listed.len(), promised.len());
 
@@ -50,27 +68,55 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
     let version = listed[0].lease.as_ref().unwrap().version;
     let update = a.promise(0);
     let batch = a.send(|b| b.updates.push(update)).await;
-    a.until(&cluster, "it is acknowledged", Frontend::is_acknowledged).await;
-    let first = cluster.leases(v1::ListLeasesRequest { limit: 1, ..Default::default() }).await;
+    a.until(&cluster, "it is acknowledged", Frontend::is_acknowledged)
+        .await;
+    let first = cluster
+        .leases(v1::ListLeasesRequest {
+            limit: 1,
+            ..Default::default()
+        })
+        .await;
     let changed = first[0].lease.as_ref().unwrap().version;
     assert!(changed > version);
     a.send_message(&ToStore::Batch(batch)).await;
     let update = a.promise(1);
     a.send(|b| b.updates.push(update)).await;
-    a.until(&cluster, "the next is acknowledged", Frontend::is_acknowledged).await;
-    let again = cluster.leases(v1::ListLeasesRequest { limit: 1, ..Default::default() }).await;
+    a.until(
+        &cluster,
+        "the next is acknowledged",
+        Frontend::is_acknowledged,
+    )
+    .await;
+    let again = cluster
+        .leases(v1::ListLeasesRequest {
+            limit: 1,
+            ..Default::default()
+        })
+        .await;
     assert_eq!(again[0].lease.as_ref().unwrap().version, changed);
 
     // A node that was down meanwhile also has all leases.
     let leader = cluster.leader().await;
-    let other = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
+    let other = cluster
+        .nodes
+        .iter()
+        .find(|n| n.name != leader)
+        .unwrap()
+        .name
+        .clone();
     let applied = cluster.running[&leader].metrics().borrow().applied;
-    until("the others have applied it", || cluster.running[&other].metrics().borrow().applied >= applied)
-        .await;
+    until("the others have applied it", || {
+        cluster.running[&other].metrics().borrow().applied >= applied
+    })
+    .await;
     let mut admin = cluster.admin_at(&other);
     let request = v1::StatusRequest { stale: true };
     let status = admin.status(request).await.unwrap().into_inner();
-    let active = status.leases.iter().find(|c| c.state == i32::from(v1::LeaseState::Active)).unwrap();
+    let active = status
+        .leases
+        .iter()
+        .find(|c| c.state == i32::from(v1::LeaseState::Active))
+        .unwrap();
     assert_eq!(active.count, promised.len() as u64);
     cluster.stop().await;
 }
@@ -92,7 +138,12 @@ async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
     let mut a = Frontend::new("fe-a");
     a.ready(&cluster).await;
     let leader = cluster.leader().await;
-    let others: Vec<String> = cluster.running.keys().filter(|n| **n != leader).cloned().collect();
+    let others: Vec<String> = cluster
+        .running
+        .keys()
+        .filter(|n| **n != leader)
+        .cloned()
+        .collect();
     for other in &others {
         cluster.kill(other).await;
     }
@@ -103,12 +154,23 @@ async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
     let update = a.promise(0);
     a.send(|b| b.updates.push(update)).await;
     a.until_disconnected().await;
-    assert!(!a.is_acknowledged(), "nothing is acknowledged without quorum");
+    assert!(
+        !a.is_acknowledged(),
+        "nothing is acknowledged without quorum"
+    );
     for other in &others {
         cluster.launch(other).await;
     }
-    a.until(&cluster, "it is acknowledged by a quorum", Frontend::is_acknowledged).await;
-    assert_eq!(cluster.leases(v1::ListLeasesRequest::default()).await.len(), 1);
+    a.until(
+        &cluster,
+        "it is acknowledged by a quorum",
+        Frontend::is_acknowledged,
+    )
+    .await;
+    assert_eq!(
+        cluster.leases(v1::ListLeasesRequest::default()).await.len(),
+        1
+    );
     cluster.stop().await;
 }
 
@@ -121,10 +183,16 @@ async fn r6_newer_session_supersedes_and_notifies_the_older() {
     let mut new = Frontend::new("fe-a");
     new.ready(&cluster).await;
     assert!(new.epoch > old.epoch);
-    old.until(&cluster, "its range is closed", |f| f.ranges.is_empty()).await;
+    old.until(&cluster, "its range is closed", |f| f.ranges.is_empty())
+        .await;
     let frontends = cluster
         .admin(async |mut admin| {
-            admin.list_frontends(v1::ListFrontendsRequest { stale: false, latest: false }).await
+            admin
+                .list_frontends(v1::ListFrontendsRequest {
+                    stale: false,
+                    latest: false,
+                })
+                .await
         })
         .await
         .frontends;
@@ -142,9 +210,15 @@ async fn partner_disconnect_is_reported_and_clean_stop_returns_all_ranges() {
     b.ready(&cluster).await;
     // There are no regular heartbeats here, so liveness may change several times. Only the last status counts.
     a.heartbeat().await;
-    b.until(&cluster, "the partner is live", |f| f.live.get("fe-a") == Some(&true)).await;
+    b.until(&cluster, "the partner is live", |f| {
+        f.live.get("fe-a") == Some(&true)
+    })
+    .await;
     a.disconnect();
-    b.until(&cluster, "the partner is down", |f| f.live.get("fe-a") == Some(&false)).await;
+    b.until(&cluster, "the partner is down", |f| {
+        f.live.get("fe-a") == Some(&false)
+    })
+    .await;
 
     let ranges: Vec<_> = b.ranges.iter().copied().collect();
     b.send(|batch| {
@@ -152,14 +226,33 @@ async fn partner_disconnect_is_reported_and_clean_stop_returns_all_ranges() {
         batch.closing = true;
     })
     .await;
-    b.until(&cluster, "the last batch is acknowledged", Frontend::is_acknowledged).await;
+    b.until(
+        &cluster,
+        "the last batch is acknowledged",
+        Frontend::is_acknowledged,
+    )
+    .await;
     let response = cluster
         .admin(async |mut admin| {
-            admin.list_frontends(v1::ListFrontendsRequest { stale: false, latest: false }).await
+            admin
+                .list_frontends(v1::ListFrontendsRequest {
+                    stale: false,
+                    latest: false,
+                })
+                .await
         })
         .await;
-    let stopped = response.frontends.iter().find(|f| f.name == "fe-b").unwrap();
-    assert!(stopped.closed && !stopped.live && stopped.ranges_granted == 0 && stopped.ranges_closed == 0);
+    let stopped = response
+        .frontends
+        .iter()
+        .find(|f| f.name == "fe-b")
+        .unwrap();
+    assert!(
+        stopped.closed
+            && !stopped.live
+            && stopped.ranges_granted == 0
+            && stopped.ranges_closed == 0
+    );
     cluster.stop().await;
 }
 
@@ -167,8 +260,11 @@ async fn partner_disconnect_is_reported_and_clean_stop_returns_all_ranges() {
 async fn wrong_protocol_or_non_leader_is_refused_with_a_reason() {
     let cluster = Cluster::start(None).await;
     let leader = cluster.leader().await;
-    let open =
-        async |node: &str| Connection::open(cluster.channel(node, Role::Frontend, "fe-a")).await.unwrap();
+    let open = async |node: &str| {
+        Connection::open(cluster.channel(node, Role::Frontend, "fe-a"))
+            .await
+            .unwrap()
+    };
     for version in [PROTOCOL_VERSION - 1, 99] {
         let mut hello = v1::FrontendMessage::from(&Frontend::new("fe-a").hello());
         if let Some(v1::frontend_message::Body::Hello(hello)) = &mut hello.body {
@@ -178,24 +274,42 @@ async fn wrong_protocol_or_non_leader_is_refused_with_a_reason() {
         connection.sender.send(hello).await.unwrap();
         let refused = connection.refused().await;
         assert_eq!(refused.reason, RefusalReason::Protocol);
-        let expected = format!("unsupported session protocol {version}, expected {PROTOCOL_VERSION}");
+        let expected =
+            format!("unsupported session protocol {version}, expected {PROTOCOL_VERSION}");
         assert!(refused.detail.contains(&expected), "{}", refused.detail);
         assert!(connection.next().await.is_none(), "and the connection ends");
     }
 
     let mut connection = open(&leader).await;
-    connection.sender.send(v1::FrontendMessage { body: None }).await.unwrap();
+    connection
+        .sender
+        .send(v1::FrontendMessage { body: None })
+        .await
+        .unwrap();
     assert_eq!(connection.refused().await.reason, RefusalReason::Protocol);
 
-    let other = cluster.nodes.iter().find(|n| n.name != leader).unwrap().name.clone();
+    let other = cluster
+        .nodes
+        .iter()
+        .find(|n| n.name != leader)
+        .unwrap()
+        .name
+        .clone();
     until("the others know the leader", || {
-        cluster.running[&other].metrics().borrow().leader.as_ref().is_some_and(|l| l.name == leader)
+        cluster.running[&other]
+            .metrics()
+            .borrow()
+            .leader
+            .as_ref()
+            .is_some_and(|l| l.name == leader)
     })
     .await;
     let mut redirect = None;
     for _ in 0..100 {
         let mut connection = open(&other).await;
-        connection.send_message(&Frontend::new("fe-a").hello()).await;
+        connection
+            .send_message(&Frontend::new("fe-a").hello())
+            .await;
         let refused = connection.refused().await;
         assert_eq!(refused.reason, RefusalReason::NotLeader);
         redirect = refused.leader_address;
@@ -213,16 +327,29 @@ async fn new_sessions_are_rate_limited_per_frontend() {
     cluster.apply_network(network()).await;
     let leader = cluster.leader().await;
     let open = async |name: &str| {
-        let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, name)).await.unwrap();
+        let mut connection = Connection::open(cluster.channel(&leader, Role::Frontend, name))
+            .await
+            .unwrap();
         connection.send_message(&Frontend::new(name).hello()).await;
         connection.next().await
     };
     for opened in 0..60 {
         let response = open("fe-a").await;
-        assert!(matches!(response, Some(FromStore::Welcome(_))), "{opened}: {response:?}");
+        assert!(
+            matches!(response, Some(FromStore::Welcome(_))),
+            "{opened}: {response:?}"
+        );
     }
-    let Some(FromStore::Refused(refused)) = open("fe-a").await else { panic!("the session was not refused") };
-    assert!(refused.detail.contains("has opened 60 sessions within 10 minutes"), "{}", refused.detail);
+    let Some(FromStore::Refused(refused)) = open("fe-a").await else {
+        panic!("the session was not refused")
+    };
+    assert!(
+        refused
+            .detail
+            .contains("has opened 60 sessions within 10 minutes"),
+        "{}",
+        refused.detail
+    );
     assert!(matches!(open("fe-b").await, Some(FromStore::Welcome(_))));
     cluster.stop().await;
 }

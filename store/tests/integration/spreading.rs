@@ -13,11 +13,18 @@ fn auto_network(frontends: &[&str]) -> v1::Network {
         shards: 4,
         ..Default::default()
     };
-    v1::Network { relationships: Vec::new(), auto: Some(auto), ..network() }
+    v1::Network {
+        relationships: Vec::new(),
+        auto: Some(auto),
+        ..network()
+    }
 }
 
 fn all_partners(network: &Network) -> BTreeSet<String> {
-    let partners = network.relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+    let partners = network
+        .relationships
+        .iter()
+        .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
     partners.map(ToString::to_string).collect()
 }
 
@@ -33,7 +40,9 @@ async fn until_spread(
     while started.elapsed() < TIMEOUT {
         for frontend in frontends.iter_mut() {
             frontend.send(|_| {}).await;
-            frontend.until(cluster, what, |f| f.loaded && f.is_acknowledged()).await;
+            frontend
+                .until(cluster, what, |f| f.loaded && f.is_acknowledged())
+                .await;
         }
         let network = frontends[0].network.clone().unwrap();
         if condition(&network) {
@@ -50,7 +59,9 @@ async fn leader_rebalances_until_both_partners_are_replaced() {
     cluster.apply_network(auto_network(&["fe-a", "fe-b"])).await;
     let mut partners = ["fe-a", "fe-b"].map(Frontend::new);
     for frontend in &mut partners {
-        frontend.until(&cluster, "the load", |f| f.loaded && f.network.is_some()).await;
+        frontend
+            .until(&cluster, "the load", |f| f.loaded && f.network.is_some())
+            .await;
     }
     let old = until_spread(&cluster, &mut partners, "the first spread", |_| true).await;
     // One old partner stays until a new one has loaded all leases. That takes two steps, and the leader takes the
@@ -60,11 +71,18 @@ async fn leader_rebalances_until_both_partners_are_replaced() {
     let [a, b] = partners;
     let mut frontends = [Frontend::new("fe-c"), Frontend::new("fe-d"), a, b];
     for frontend in &mut frontends[..2] {
-        frontend.until(&cluster, "the load", |f| f.loaded && f.network.is_some()).await;
+        frontend
+            .until(&cluster, "the load", |f| f.loaded && f.network.is_some())
+            .await;
     }
     let is_replaced = |network: &Network| {
-        let primaries =
-            |name: &str| network.relationships.iter().filter(|r| r.primary.as_str() == name).count();
+        let primaries = |name: &str| {
+            network
+                .relationships
+                .iter()
+                .filter(|r| r.primary.as_str() == name)
+                .count()
+        };
         all_partners(network) == ["fe-c", "fe-d"].map(str::to_owned).into()
             && (primaries("fe-c"), primaries("fe-d")) == (2, 2)
     };
@@ -74,25 +92,42 @@ async fn leader_rebalances_until_both_partners_are_replaced() {
     let started = Instant::now();
     for frontend in &mut frontends[2..] {
         while !frontend.is_unlisted {
-            assert!(started.elapsed() < TIMEOUT, "the frontend was not disconnected");
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "the frontend was not disconnected"
+            );
             frontend.send(|_| {}).await;
             frontend.heartbeat().await;
-            frontend.until(&cluster, "an answer", Frontend::is_acknowledged).await;
+            frontend
+                .until(&cluster, "an answer", Frontend::is_acknowledged)
+                .await;
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
     // Draining a frontend replaces partners, too. After that, the store takes no further step.
     let leader = cluster.leader().await;
-    let drain = v1::DrainFrontendRequest { frontend: "fe-c".into(), on: true };
-    cluster.admin_at(&leader).drain_frontend(drain).await.unwrap();
-    let drained =
-        until_spread(&cluster, &mut frontends, "the drained frontend has no relationships", |network| {
-            all_partners(network) == ["fe-d".to_owned()].into()
-        })
-        .await;
+    let drain = v1::DrainFrontendRequest {
+        frontend: "fe-c".into(),
+        on: true,
+    };
+    cluster
+        .admin_at(&leader)
+        .drain_frontend(drain)
+        .await
+        .unwrap();
+    let drained = until_spread(
+        &cluster,
+        &mut frontends,
+        "the drained frontend has no relationships",
+        |network| all_partners(network) == ["fe-d".to_owned()].into(),
+    )
+    .await;
     for _ in 0..3 {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        assert_eq!(until_spread(&cluster, &mut frontends, "no change", |_| true).await, drained);
+        assert_eq!(
+            until_spread(&cluster, &mut frontends, "no change", |_| true).await,
+            drained
+        );
     }
     cluster.stop().await;
 }
@@ -105,18 +140,49 @@ async fn sharded_pool_is_listed_by_its_configured_name() {
     frontend.ready(&cluster).await;
     let update = frontend.promise(0);
     frontend.send(|batch| batch.updates = vec![update]).await;
-    frontend.until(&cluster, "the lease is committed", Frontend::is_acknowledged).await;
+    frontend
+        .until(
+            &cluster,
+            "the lease is committed",
+            Frontend::is_acknowledged,
+        )
+        .await;
     let leases = async |pool: &str| {
-        cluster.leases(v1::ListLeasesRequest { pool: pool.into(), ..Default::default() }).await
+        cluster
+            .leases(v1::ListLeasesRequest {
+                pool: pool.into(),
+                ..Default::default()
+            })
+            .await
     };
-    let [lease] = &leases("pool").await[..] else { panic!("one lease") };
+    let [lease] = &leases("pool").await[..] else {
+        panic!("one lease")
+    };
     for shard in ["pool#0", "pool#1", "pool#2", "pool#3"] {
-        assert_eq!(leases(shard).await.len(), usize::from(lease.pool_name == shard), "{shard}");
+        assert_eq!(
+            leases(shard).await.len(),
+            usize::from(lease.pool_name == shard),
+            "{shard}"
+        );
     }
     let mut admin = cluster.admin_at(&cluster.leader().await);
-    let request = |pool: &str| v1::ListRangesRequest { stale: false, pool: pool.into() };
-    let ranges = admin.list_ranges(request("pool")).await.unwrap().into_inner().ranges;
-    assert!(ranges.iter().any(|range| range.pool == lease.pool_name), "{ranges:?}");
-    assert_eq!(admin.list_ranges(request("poo")).await.unwrap_err().code(), tonic::Code::NotFound);
+    let request = |pool: &str| v1::ListRangesRequest {
+        stale: false,
+        pool: pool.into(),
+    };
+    let ranges = admin
+        .list_ranges(request("pool"))
+        .await
+        .unwrap()
+        .into_inner()
+        .ranges;
+    assert!(
+        ranges.iter().any(|range| range.pool == lease.pool_name),
+        "{ranges:?}"
+    );
+    assert_eq!(
+        admin.list_ranges(request("poo")).await.unwrap_err().code(),
+        tonic::Code::NotFound
+    );
     cluster.stop().await;
 }

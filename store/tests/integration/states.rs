@@ -40,10 +40,19 @@ async fn fo_706_silent_frontend_is_reported_without_a_status_request() {
     a.send_message(&heartbeat(&a, true)).await;
     let mut reasons = Vec::new();
     for _ in 0..TRIES {
-        let request = v1::ListEventsRequest { stale: true, after: 0 };
-        let events = cluster.admin(async |mut admin| admin.list_events(request).await).await.events;
+        let request = v1::ListEventsRequest {
+            stale: true,
+            after: 0,
+        };
+        let events = cluster
+            .admin(async |mut admin| admin.list_events(request).await)
+            .await
+            .events;
         reasons = events.into_iter().map(|event| event.reason).collect();
-        if reasons.iter().any(|reason| reason.contains("fe-a is down or disconnected")) {
+        if reasons
+            .iter()
+            .any(|reason| reason.contains("fe-a is down or disconnected"))
+        {
             return cluster.stop().await;
         }
         tokio::time::sleep(PAUSE).await;
@@ -62,9 +71,13 @@ async fn fo_706_status_warns_of_an_unserved_link() {
     for _ in 0..TRIES {
         a.send_message(&heartbeat(&a, false)).await;
         let request = v1::StatusRequest { stale: false };
-        warnings = cluster.admin(async |mut admin| admin.status(request).await).await.warnings;
+        warnings = cluster
+            .admin(async |mut admin| admin.status(request).await)
+            .await
+            .warnings;
         let is_link_warning = |warning: &String| {
-            warning.starts_with("no frontend serves the clients on link lan: fe-a: it has no usable")
+            warning
+                .starts_with("no frontend serves the clients on link lan: fe-a: it has no usable")
         };
         if warnings.iter().any(is_link_warning) {
             return cluster.stop().await;

@@ -22,7 +22,9 @@ async fn commit_time(frontend: &mut Frontend, cluster: &Cluster) -> Duration {
         let update = frontend.promise(n);
         let start = Instant::now();
         frontend.send(|batch| batch.updates.push(update)).await;
-        frontend.until(cluster, "it is acknowledged", Frontend::is_acknowledged).await;
+        frontend
+            .until(cluster, "it is acknowledged", Frontend::is_acknowledged)
+            .await;
         latencies.push(start.elapsed());
     }
     latencies.sort();
@@ -48,12 +50,20 @@ async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits(
         idle.push(TcpStream::connect(&address).await.unwrap());
     }
     // A partner that never reads its stream, and a viewer that never reads the lists it asked for.
-    let stalled = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b")).await.unwrap();
+    let stalled = Connection::open(cluster.channel(&leader, Role::Frontend, "fe-b"))
+        .await
+        .unwrap();
     stalled.send_message(&Frontend::new("fe-b").hello()).await;
     let mut unread = Vec::new();
     for _ in 0..20 {
         let mut admin = AdminClient::new(cluster.channel(&leader, Role::Viewer, "eve"));
-        unread.push((admin.list_leases(v1::ListLeasesRequest::default()).await.unwrap(), admin));
+        unread.push((
+            admin
+                .list_leases(v1::ListLeasesRequest::default())
+                .await
+                .unwrap(),
+            admin,
+        ));
     }
     let crowded = commit_time(&mut a, &cluster).await;
     let (alone_ms, crowded_ms) = (alone.as_secs_f64() * 1e3, crowded.as_secs_f64() * 1e3);
@@ -62,10 +72,15 @@ async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits(
         idle.len()
     );
     // The tolerance allows for other load on this machine.
-    assert!(crowded < alone * 2 + Duration::from_millis(10), "{alone:?}, then {crowded:?}");
+    assert!(
+        crowded < alone * 2 + Duration::from_millis(10),
+        "{alone:?}, then {crowded:?}"
+    );
     assert_eq!(a.connects, 1, "its session stays");
     // New connections are still admitted.
-    cluster.admin(async |mut admin| admin.status(v1::StatusRequest { stale: false }).await).await;
+    cluster
+        .admin(async |mut admin| admin.status(v1::StatusRequest { stale: false }).await)
+        .await;
     drop((idle, stalled, unread));
     cluster.stop().await;
 }

@@ -75,7 +75,11 @@ pub struct Cost {
 
 /// Runs a function, and returns its result and its cost.
 pub fn measure<R>(f: impl FnOnce() -> R) -> (R, Cost) {
-    let before = (STEPS.load(Relaxed), ALLOCATIONS.load(Relaxed), ALLOCATED.load(Relaxed));
+    let before = (
+        STEPS.load(Relaxed),
+        ALLOCATIONS.load(Relaxed),
+        ALLOCATED.load(Relaxed),
+    );
     let result = f();
     let cost = Cost {
         steps: STEPS.load(Relaxed).wrapping_sub(before.0),
@@ -102,7 +106,11 @@ pub struct Budget {
 impl Budget {
     #[must_use]
     pub const fn new(name: &'static str, limit: Cost) -> Self {
-        Self { name, limit, highest: [AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0)] }
+        Self {
+            name,
+            limit,
+            highest: [AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0)],
+        }
     }
 
     /// Checks one call. With `LEASEHOLD_FUZZ_COSTS` set, prints each new maximum to help choose limits.
@@ -111,7 +119,9 @@ impl Budget {
     ///
     /// If the cost exceeds `factor` times the limit.
     pub fn check(&self, cost: Cost, factor: u64) {
-        let pairs = [cost.steps, cost.allocations, cost.bytes].into_iter().zip(&self.highest);
+        let pairs = [cost.steps, cost.allocations, cost.bytes]
+            .into_iter()
+            .zip(&self.highest);
         let mut is_new_max = false;
         for (current, highest) in pairs {
             if current / factor.max(1) > highest.load(Relaxed) {

@@ -29,10 +29,9 @@ impl RequestFields {
             kind: message.kind,
             transaction_id: message.transaction_id,
             client_id: message.client_id.map(<[u8]>::to_vec),
-            levels: decoded
-                .relay
-                .as_ref()
-                .map_or_else(Vec::new, |chain| chain.levels().iter().map(|level| level.header).collect()),
+            levels: decoded.relay.as_ref().map_or_else(Vec::new, |chain| {
+                chain.levels().iter().map(|level| level.header).collect()
+            }),
         })
     }
 }
@@ -43,7 +42,11 @@ impl RequestFields {
 ///
 /// If the response violates a rule. The message identifies the rule.
 pub(crate) fn check_response(bytes: &[u8], request: Option<&RequestFields>) -> Vec<Prefix> {
-    assert!(bytes.len() <= PAYLOAD_LEN_MAX, "SV-113: {} bytes", bytes.len());
+    assert!(
+        bytes.len() <= PAYLOAD_LEN_MAX,
+        "SV-113: {} bytes",
+        bytes.len()
+    );
     let mut levels = Vec::new();
     let mut payload = bytes;
     if bytes.first() == Some(&msg::RELAY_REPLY) {
@@ -57,7 +60,11 @@ pub(crate) fn check_response(bytes: &[u8], request: Option<&RequestFields>) -> V
         assert_eq!(message.client_id, request.client_id.as_deref(), "SV-201");
         assert!(levels == request.levels, "SV-171: each level is mirrored");
         let is_reply = message.kind == ServerMessageKind::Reply;
-        assert_eq!(is_reply, request.kind != MessageKind::Solicit || message.rapid_commit, "SV-301, SV-302");
+        assert_eq!(
+            is_reply,
+            request.kind != MessageKind::Solicit || message.rapid_commit,
+            "SV-301, SV-302"
+        );
     }
     assert!(message.server_id.is_some(), "SV-201");
     // A Reply to a Solicit follows the same rules as a Reply to a Request (SV-302).
@@ -68,27 +75,44 @@ pub(crate) fn check_response(bytes: &[u8], request: Option<&RequestFields>) -> V
     };
     let allows_not_on_link = message.kind == ServerMessageKind::Reply
         && request.is_none_or(|request| requests_leases(request.kind));
-    let statuses = message.ias.iter().map(|ia| ia.status).chain([message.status]).flatten();
+    let statuses = message
+        .ias
+        .iter()
+        .map(|ia| ia.status)
+        .chain([message.status])
+        .flatten();
     for status in statuses {
-        assert!(allows_not_on_link || status.code != status::NOT_ON_LINK, "trap 2: NotOnLink");
         assert!(
-            std::str::from_utf8(status.text).is_ok_and(|text| text.chars().all(|c| !c.is_control())),
+            allows_not_on_link || status.code != status::NOT_ON_LINK,
+            "trap 2: NotOnLink"
+        );
+        assert!(
+            std::str::from_utf8(status.text)
+                .is_ok_and(|text| text.chars().all(|c| !c.is_control())),
             "SV-114"
         );
     }
     let mut live = Vec::new();
     let mut timers = Vec::new();
     for ia in &message.ias {
-        assert!(ia.timers.t1_secs <= ia.timers.t2_secs || ia.timers.t2_secs == 0, "SV-209: {:?}", ia.timers);
+        assert!(
+            ia.timers.t1_secs <= ia.timers.t2_secs || ia.timers.t2_secs == 0,
+            "SV-209: {:?}",
+            ia.timers
+        );
         let mut is_empty = true;
         for lease in ia.leases() {
             is_empty = false;
-            let prefix = Prefix::new(lease.bits, u32::from(lease.len_bits)).expect("PD-02: no host bits");
+            let prefix =
+                Prefix::new(lease.bits, u32::from(lease.len_bits)).expect("PD-02: no host bits");
             assert!(lease.preferred_secs <= lease.valid_secs, "SV-209: {prefix}");
             // A lease with lifetime 0 echoes the client's, which may be outside all pools.
             if lease.valid_secs > 0 {
                 assert_eq!(prefix.is_address(), ia.kind == IaKind::Na, "{prefix}");
-                assert!(POOLS.iter().any(|within| inside(*within, prefix)), "SEC-13: {prefix}");
+                assert!(
+                    POOLS.iter().any(|within| inside(*within, prefix)),
+                    "SEC-13: {prefix}"
+                );
                 live.push(prefix);
             }
         }
@@ -109,6 +133,11 @@ pub(crate) fn check_response(bytes: &[u8], request: Option<&RequestFields>) -> V
 }
 
 fn inside((address, length): (&str, u32), prefix: Prefix) -> bool {
-    let bits = address.parse::<std::net::Ipv6Addr>().expect("an address").to_bits();
-    Prefix::new(bits, length).expect("a prefix").contains(prefix)
+    let bits = address
+        .parse::<std::net::Ipv6Addr>()
+        .expect("an address")
+        .to_bits();
+    Prefix::new(bits, length)
+        .expect("a prefix")
+        .contains(prefix)
 }

@@ -3,7 +3,9 @@
 //! A refused configuration must come with errors. An accepted one must be usable: its defaults are complete, a
 //! frontend can serve it, and the store can generate its relationships.
 
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::network::auto::{self, Candidates};
 use leasehold_model::network::{Network, check_complete, fill_defaults};
 use leasehold_model::session::{FromStore, LoadChunk, Welcome};
@@ -19,7 +21,9 @@ use std::sync::Arc;
 /// # Panics
 /// When an accepted configuration breaks something, or one is refused without a reason.
 pub fn run(data: &[u8]) {
-    let Ok(mut wire) = v1::Network::decode(data) else { return };
+    let Ok(mut wire) = v1::Network::decode(data) else {
+        return;
+    };
     // Without filled-in defaults, this must at least not panic.
     let _ = (Network::from_wire(&wire), check_complete(&wire));
     fill_defaults(&mut wire);
@@ -30,7 +34,10 @@ pub fn run(data: &[u8]) {
         Err(errors) => {
             assert!(!errors.is_empty(), "refused without a reason");
             assert!(errors.iter().all(|error| !error.message.is_empty()));
-            assert!(Network::accept(&wire).is_err(), "an invalid configuration was accepted");
+            assert!(
+                Network::accept(&wire).is_err(),
+                "an invalid configuration was accepted"
+            );
         }
         Ok(network) => {
             if let Err(errors) = Network::accept(&wire) {
@@ -51,7 +58,10 @@ fn check_accepted(wire: &v1::Network, network: Network) {
     assert_eq!(network.pools.len(), wire.pools.len());
     for (at, pool) in network.pools.iter().enumerate() {
         let geometry = &pool.geometry;
-        let (first, last) = (geometry.prefix_at(0), geometry.prefix_at(geometry.last_slot()));
+        let (first, last) = (
+            geometry.prefix_at(0),
+            geometry.prefix_at(geometry.last_slot()),
+        );
         assert_eq!(geometry.slot_of(first), Some(0));
         assert_eq!(geometry.slot_of(last), Some(geometry.last_slot()));
         assert!(geometry.slots_of(geometry.last_range_index()).is_some());
@@ -69,16 +79,24 @@ fn check_accepted(wire: &v1::Network, network: Network) {
 
 /// Expands and rebalances an `[auto]` configuration as the store would.
 fn expand_auto(wire: &v1::Network) {
-    let Some(listed) = wire.auto.as_ref().map(|auto| auto.frontends.clone()) else { return };
+    let Some(listed) = wire.auto.as_ref().map(|auto| auto.frontends.clone()) else {
+        return;
+    };
     let usable: BTreeSet<String> = listed.iter().skip(1).cloned().collect();
-    let candidates = Candidates { usable: &usable, up: &|_, _| true };
+    let candidates = Candidates {
+        usable: &usable,
+        up: &|_, _| true,
+    };
     let mut concrete = auto::expand(wire, None, &candidates, auto::Division::Even);
     for relationship in &mut concrete.relationships {
         relationship.server_duid = b"\0\x04duid".to_vec();
     }
     for _ in 0..4 {
         let all: BTreeSet<String> = listed.iter().cloned().collect();
-        let candidates = Candidates { usable: &all, up: &|_, frontend| frontend.len() % 2 == 0 };
+        let candidates = Candidates {
+            usable: &all,
+            up: &|_, frontend| frontend.len() % 2 == 0,
+        };
         match auto::next_step(wire, &concrete, &candidates) {
             Some(next) => concrete = next,
             None => break,
@@ -100,14 +118,21 @@ impl ReplySink for Sink {
 
 /// Loads the configuration into a frontend and sends it the seed messages.
 fn serve(network: Network) {
-    let Some(frontend) = network.relationships.first().map(|r| r.primary.clone()) else { return };
+    let Some(frontend) = network.relationships.first().map(|r| r.primary.clone()) else {
+        return;
+    };
     let index = |n: usize| u32::try_from(n + 1).unwrap_or(u32::MAX);
-    let interfaces = network.links.iter().take(8).enumerate().map(|(n, link)| Interface {
-        index: index(n),
-        name: format!("eth{n}"),
-        link: Some(link.name.clone()),
-        relays: n % 2 == 0,
-    });
+    let interfaces = network
+        .links
+        .iter()
+        .take(8)
+        .enumerate()
+        .map(|(n, link)| Interface {
+            index: index(n),
+            name: format!("eth{n}"),
+            link: Some(link.name.clone()),
+            relays: n % 2 == 0,
+        });
     let interfaces: Vec<Interface> = interfaces.collect();
     let mut engine = new_engine(frontend);
     engine.set_interfaces(interfaces.clone());
@@ -150,9 +175,13 @@ fn serve(network: Network) {
                 bytes: &message,
                 source: "fe80::c".parse().expect("an address"),
                 source_port: 546,
-                destination: (if is_relayed { "2001:db8:ff::2" } else { "ff02::1:2" })
-                    .parse()
-                    .expect("an address"),
+                destination: (if is_relayed {
+                    "2001:db8:ff::2"
+                } else {
+                    "ff02::1:2"
+                })
+                .parse()
+                .expect("an address"),
                 interface_index: interface.index,
                 link_layer: None,
             };
@@ -161,9 +190,17 @@ fn serve(network: Network) {
             engine.drain(now, &mut to_store);
         }
     }
-    let _ = (engine.status(now), engine.scan(now), engine.survival_budget(now));
+    let _ = (
+        engine.status(now),
+        engine.scan(now),
+        engine.survival_budget(now),
+    );
 }
 
 fn new_engine(frontend: FrontendId) -> Engine {
-    Engine::new(Settings { frontend, hash_key: [3; 16], limits: Limits::default() })
+    Engine::new(Settings {
+        frontend,
+        hash_key: [3; 16],
+        limits: Limits::default(),
+    })
 }

@@ -5,7 +5,9 @@ use crate::message::{self, CLIENTS, prefix};
 use crate::networks::{ADDRESSES, PREFIXES};
 use crate::script::Script;
 use leasehold_frontend_core::engine::Packet;
-use leasehold_model::session::{FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal};
+use leasehold_model::session::{
+    FromStore, Liveness, RefusalReason, Refused, StoreEvent, UpdateRefusal,
+};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex, PoolId, Prefix};
 use std::net::Ipv6Addr;
@@ -65,8 +67,20 @@ impl Arrival {
     }
 
     fn packet<'b>(&self, bytes: &'b [u8]) -> Packet<'b> {
-        let Self { source, source_port, destination, interface_index } = *self;
-        Packet { bytes, source, source_port, destination, interface_index, link_layer: None }
+        let Self {
+            source,
+            source_port,
+            destination,
+            interface_index,
+        } = *self;
+        Packet {
+            bytes,
+            source,
+            source_port,
+            destination,
+            interface_index,
+            link_layer: None,
+        }
     }
 }
 
@@ -126,9 +140,18 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
         23 => {
             let pool = script.pick(&[ADDRESSES, PREFIXES, PoolId(3)]);
             let event = match script.below(5) {
-                0 => StoreEvent::PoolExhausted { pool, exhausted: true },
-                1 => StoreEvent::PoolExhausted { pool, exhausted: false },
-                2 => StoreEvent::ReturnRanges { pool, ranges: u32::from(script.byte()) },
+                0 => StoreEvent::PoolExhausted {
+                    pool,
+                    exhausted: true,
+                },
+                1 => StoreEvent::PoolExhausted {
+                    pool,
+                    exhausted: false,
+                },
+                2 => StoreEvent::ReturnRanges {
+                    pool,
+                    ranges: u32::from(script.byte()),
+                },
                 3 => StoreEvent::Draining { on: true },
                 _ => StoreEvent::Draining { on: false },
             };
@@ -138,7 +161,9 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
         25 => {
             let name = script.pick(&["fe-a", "fe-b", "fe-c"]);
             let links = script.byte();
-            let links_down = [LinkId(1), LinkId(2)].into_iter().filter(|link| links & (1 << link.0) != 0);
+            let links_down = [LinkId(1), LinkId(2)]
+                .into_iter()
+                .filter(|link| links & (1 << link.0) != 0);
             let relays = (script.coin()).then(|| vec![prefix(5).bits()]);
             fx.send(FromStore::Liveness(Liveness {
                 frontend: FrontendId::new(name).expect("a name"),
@@ -171,7 +196,9 @@ fn step(fx: &mut Fixture, script: &mut Script<'_>, last: &mut Option<(Arrival, V
 fn rare_event(fx: &mut Fixture, script: &mut Script<'_>) {
     match script.below(6) {
         0 => fx.supersede(),
-        1 => fx.engine.clock_jumped(fx.now, std::time::Duration::from_secs(2)),
+        1 => fx
+            .engine
+            .clock_jumped(fx.now, std::time::Duration::from_secs(2)),
         2 => fx.engine.begin_stop(fx.now),
         3 => {
             let relays = [prefix(script.byte()).bits()].to_vec();
@@ -186,7 +213,11 @@ fn rare_event(fx: &mut Fixture, script: &mut Script<'_>) {
                 RefusalReason::Forbidden,
             ];
             let reason = script.pick(&reasons);
-            fx.send(FromStore::Refused(Refused { reason, detail: String::new(), leader_address: None }));
+            fx.send(FromStore::Refused(Refused {
+                reason,
+                detail: String::new(),
+                leader_address: None,
+            }));
         }
         _ => fx.send(FromStore::HeartbeatAck {
             log_index: LogIndex(u64::from(script.byte())),

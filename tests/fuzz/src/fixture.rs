@@ -6,16 +6,18 @@ use crate::message::CLIENTS;
 use crate::networks::{self, ADDRESSES, LAN, PREFIXES};
 use leasehold_frontend_core::codec::Discard;
 use leasehold_frontend_core::codec::wire::{IAS_MAX, msg};
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::session::{
-    BatchOutcome, FromStore, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,
-    UpdateOutcome, UpdateRefusal, Welcome,
+    BatchOutcome, FromStore, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry,
+    ToStore, UpdateOutcome, UpdateRefusal, Welcome,
 };
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
-    UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+    RangeId, UpdateSeq,
 };
 use std::collections::VecDeque;
 use std::net::Ipv6Addr;
@@ -29,7 +31,11 @@ const PENDING_REPLIES_MAX: usize = 1024;
 /// The cost limit per datagram. A tick gets this once for itself and once per waiting message. Work is bounded by the
 /// codec's limits: 256 options in total, 32 relay levels, 32 IAs and 256 codes. An IA whose leases exceed the inline
 /// capacity makes a few allocations. The byte limit allows for tables occasionally doubling.
-const COST_MAX: Cost = Cost { steps: 150_000, allocations: 100 + 10 * IAS_MAX as u64, bytes: 256 << 10 };
+const COST_MAX: Cost = Cost {
+    steps: 150_000,
+    allocations: 100 + 10 * IAS_MAX as u64,
+    bytes: 256 << 10,
+};
 /// The limits grow by one multiple per this many pools, because each IA scans its link's pools.
 const POOLS_PER_BUDGET: u64 = 150;
 static PACKET: Budget = Budget::new("a packet", COST_MAX);
@@ -87,9 +93,16 @@ impl Fixture {
     pub(crate) fn new(is_primary: bool, network: u8) -> Self {
         let baseline_bytes = live_bytes();
         let me = frontend(if is_primary { "fe-a" } else { "fe-b" });
-        let limits = Limits { held_messages_max: HELD_MESSAGES_MAX, ..Limits::default() };
+        let limits = Limits {
+            held_messages_max: HELD_MESSAGES_MAX,
+            ..Limits::default()
+        };
         let mut fx = Self {
-            engine: Engine::new(Settings { frontend: me.clone(), hash_key: [9; 16], limits }),
+            engine: Engine::new(Settings {
+                frontend: me.clone(),
+                hash_key: [9; 16],
+                limits,
+            }),
             now: LocalTime::from_millis(100_000),
             me,
             epoch: 7,
@@ -113,7 +126,11 @@ impl Fixture {
     /// Sends a first message, so that the engine's one-time 2 MiB rate limit table is excluded from the memory limit.
     fn warm_up(&mut self) {
         let before = live_bytes();
-        let bytes = [&[msg::INFORMATION_REQUEST, 0, 0, 0, 0, 1, 0, 10][..], CLIENTS[0]].concat();
+        let bytes = [
+            &[msg::INFORMATION_REQUEST, 0, 0, 0, 0, 1, 0, 10][..],
+            CLIENTS[0],
+        ]
+        .concat();
         let packet = Packet {
             bytes: &bytes,
             source: Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0xc),
@@ -149,8 +166,15 @@ impl Fixture {
             relays: arrangement & 4 == 0,
         };
         self.engine.set_interfaces(match arrangement % 3 {
-            0 => vec![named("eth0", 1, Some("lan")), named("eth1", 2, Some("wan")), named("up0", 3, None)],
-            1 => vec![named("eth0", 2, Some("lan")), named("eth1", 1, Some("nowhere"))],
+            0 => vec![
+                named("eth0", 1, Some("lan")),
+                named("eth1", 2, Some("wan")),
+                named("up0", 3, None),
+            ],
+            1 => vec![
+                named("eth0", 2, Some("lan")),
+                named("eth1", 1, Some("nowhere")),
+            ],
             _ => Vec::new(),
         });
     }
@@ -169,14 +193,26 @@ impl Fixture {
         let answered = after.advertises + after.replies - before.advertises - before.replies;
         assert_eq!(answered, sink.sent.len() as u64, "answers are counted");
         let waiting = after.held + after.commit_waits - before.held - before.commit_waits;
-        assert!(discarded + answered + waiting <= 1, "one message, one outcome");
+        assert!(
+            discarded + answered + waiting <= 1,
+            "one message, one outcome"
+        );
         let request = RequestFields::parse(packet.bytes);
         // Answers to clients on the link leave by the same interface. For others, the routing table chooses.
-        let to_the_link = packet.destination.is_multicast() && packet.destination.octets()[1] & 0x0f == 2;
+        let to_the_link =
+            packet.destination.is_multicast() && packet.destination.octets()[1] & 0x0f == 2;
         let on_the_link = to_the_link || packet.source.is_unicast_link_local();
         for (to, bytes) in &sink.sent {
             assert_eq!(to.address, packet.source, "SV-102, SV-103");
-            assert_eq!(to.interface_index, if on_the_link { packet.interface_index } else { 0 }, "SV-102");
+            assert_eq!(
+                to.interface_index,
+                if on_the_link {
+                    packet.interface_index
+                } else {
+                    0
+                },
+                "SV-102"
+            );
             self.record_response(bytes, request.as_ref());
         }
         self.finish_round();
@@ -191,7 +227,10 @@ impl Fixture {
         self.engine.begin_batch(self.now);
         let ((), cost) = measure(|| self.engine.tick(self.now, &mut sink));
         TICK.check(cost, (1 + waiting as u64) * self.budget_factor());
-        assert!(sink.sent.len() <= waiting, "only waiting messages are answered");
+        assert!(
+            sink.sent.len() <= waiting,
+            "only waiting messages are answered"
+        );
         self.check_delayed(sink);
         self.engine.scan(self.now);
         let _ = self.engine.survival_budget(self.now);
@@ -200,7 +239,10 @@ impl Fixture {
 
     /// The budget multiplier for the current number of pools.
     fn budget_factor(&self) -> u64 {
-        let pools = self.engine.network().map_or(0, |network| network.pools.len());
+        let pools = self
+            .engine
+            .network()
+            .map_or(0, |network| network.pools.len());
         1 + pools as u64 / POOLS_PER_BUDGET
     }
 
@@ -234,7 +276,11 @@ impl Fixture {
         }
         self.drain();
         let status = self.engine.status(self.now);
-        assert!(status.held_messages <= HELD_MESSAGES_MAX, "{} messages are held", status.held_messages);
+        assert!(
+            status.held_messages <= HELD_MESSAGES_MAX,
+            "{} messages are held",
+            status.held_messages
+        );
         assert!(
             status.pending_replies <= PENDING_REPLIES_MAX,
             "{} Replies are pending",
@@ -249,9 +295,16 @@ impl Fixture {
         );
         let live = live_bytes().saturating_sub(self.baseline_bytes);
         let limit = RESERVE_BYTES + (self.store_inputs + self.packets) * RETAINED_BYTES;
-        assert!(live <= limit, "{live} bytes are held after {} packets, more than {limit}", self.packets);
+        assert!(
+            live <= limit,
+            "{live} bytes are held after {} packets, more than {limit}",
+            self.packets
+        );
         assert_eq!(self.engine.counters().packets, self.packets);
-        let _ = (self.engine.next_deadline(), self.engine.cluster_time_at_most(self.now));
+        let _ = (
+            self.engine.next_deadline(),
+            self.engine.cluster_time_at_most(self.now),
+        );
         debug_assert!(self.engine.counters().discarded(Discard::NoConfiguration) <= self.packets);
     }
 
@@ -265,8 +318,14 @@ impl Fixture {
                     let mut prefixes: Vec<Prefix> =
                         batch.updates.iter().map(|update| update.prefix).collect();
                     prefixes.sort_unstable();
-                    assert!(prefixes.windows(2).all(|two| two[0] != two[1]), "one update for each lease");
-                    if self.pending.iter().all(|known| known.sequence < batch.sequence)
+                    assert!(
+                        prefixes.windows(2).all(|two| two[0] != two[1]),
+                        "one update for each lease"
+                    );
+                    if self
+                        .pending
+                        .iter()
+                        .all(|known| known.sequence < batch.sequence)
                         && batch.sequence > self.answered
                     {
                         self.pending.push_back(batch);
@@ -293,10 +352,15 @@ impl Fixture {
         refusal: Option<(usize, UpdateRefusal)>,
     ) {
         for _ in 0..count {
-            let Some(batch) = self.pending.pop_front() else { return };
+            let Some(batch) = self.pending.pop_front() else {
+                return;
+            };
             let refused = batch.updates.iter().enumerate().filter_map(|(n, update)| {
                 let (each, refusal) = refusal?;
-                (n % each.max(1) == 0).then_some(UpdateOutcome { prefix: update.prefix, refusal })
+                (n % each.max(1) == 0).then_some(UpdateOutcome {
+                    prefix: update.prefix,
+                    refusal,
+                })
             });
             let (sequence, refused) = (batch.sequence, refused.collect());
             self.answered = sequence;
@@ -314,7 +378,10 @@ impl Fixture {
     /// Sends the engine a log entry with one event.
     pub(crate) fn event(&mut self, event: StoreEvent) {
         self.index += 1;
-        self.apply(FromStore::Entry(StreamEntry { index: LogIndex(self.index), events: vec![event] }));
+        self.apply(FromStore::Entry(StreamEntry {
+            index: LogIndex(self.index),
+            events: vec![event],
+        }));
     }
 
     /// Sends the engine a message that is not part of the log.
@@ -325,15 +392,29 @@ impl Fixture {
     /// Sets the owner of a range: this frontend (0), its partner (1), its partner and closed (2), this frontend and
     /// closed (3), or nobody.
     pub(crate) fn range(&mut self, pool: PoolId, range_index: u64, ownership: u8, fresh: bool) {
-        let partner = frontend(if self.me.as_str() == "fe-a" { "fe-b" } else { "fe-a" });
+        let partner = frontend(if self.me.as_str() == "fe-a" {
+            "fe-b"
+        } else {
+            "fe-a"
+        });
         let (owner, frontend) = match ownership % 5 {
             0 | 3 => (Epoch(self.epoch), Some(self.me.clone())),
             1 | 2 => (Epoch(5), Some(partner)),
             _ => (Epoch::NONE, None),
         };
         let closed = matches!(ownership % 5, 2 | 3);
-        let range = RangeId { pool, index: range_index };
-        self.event(StoreEvent::Range(RangeRecord { range, owner, frontend, closed, fresh, replaced: false }));
+        let range = RangeId {
+            pool,
+            index: range_index,
+        };
+        self.event(StoreEvent::Range(RangeRecord {
+            range,
+            owner,
+            frontend,
+            closed,
+            fresh,
+            replaced: false,
+        }));
     }
 
     /// A store record that was just changed by this session (`own`) or another.
@@ -345,13 +426,22 @@ impl Fixture {
         state: LeaseState,
         own: bool,
     ) -> Lease {
-        let (pool, kind) = if prefix.is_address() { (ADDRESSES, IaKind::Na) } else { (PREFIXES, IaKind::Pd) };
+        let (pool, kind) = if prefix.is_address() {
+            (ADDRESSES, IaKind::Na)
+        } else {
+            (PREFIXES, IaKind::Pd)
+        };
         let duid = Duid::new(client).expect("the clients' DUIDs are of a possible length");
         let until = self.cluster_now() + Duration::from_secs(1000);
         Lease {
             prefix,
             pool,
-            binding: BindingKey { link: LAN, duid, kind, iaid: Iaid(iaid) },
+            binding: BindingKey {
+                link: LAN,
+                duid,
+                kind,
+                iaid: Iaid(iaid),
+            },
             state,
             state_since: self.cluster_now(),
             valid_until: until,
@@ -384,10 +474,17 @@ impl Fixture {
 
     /// Answers the oldest client lookup with these leases.
     pub(crate) fn answer_lookup(&mut self, leases: Vec<Lease>) {
-        let Some((link, duid)) = self.lookups.pop_front() else { return };
+        let Some((link, duid)) = self.lookups.pop_front() else {
+            return;
+        };
         self.store_inputs += leases.len() as u64;
         let leases = leases.into_iter().map(Arc::new).collect();
-        self.apply(FromStore::Lookup { link, duid, leases, index: LogIndex(self.index) });
+        self.apply(FromStore::Lookup {
+            link,
+            duid,
+            leases,
+            index: LogIndex(self.index),
+        });
     }
 
     /// Activates another configuration.

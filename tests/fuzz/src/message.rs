@@ -17,7 +17,9 @@ pub(crate) const CLIENTS: [&[u8]; 6] = [
 ];
 
 /// Lengths around the limits for DUIDs and around powers of two.
-const LENGTHS: [u16; 16] = [0, 1, 2, 3, 4, 127, 128, 129, 130, 131, 255, 256, 1024, 4096, 32_768, 65_535];
+const LENGTHS: [u16; 16] = [
+    0, 1, 2, 3, 4, 127, 128, 129, 130, 131, 255, 256, 1024, 4096, 32_768, 65_535,
+];
 
 /// Interesting addresses and prefixes: in each pool and each owner's ranges, off link, outside the pools, and of
 /// kinds that are never leased.
@@ -51,7 +53,10 @@ pub(crate) const PREFIXES: [(&str, u32); 24] = [
 /// One of [`PREFIXES`].
 pub(crate) fn prefix(which: u8) -> Prefix {
     let (address, length) = PREFIXES[usize::from(which) % PREFIXES.len()];
-    let bits = address.parse::<std::net::Ipv6Addr>().expect("an address").to_bits();
+    let bits = address
+        .parse::<std::net::Ipv6Addr>()
+        .expect("an address")
+        .to_bits();
     Prefix::containing(bits, length).expect("a length up to 128")
 }
 
@@ -79,7 +84,11 @@ pub(crate) fn build(script: &mut Script<'_>, assigned: &[Prefix]) -> Vec<u8> {
         ][usize::from(byte & 7)],
         byte => byte - 192,
     };
-    let mut message = Builder { bytes: vec![kind, 7, 7, script.below(4)], last: 4, assigned };
+    let mut message = Builder {
+        bytes: vec![kind, 7, 7, script.below(4)],
+        last: 4,
+        assigned,
+    };
     for _ in 0..script.below(24) {
         message.part(script);
     }
@@ -100,14 +109,18 @@ impl Builder<'_> {
         }
         self.last = self.bytes.len();
         self.bytes.extend(code.to_be_bytes());
-        self.bytes.extend(u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes());
+        self.bytes
+            .extend(u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes());
         self.bytes.extend(data);
     }
 
     fn part(&mut self, script: &mut Script<'_>) {
         match script.below(20) {
             0 => self.option(opt::CLIENT_ID, script.pick(&CLIENTS)),
-            1 => self.option(opt::SERVER_ID, script.pick(&[SERVER_DUID, SERVER_DUID, OTHER_SERVER_DUID])),
+            1 => self.option(
+                opt::SERVER_ID,
+                script.pick(&[SERVER_DUID, SERVER_DUID, OTHER_SERVER_DUID]),
+            ),
             2 => {
                 let code = script.pick(&[opt::CLIENT_ID, opt::SERVER_ID]);
                 let length = script.pick(&LENGTHS);
@@ -119,8 +132,14 @@ impl Builder<'_> {
             8 => {
                 let count = script.pick(&[0, 1, 2, 3, 8, 255, 256, 257]);
                 let codes = script.take(8);
-                let codes = codes.iter().cycle().take(if codes.is_empty() { 0 } else { count });
-                self.option(opt::ORO, &codes.flat_map(|code| [0, *code]).collect::<Vec<_>>());
+                let codes = codes
+                    .iter()
+                    .cycle()
+                    .take(if codes.is_empty() { 0 } else { count });
+                self.option(
+                    opt::ORO,
+                    &codes.flat_map(|code| [0, *code]).collect::<Vec<_>>(),
+                );
             }
             9 => self.option(opt::RAPID_COMMIT, &[]),
             10 => {
@@ -151,10 +170,18 @@ impl Builder<'_> {
             }
             16 => {
                 // Puts the last option into a container.
-                let code =
-                    script.pick(&[opt::IA_NA, opt::IA_PD, opt::IA_TA, opt::VENDOR_OPTS, opt::USER_CLASS]);
+                let code = script.pick(&[
+                    opt::IA_NA,
+                    opt::IA_PD,
+                    opt::IA_TA,
+                    opt::VENDOR_OPTS,
+                    opt::USER_CLASS,
+                ]);
                 let inner = self.bytes.split_off(self.last.min(self.bytes.len()));
-                self.option(code, &[vec![0; usize::from(script.below(16))], inner].concat());
+                self.option(
+                    code,
+                    &[vec![0; usize::from(script.below(16))], inner].concat(),
+                );
             }
             17 => {
                 for iaid in 0..script.below(40) {
@@ -231,7 +258,10 @@ impl Builder<'_> {
             b"",
         ];
         let flags = script.byte();
-        self.option(opt::CLIENT_FQDN, &[&[flags][..], script.pick(&NAMES)].concat());
+        self.option(
+            opt::CLIENT_FQDN,
+            &[&[flags][..], script.pick(&NAMES)].concat(),
+        );
     }
 
     /// Wraps the message in another Relay-forward.
@@ -267,8 +297,13 @@ impl Builder<'_> {
         let inner = std::mem::take(&mut self.bytes);
         self.bytes.push(msg::RELAY_FORWARD);
         self.bytes.push(script.byte());
-        self.bytes
-            .extend(script.pick(&LINK_ADDRESSES).parse::<std::net::Ipv6Addr>().expect("an address").octets());
+        self.bytes.extend(
+            script
+                .pick(&LINK_ADDRESSES)
+                .parse::<std::net::Ipv6Addr>()
+                .expect("an address")
+                .octets(),
+        );
         self.bytes.extend(prefix(13).ip().octets());
         debug_assert_eq!(self.bytes.len(), RELAY_HEADER_LEN);
         self.last = self.bytes.len();
@@ -278,9 +313,10 @@ impl Builder<'_> {
             match length {
                 0..=31 => self.option(code, script.take(usize::from(length))),
                 32 => self.option(code, b"port-7"),
-                33..=63 => {
-                    self.option(code, &[0, 37, 0, 18, 0, 53, 0, 9, 0xff, 0xf0][..usize::from(length) % 11])
-                }
+                33..=63 => self.option(
+                    code,
+                    &[0, 37, 0, 18, 0, 53, 0, 9, 0xff, 0xf0][..usize::from(length) % 11],
+                ),
                 64.. => self.option(code, &vec![length; usize::from(length - 63) * 64]),
             }
         }
@@ -288,7 +324,8 @@ impl Builder<'_> {
             self.option(opt::RELAY_MESSAGE, &inner);
         }
         if form & 0x0c == 0x0c {
-            self.bytes.truncate(self.bytes.len() - usize::from(form >> 4).min(self.bytes.len()));
+            self.bytes
+                .truncate(self.bytes.len() - usize::from(form >> 4).min(self.bytes.len()));
         }
     }
 }

@@ -25,14 +25,27 @@ pub(crate) const COUNT: u8 = MANY_POOLS + 1;
 pub(crate) const MANY_POOLS: u8 = 24;
 
 fn address_bytes(text: &str) -> Vec<u8> {
-    text.parse::<Ipv6Addr>().expect("an address").octets().to_vec()
+    text.parse::<Ipv6Addr>()
+        .expect("an address")
+        .octets()
+        .to_vec()
 }
 
 fn on_link(text: &str) -> v1::Prefix {
-    v1::Prefix { address: address_bytes(text), length_bits: 64 }
+    v1::Prefix {
+        address: address_bytes(text),
+        length_bits: 64,
+    }
 }
 
-fn pool(id: u32, name: &str, kind: v1::IaKind, bounds: (&str, &str), length: u32, bits: u32) -> v1::Pool {
+fn pool(
+    id: u32,
+    name: &str,
+    kind: v1::IaKind,
+    bounds: (&str, &str),
+    length: u32,
+    bits: u32,
+) -> v1::Pool {
     v1::Pool {
         id,
         name: name.into(),
@@ -50,13 +63,23 @@ fn pool(id: u32, name: &str, kind: v1::IaKind, bounds: (&str, &str), length: u32
 }
 
 fn options(values: &[(u32, Vec<u8>)], forced: bool) -> Option<v1::DhcpOptions> {
-    let options =
-        values.iter().map(|(code, data)| v1::DhcpOption { code: *code, data: data.clone(), forced });
-    Some(v1::DhcpOptions { options: options.collect(), ..v1::DhcpOptions::default() })
+    let options = values.iter().map(|(code, data)| v1::DhcpOption {
+        code: *code,
+        data: data.clone(),
+        forced,
+    });
+    Some(v1::DhcpOptions {
+        options: options.collect(),
+        ..v1::DhcpOptions::default()
+    })
 }
 
 fn lifetimes(preferred: u32, valid: u32) -> Option<v1::Lifetimes> {
-    Some(v1::Lifetimes { preferred_secs: preferred, valid_secs: valid, ..v1::Lifetimes::default() })
+    Some(v1::Lifetimes {
+        preferred_secs: preferred,
+        valid_secs: valid,
+        ..v1::Lifetimes::default()
+    })
 }
 
 /// A class that matches one client by DUID and has its own options and lifetimes.
@@ -69,7 +92,10 @@ fn class(name: &str, client: usize) -> v1::Class {
         }],
         options: options(
             &[
-                (56, [&[0, 1, 0, 16][..], &address_bytes("2001:db8::7b")].concat()),
+                (
+                    56,
+                    [&[0, 1, 0, 16][..], &address_bytes("2001:db8::7b")].concat(),
+                ),
                 (17, vec![0, 0, 1, 1, 0, 1, 0, 1, 7]),
             ],
             true,
@@ -102,8 +128,22 @@ fn base() -> v1::Network {
             },
         ],
         pools: vec![
-            pool(ADDRESSES.0, "a1", v1::IaKind::Na, ("2001:db8:1::1000", "2001:db8:1::1fff"), 128, 8),
-            pool(PREFIXES.0, "p1", v1::IaKind::Pd, ("2001:db8:8000::", "2001:db8:8000:ff00::"), 56, 4),
+            pool(
+                ADDRESSES.0,
+                "a1",
+                v1::IaKind::Na,
+                ("2001:db8:1::1000", "2001:db8:1::1fff"),
+                128,
+                8,
+            ),
+            pool(
+                PREFIXES.0,
+                "p1",
+                v1::IaKind::Pd,
+                ("2001:db8:8000::", "2001:db8:8000:ff00::"),
+                56,
+                4,
+            ),
         ],
         relationships: vec![v1::Relationship {
             id: 1,
@@ -116,7 +156,10 @@ fn base() -> v1::Network {
         }],
         options: options(
             &[
-                (23, [address_bytes("2001:db8::53"), address_bytes("2001:db8::54")].concat()),
+                (
+                    23,
+                    [address_bytes("2001:db8::53"), address_bytes("2001:db8::54")].concat(),
+                ),
                 (24, b"\x12a-rather-long-name\x07example\x03com\0".repeat(12)),
                 (82, vec![0, 0, 1, 0]),
             ],
@@ -134,7 +177,14 @@ fn remove_pool(n: &mut v1::Network, name: &str) {
 }
 
 fn add_relationship(n: &mut v1::Network, primary: &str, secondary: &str) {
-    n.pools.push(pool(3, "a2", v1::IaKind::Na, ("2001:db8:1::2000", "2001:db8:1::20ff"), 128, 4));
+    n.pools.push(pool(
+        3,
+        "a2",
+        v1::IaKind::Na,
+        ("2001:db8:1::2000", "2001:db8:1::20ff"),
+        128,
+        4,
+    ));
     n.relationships.push(v1::Relationship {
         id: 2,
         name: "r2".into(),
@@ -176,7 +226,14 @@ pub(crate) fn raw(which: u8) -> v1::Network {
             // The whole of a /64, in ranges that are too large for a bitmap of their slots.
             n.pools[0] = v1::Pool {
                 id: 4,
-                ..pool(4, "a1", v1::IaKind::Na, ("2001:db8:1::", "2001:db8:1::ffff:ffff:ffff:ffff"), 128, 32)
+                ..pool(
+                    4,
+                    "a1",
+                    v1::IaKind::Na,
+                    ("2001:db8:1::", "2001:db8:1::ffff:ffff:ffff:ffff"),
+                    128,
+                    32,
+                )
             };
         }
         14 => {
@@ -191,7 +248,13 @@ pub(crate) fn raw(which: u8) -> v1::Network {
             n.pools[0].autonomy_ms = 1;
         }
         16 => {
-            n.classes = vec![class("some", 0), v1::Class { drop: true, ..class("nobody", 1) }];
+            n.classes = vec![
+                class("some", 0),
+                v1::Class {
+                    drop: true,
+                    ..class("nobody", 1)
+                },
+            ];
             let tests = [
                 "hexstring(duid.mac, ':') + fqdn == relay6[*].option[18].hex or match('[a-z]+', user-class.data[*])",
                 "pool('p1') or substring(option[3][*].option[5].hex, 0, 16) in 2001:db8::/32 or vendor[9].option[1].exists",
@@ -202,7 +265,8 @@ pub(crate) fn raw(which: u8) -> v1::Network {
                 preference: Some(9),
                 ..v1::Class::default()
             };
-            n.classes.extend(tests.into_iter().enumerate().map(by_expression));
+            n.classes
+                .extend(tests.into_iter().enumerate().map(by_expression));
             n.pools[1].classes = vec!["some".into()];
         }
         17 => {
@@ -238,7 +302,10 @@ pub(crate) fn raw(which: u8) -> v1::Network {
         21 => {
             n.pools[0].allocator = v1::Allocator::InOrder.into();
             n.pools[0].affinity_secs = Some(0);
-            n.pools[1].exclude = Some(v1::PrefixExclude { length_bits: 64, subnet: 255 });
+            n.pools[1].exclude = Some(v1::PrefixExclude {
+                length_bits: 64,
+                subnet: 255,
+            });
         }
         22 => {
             n.legacy = true;
@@ -257,7 +324,14 @@ pub(crate) fn raw(which: u8) -> v1::Network {
                 let name = format!("small-{id}");
                 let address = |offset: u32| format!("2001:db8:11::{:x}", id * 16 + offset);
                 let bounds = (address(0), address(15));
-                n.pools.push(pool(id, &name, v1::IaKind::Na, (&bounds.0, &bounds.1), 128, 4));
+                n.pools.push(pool(
+                    id,
+                    &name,
+                    v1::IaKind::Na,
+                    (&bounds.0, &bounds.1),
+                    128,
+                    4,
+                ));
                 n.relationships[0].pools.push(name);
             }
         }

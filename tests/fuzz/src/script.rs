@@ -13,7 +13,9 @@ impl<'a> Script<'a> {
 
     /// The next byte, or 0 past the end.
     pub(crate) fn byte(&mut self) -> u8 {
-        let Some((first, rest)) = self.0.split_first() else { return 0 };
+        let Some((first, rest)) = self.0.split_first() else {
+            return 0;
+        };
         self.0 = rest;
         *first
     }

@@ -16,7 +16,10 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 
 const CLIENT_DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1];
-const TIMES: LeaseTimes = LeaseTimes { preferred_secs: 3_600, valid_secs: 7_200 };
+const TIMES: LeaseTimes = LeaseTimes {
+    preferred_secs: 3_600,
+    valid_secs: 7_200,
+};
 
 /// If `LEASEHOLD_FUZZ_SEEDS` is set, writes all seeds and exits.
 ///
@@ -24,13 +27,20 @@ const TIMES: LeaseTimes = LeaseTimes { preferred_secs: 3_600, valid_secs: 7_200 
 ///
 /// If a file cannot be written.
 pub fn write_if_requested() {
-    let Some(dir) = std::env::var_os("LEASEHOLD_FUZZ_SEEDS") else { return };
+    let Some(dir) = std::env::var_os("LEASEHOLD_FUZZ_SEEDS") else {
+        return;
+    };
     let dir = Path::new(&dir);
-    for (target, seeds) in [("decode", messages()), ("engine", scripts()), ("config", configurations())] {
+    for (target, seeds) in [
+        ("decode", messages()),
+        ("engine", scripts()),
+        ("config", configurations()),
+    ] {
         let dir = dir.join(target);
         std::fs::create_dir_all(&dir).expect("the directory can be created");
         for (name, bytes) in seeds {
-            std::fs::write(dir.join(&name), bytes).unwrap_or_else(|error| panic!("{name}: {error}"));
+            std::fs::write(dir.join(&name), bytes)
+                .unwrap_or_else(|error| panic!("{name}: {error}"));
         }
     }
     std::process::exit(0);
@@ -39,7 +49,9 @@ pub fn write_if_requested() {
 fn build(kind: u8, fill: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, DATAGRAM_LEN_MAX);
-    let written = writer.message(kind, TransactionId([1, 2, 3])).and_then(|()| fill(&mut writer));
+    let written = writer
+        .message(kind, TransactionId([1, 2, 3]))
+        .and_then(|()| fill(&mut writer));
     written.expect("a seed can be written");
     out
 }
@@ -80,11 +92,19 @@ fn ias(w: &mut Writer<'_>) -> Result<(), EncodeError> {
 fn relayed(levels: usize, options: &[RawOption<'_>], inner: &[u8]) -> Vec<u8> {
     let header = |level: usize| RelayHeader {
         hop_count: u8::try_from(levels - level - 1).unwrap_or(u8::MAX),
-        link_address: address(if level + 1 == levels { "2001:db8:1::1" } else { "::" }),
+        link_address: address(if level + 1 == levels {
+            "2001:db8:1::1"
+        } else {
+            "::"
+        }),
         peer_address: address("fe80::c"),
     };
-    let levels: Vec<ForwardLevel<'_>> =
-        (0..levels).map(|level| ForwardLevel { header: header(level), options }).collect();
+    let levels: Vec<ForwardLevel<'_>> = (0..levels)
+        .map(|level| ForwardLevel {
+            header: header(level),
+            options,
+        })
+        .collect();
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, DATAGRAM_LEN_MAX);
     encode_relay_forward(&levels, &mut writer, |w| w.raw(inner)).expect("a seed can be written");
@@ -102,7 +122,11 @@ pub fn messages() -> Vec<(String, Vec<u8>)> {
             if to_server.contains(&kind) {
                 w.option(opt::SERVER_ID, SERVER_DUID)?;
             }
-            if kind == msg::INFORMATION_REQUEST { Ok(()) } else { ias(w) }
+            if kind == msg::INFORMATION_REQUEST {
+                Ok(())
+            } else {
+                ias(w)
+            }
         });
         all.push((format!("message-{kind}"), plain));
     }
@@ -118,21 +142,51 @@ pub fn messages() -> Vec<(String, Vec<u8>)> {
         ias(w)
     });
     let options = [
-        RawOption { code: opt::INTERFACE_ID, data: b"port-7" },
-        RawOption { code: opt::CLIENT_LINKLAYER_ADDR, data: &[0, 1, 2, 0, 0, 0, 0, 1] },
-        RawOption { code: opt::REMOTE_ID, data: &[0, 0, 0, 9, 7] },
-        RawOption { code: opt::SUBSCRIBER_ID, data: b"subscriber" },
-        RawOption { code: opt::RELAY_ID, data: &[0, 3, 0, 1, 9] },
-        RawOption { code: opt::RELAY_SOURCE_PORT, data: &[0, 0] },
-        RawOption { code: opt::RSOO, data: &[0, 65, 0, 4, 1, b'a', 0, 0] },
-        RawOption { code: opt::ECHO_REQUEST, data: &[0, 37, 0, 18, 0, 9, 0xff, 0xf0] },
-        RawOption { code: 0xfff0, data: b"echo me" },
+        RawOption {
+            code: opt::INTERFACE_ID,
+            data: b"port-7",
+        },
+        RawOption {
+            code: opt::CLIENT_LINKLAYER_ADDR,
+            data: &[0, 1, 2, 0, 0, 0, 0, 1],
+        },
+        RawOption {
+            code: opt::REMOTE_ID,
+            data: &[0, 0, 0, 9, 7],
+        },
+        RawOption {
+            code: opt::SUBSCRIBER_ID,
+            data: b"subscriber",
+        },
+        RawOption {
+            code: opt::RELAY_ID,
+            data: &[0, 3, 0, 1, 9],
+        },
+        RawOption {
+            code: opt::RELAY_SOURCE_PORT,
+            data: &[0, 0],
+        },
+        RawOption {
+            code: opt::RSOO,
+            data: &[0, 65, 0, 4, 1, b'a', 0, 0],
+        },
+        RawOption {
+            code: opt::ECHO_REQUEST,
+            data: &[0, 37, 0, 18, 0, 9, 0xff, 0xf0],
+        },
+        RawOption {
+            code: 0xfff0,
+            data: b"echo me",
+        },
     ];
     for levels in [1, 2, 9, 32, 33] {
         all.push((format!("relayed-{levels}"), relayed(levels, &[], &request)));
     }
     all.push(("relayed-rich".into(), relayed(2, &options, &rich)));
-    all.push(("relayed-rich-request".into(), relayed(1, &options, &request)));
+    all.push((
+        "relayed-rich-request".into(),
+        relayed(1, &options, &request),
+    ));
     all.push(("rich".into(), rich));
     all.push(("rich-request".into(), request));
     all.push(("answer".into(), build(msg::REPLY, reply)));
@@ -143,12 +197,27 @@ pub fn messages() -> Vec<(String, Vec<u8>)> {
     }
     all.push(("answer-relayed".into(), answer));
     all.push(("bound-ias".into(), build(msg::REQUEST, many_ias)));
-    all.push(("bound-codes".into(), build(msg::SOLICIT, |w| w.code_list(opt::ORO, &[24; 256]))));
+    all.push((
+        "bound-codes".into(),
+        build(msg::SOLICIT, |w| w.code_list(opt::ORO, &[24; 256])),
+    ));
     // Makes the server search the longest list of codes for each option.
     let codes: Vec<u8> = (0..256u16).flat_map(u16::to_be_bytes).collect();
-    let mut echo = vec![RawOption { code: 0xfff0, data: &[] }; 240];
-    echo.push(RawOption { code: opt::ECHO_REQUEST, data: &codes });
-    all.push(("bound-echo".into(), relayed(1, &echo, &build(msg::SOLICIT, ias_of_client))));
+    let mut echo = vec![
+        RawOption {
+            code: 0xfff0,
+            data: &[]
+        };
+        240
+    ];
+    echo.push(RawOption {
+        code: opt::ECHO_REQUEST,
+        data: &codes,
+    });
+    all.push((
+        "bound-echo".into(),
+        relayed(1, &echo, &build(msg::SOLICIT, ias_of_client)),
+    ));
     let many_leases = |w: &mut Writer<'_>| {
         w.option(opt::CLIENT_ID, CLIENT_DUID)?;
         w.begin_ia(IaKind::Na, 1, Timers::default())?;
@@ -181,7 +250,15 @@ fn many_ias(w: &mut Writer<'_>) -> Result<(), EncodeError> {
     w.option(opt::CLIENT_ID, &[7; 130])?;
     w.option(opt::SERVER_ID, SERVER_DUID)?;
     for iaid in 0..32 {
-        w.begin_ia(if iaid % 2 == 0 { IaKind::Na } else { IaKind::Pd }, iaid, Timers::default())?;
+        w.begin_ia(
+            if iaid % 2 == 0 {
+                IaKind::Na
+            } else {
+                IaKind::Pd
+            },
+            iaid,
+            Timers::default(),
+        )?;
         w.end_option()?;
     }
     Ok(())
@@ -205,7 +282,16 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     const CLIENT: &[u8] = &[0, 0];
     const SERVER: &[u8] = &[1, 0];
     // The numbers of the message types in `message::build`.
-    let [solicit, request, confirm, renew, rebind, release, decline, information] = [0, 1, 2, 3, 4, 5, 6, 7];
+    let [
+        solicit,
+        request,
+        confirm,
+        renew,
+        rebind,
+        release,
+        decline,
+        information,
+    ] = [0, 1, 2, 3, 4, 5, 6, 7];
     // IAs with a recently assigned lease, and empty IAs.
     const ASSIGNED_NA: &[u8] = &[3, 1, 1, 128];
     const EMPTY_NA: &[u8] = &[3, 1, 0];
@@ -215,7 +301,15 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     let lifecycle = |middle: &[u8]| {
         [
             vec![0, 0],
-            direct(solicit, &[CLIENT, EMPTY_NA, EMPTY_PD, &[8, 2, 23, 24, 0, 0, 0, 0, 0, 0]]),
+            direct(
+                solicit,
+                &[
+                    CLIENT,
+                    EMPTY_NA,
+                    EMPTY_PD,
+                    &[8, 2, 23, 24, 0, 0, 0, 0, 0, 0],
+                ],
+            ),
             direct(request, &[CLIENT, SERVER, EMPTY_NA]),
             COMMIT.to_vec(),
             middle.to_vec(),
@@ -269,26 +363,55 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     all.push(("loading".to_owned(), loading));
     let level: &[u8] = &[0, 2, 1, 0, 32];
     let levels: Vec<&[u8]> = vec![level; 3];
-    let by_relay = packet(BY_RELAY, request, &[CLIENT, SERVER, EMPTY_NA, EMPTY_PD], &levels);
-    all.push(("relayed".to_owned(), [vec![0, 0], by_relay, vec![13, 0], COMMIT.to_vec()].concat()));
+    let by_relay = packet(
+        BY_RELAY,
+        request,
+        &[CLIENT, SERVER, EMPTY_NA, EMPTY_PD],
+        &levels,
+    );
+    all.push((
+        "relayed".to_owned(),
+        [vec![0, 0], by_relay, vec![13, 0], COMMIT.to_vec()].concat(),
+    ));
     // A relay with long options. The frontend may keep only a limited part of them.
     let long: &[u8] = &[0, 2, 1, 15, 255];
-    let by_relay = packet(BY_RELAY, request, &[CLIENT, SERVER, EMPTY_NA], &[long, long]);
-    all.push(("relayed-long".to_owned(), [vec![0, 0], by_relay, COMMIT.to_vec()].concat()));
+    let by_relay = packet(
+        BY_RELAY,
+        request,
+        &[CLIENT, SERVER, EMPTY_NA],
+        &[long, long],
+    );
+    all.push((
+        "relayed-long".to_owned(),
+        [vec![0, 0], by_relay, COMMIT.to_vec()].concat(),
+    ));
     // Many clients behind such relays.
     let longer: &[u8] = &[0, 2, 3, 15, 255, 15, 255, 15, 255];
     let mut hoard = vec![0, 0];
     for client in 0..100 {
-        hoard.extend(packet(BY_RELAY, request, &[&[2, 0, 6, client], SERVER, EMPTY_NA], &[longer, long]));
+        hoard.extend(packet(
+            BY_RELAY,
+            request,
+            &[&[2, 0, 6, client], SERVER, EMPTY_NA],
+            &[longer, long],
+        ));
     }
     all.push(("relayed-hoard".to_owned(), hoard));
     // The maximum number of leases per message, inside and outside the pools.
-    for (name, network, choice) in
-        [("many-leases", 0, 239), ("many-strange-leases", 0, 255), ("many-pools", 24, 255)]
-    {
+    for (name, network, choice) in [
+        ("many-leases", 0, 239),
+        ("many-strange-leases", 0, 255),
+        ("many-pools", 24, 255),
+    ] {
         let named = [&[18, 0, 250][..], &[choice; 250]].concat();
-        let packets = [direct(renew, &[CLIENT, SERVER, &named]), direct(rebind, &[CLIENT, &named])];
-        all.push((name.to_owned(), [vec![0, network], packets.concat()].concat()));
+        let packets = [
+            direct(renew, &[CLIENT, SERVER, &named]),
+            direct(rebind, &[CLIENT, &named]),
+        ];
+        all.push((
+            name.to_owned(),
+            [vec![0, network], packets.concat()].concat(),
+        ));
     }
     // The maximum number of IAs per message, with three leases each, inside and outside the pools.
     let ias_of = |choice: u8| {
@@ -296,7 +419,11 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
         [&[17, 32][..], &[ia(0), ia(1)].concat().repeat(16)].concat()
     };
     let kinds = [solicit, request, renew, rebind, confirm, decline, release];
-    for (name, choice) in [("many-ias", 237), ("many-strange-ias", 253), ("many-given-ias", 128)] {
+    for (name, choice) in [
+        ("many-ias", 237),
+        ("many-strange-ias", 253),
+        ("many-given-ias", 128),
+    ] {
         let packets = kinds.map(|kind| match kind {
             _ if kind == solicit || kind == rebind || kind == confirm => {
                 direct(kind, &[CLIENT, &ias_of(choice)])
@@ -312,7 +439,15 @@ fn scripts() -> Vec<(String, Vec<u8>)> {
     let mut raw = vec![0, 0];
     for (name, message) in messages() {
         if name.starts_with("bound") {
-            all.push((name, [vec![0, 0], as_is(BY_RELAY, &message), as_is(DIRECT, &message)].concat()));
+            all.push((
+                name,
+                [
+                    vec![0, 0],
+                    as_is(BY_RELAY, &message),
+                    as_is(DIRECT, &message),
+                ]
+                .concat(),
+            ));
         } else if message.len() < 300 {
             raw.extend(as_is(DIRECT, &message));
         }

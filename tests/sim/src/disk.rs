@@ -50,7 +50,11 @@ impl Disk {
             cached: Files::default(),
             durable: Files::default(),
             marker: Vec::new(),
-            host: HostProof { boot_id: [machine; 16], lock_id: [machine; 16], generation: 0 },
+            host: HostProof {
+                boot_id: [machine; 16],
+                lock_id: [machine; 16],
+                generation: 0,
+            },
             syncing: None,
             writeback_at: LocalTime::ZERO,
         }
@@ -84,8 +88,14 @@ impl Disk {
         if self.synced_at().is_some_and(|at| at <= now)
             && let Some((_, write)) = self.syncing.take()
         {
-            self.cached.working_set = if self.health == DiskHealth::Full { Vec::new() } else { write.bytes };
-            self.durable.working_set.clone_from(&self.cached.working_set);
+            self.cached.working_set = if self.health == DiskHealth::Full {
+                Vec::new()
+            } else {
+                write.bytes
+            };
+            self.durable
+                .working_set
+                .clone_from(&self.cached.working_set);
             engine.working_set_synced(now, write.version, replies);
         }
     }

@@ -4,7 +4,11 @@
 //! - [`pair`]: a store node and frontends under one clock, for scenarios that are written step by step.
 //! - [`model`]: the safety rules in a small model, explored exhaustively.
 
-#![deny(clippy::disallowed_macros, clippy::disallowed_methods, clippy::disallowed_types)]
+#![deny(
+    clippy::disallowed_macros,
+    clippy::disallowed_methods,
+    clippy::disallowed_types
+)]
 
 pub mod disk;
 pub mod model;

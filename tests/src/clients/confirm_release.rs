@@ -36,18 +36,31 @@ pub fn confirm(site: &mut ClientSite<'_>) -> Result<()> {
             exchange.reply
         );
         site.wait_configured(*index)?;
-        add_row(site, *index, "confirm after reboot", &exchange, "Success, address used again");
+        add_row(
+            site,
+            *index,
+            "confirm after reboot",
+            &exchange,
+            "Success, address used again",
+        );
     }
     for index in &unsupported {
         let before = site.subjects[*index].held.clone();
         let replies = site.wait_obtained(*index, since)?;
         let subject = &site.subjects[*index];
-        ensure!(replies.leases == before, "{subject:?} held {before:?}, now {:?}", replies.leases);
-        let (program, reason) =
-            (subject.client.program(), subject.client.unsupported_reason(Ability::Confirm));
+        ensure!(
+            replies.leases == before,
+            "{subject:?} held {before:?}, now {:?}",
+            replies.leases
+        );
+        let (program, reason) = (
+            subject.client.program(),
+            subject.client.unsupported_reason(Ability::Confirm),
+        );
         let why = reason.unwrap_or_default();
         let responder = site.responder_note(&replies.from);
-        let remark = format!("no Confirm: {why}; its Solicit was given the same address{responder}");
+        let remark =
+            format!("no Confirm: {why}; its Solicit was given the same address{responder}");
         site.add_row(program, "confirm after reboot", None, remark);
     }
     site.recover()
@@ -93,7 +106,10 @@ pub fn confirm_elsewhere(site: &mut ClientSite<'_>) -> Result<()> {
     }
     for index in unsupported {
         let subject = &site.subjects[index];
-        let why = subject.client.unsupported_reason(Ability::Confirm).unwrap_or_default();
+        let why = subject
+            .client
+            .unsupported_reason(Ability::Confirm)
+            .unwrap_or_default();
         let (program, remark) = (subject.client.program(), format!("not run: {why}"));
         site.add_row(program, "confirm on another link", None, remark);
     }
@@ -110,7 +126,9 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
     site.kill_active()?;
     let all: Vec<usize> = (0..site.subjects.len()).collect();
     for (program, list) in site.by_program(&all) {
-        let reason = site.subjects[list[0]].client.unsupported_reason(Ability::Release);
+        let reason = site.subjects[list[0]]
+            .client
+            .unsupported_reason(Ability::Release);
         if let Some(why) = reason {
             site.add_row(program, "release", None, format!("not run: {why}"));
             continue;
@@ -134,7 +152,11 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
             .map(|index| {
                 (
                     *index,
-                    site.traffic.summarize_replies(site.subjects[*index].address, &[kind::RELEASE], since),
+                    site.traffic.summarize_replies(
+                        site.subjects[*index].address,
+                        &[kind::RELEASE],
+                        since,
+                    ),
                 )
             })
             .collect();
@@ -146,15 +168,26 @@ pub fn release(site: &mut ClientSite<'_>) -> Result<()> {
 /// The clients that hold only an address, in two lists: those that support Confirm, and the others.
 fn address_clients(site: &ClientSite<'_>) -> (Vec<usize>, Vec<usize>) {
     let subjects = site.subjects.iter().enumerate();
-    let indices = subjects.filter(|(_, subject)| subject.mode == ClientMode::Address).map(|(index, _)| index);
-    indices.partition(|index| site.subjects[*index].client.unsupported_reason(Ability::Confirm).is_none())
+    let indices = subjects
+        .filter(|(_, subject)| subject.mode == ClientMode::Address)
+        .map(|(index, _)| index);
+    indices.partition(|index| {
+        site.subjects[*index]
+            .client
+            .unsupported_reason(Ability::Confirm)
+            .is_none()
+    })
 }
 
 /// Simulates a power loss. With `place`, also moves the clients to that link.
 fn reboot(site: &mut ClientSite<'_>, indices: &[usize], place: Option<Place>) -> Result<()> {
     for index in indices {
         let subject = &mut site.subjects[*index];
-        ensure!(addresses(&subject.held).len() == 1, "{subject:?} holds {:?}", subject.held);
+        ensure!(
+            addresses(&subject.held).len() == 1,
+            "{subject:?} holds {:?}",
+            subject.held
+        );
         subject.client.crash()?;
         site.lab.flush_addresses(subject.node)?;
         if let Some(place) = place {
@@ -165,11 +198,22 @@ fn reboot(site: &mut ClientSite<'_>, indices: &[usize], place: Option<Place>) ->
 }
 
 /// Waits for the first Reply to a client's messages of type `msg_type`.
-fn wait_for_reply(site: &ClientSite<'_>, index: usize, msg_type: u8, since: Duration) -> Result<Exchange> {
+fn wait_for_reply(
+    site: &ClientSite<'_>,
+    index: usize,
+    msg_type: u8,
+    since: Duration,
+) -> Result<Exchange> {
     let subject = &site.subjects[index];
-    wait_until(&format!("an answer to a message of type {msg_type} of {subject:?}"), TIMEOUT, || {
-        Ok(site.traffic.first_exchange(subject.address, msg_type, since))
-    })
+    wait_until(
+        &format!("an answer to a message of type {msg_type} of {subject:?}"),
+        TIMEOUT,
+        || {
+            Ok(site
+                .traffic
+                .first_exchange(subject.address, msg_type, since))
+        },
+    )
 }
 
 fn add_row(site: &mut ClientSite<'_>, index: usize, case: &str, exchange: &Exchange, what: &str) {

@@ -26,12 +26,18 @@ pub fn decline(site: &mut ClientSite<'_>) -> Result<()> {
         site.add(program, ClientMode::Address)?;
     }
     let all: Vec<usize> = (0..site.subjects.len()).collect();
-    let (supported, unsupported): (Vec<usize>, Vec<usize>) = all
-        .into_iter()
-        .partition(|index| site.subjects[*index].client.unsupported_reason(Ability::Decline).is_none());
+    let (supported, unsupported): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|index| {
+        site.subjects[*index]
+            .client
+            .unsupported_reason(Ability::Decline)
+            .is_none()
+    });
     for index in unsupported {
         let subject = &site.subjects[index];
-        let why = subject.client.unsupported_reason(Ability::Decline).unwrap_or_default();
+        let why = subject
+            .client
+            .unsupported_reason(Ability::Decline)
+            .unwrap_or_default();
         let (program, note) = (subject.client.program(), format!("not run: {why}"));
         site.add_row(program, "decline of a duplicate", None, note);
     }
@@ -44,7 +50,10 @@ pub fn decline(site: &mut ClientSite<'_>) -> Result<()> {
     let mut duplicates: Vec<(usize, Ipv6Addr)> = Vec::new();
     for index in &supported {
         let replies = site.wait_obtained(*index, since)?;
-        let address = addresses(&replies.leases).first().copied().context("an address")?;
+        let address = addresses(&replies.leases)
+            .first()
+            .copied()
+            .context("an address")?;
         duplicates.push((*index, address.address));
     }
     site.wait_recorded(&supported, &["ACTIVE"])?;
@@ -63,11 +72,22 @@ pub fn decline(site: &mut ClientSite<'_>) -> Result<()> {
     // Each client has its Reply, and none has found the duplicate yet: detection takes at least a second.
     for (index, address) in &duplicates {
         let subject = &site.subjects[*index];
-        wait_until(&format!("{address} for {subject:?} once more"), TIMEOUT, || {
-            let replies =
-                site.traffic.summarize_replies(subject.address, &[kind::SOLICIT, kind::REQUEST], since);
-            Ok(replies.leases.iter().any(|lease| lease.address == *address).then_some(()))
-        })?;
+        wait_until(
+            &format!("{address} for {subject:?} once more"),
+            TIMEOUT,
+            || {
+                let replies = site.traffic.summarize_replies(
+                    subject.address,
+                    &[kind::SOLICIT, kind::REQUEST],
+                    since,
+                );
+                Ok(replies
+                    .leases
+                    .iter()
+                    .any(|lease| lease.address == *address)
+                    .then_some(()))
+            },
+        )?;
     }
     site.kill_active()?;
     for (index, address) in &duplicates {
@@ -84,9 +104,15 @@ fn check_declined(
     since: Duration,
 ) -> Result<()> {
     let subject = &site.subjects[index];
-    let exchange = wait_until(&format!("an answer to a Decline of {subject:?}"), TIMEOUT, || {
-        Ok(site.traffic.first_exchange(subject.address, kind::DECLINE, since))
-    })?;
+    let exchange = wait_until(
+        &format!("an answer to a Decline of {subject:?}"),
+        TIMEOUT,
+        || {
+            Ok(site
+                .traffic
+                .first_exchange(subject.address, kind::DECLINE, since))
+        },
+    )?;
     ensure!(
         exchange.reply.status == Some(status::SUCCESS) && exchange.reply.ias.is_empty(),
         "{subject:?} received {:?}",
@@ -100,23 +126,38 @@ fn check_declined(
             died = true;
             client.start()?;
         }
-        let replies = site.traffic.summarize_replies(address, &[kind::SOLICIT, kind::REQUEST], exchange.at);
-        let others: BTreeSet<_> =
-            replies.leases.into_iter().filter(|lease| lease.address != duplicate).collect();
+        let replies =
+            site.traffic
+                .summarize_replies(address, &[kind::SOLICIT, kind::REQUEST], exchange.at);
+        let others: BTreeSet<_> = replies
+            .leases
+            .into_iter()
+            .filter(|lease| lease.address != duplicate)
+            .collect();
         Ok((!others.is_empty()).then_some(others))
     })?;
     site.subjects[index].held = others;
     site.wait_configured(index)?;
     site.wait_recorded(&[index], &["ACTIVE"])?;
     let name = duplicate.to_string();
-    wait_until(&format!("{name} to be ABANDONED in the store"), TIMEOUT, || {
-        let Ok(states) = site.cluster.lease_states() else { return Ok(None) };
-        Ok((states.get(&name).map(String::as_str) == Some("ABANDONED")).then_some(()))
-    })?;
+    wait_until(
+        &format!("{name} to be ABANDONED in the store"),
+        TIMEOUT,
+        || {
+            let Ok(states) = site.cluster.lease_states() else {
+                return Ok(None);
+            };
+            Ok((states.get(&name).map(String::as_str) == Some("ABANDONED")).then_some(()))
+        },
+    )?;
     let program = site.subjects[index].client.program();
     let responder = site.responder_note(&[exchange.from].into());
     let took = exchange.at.saturating_sub(exchange.since);
-    let restart_note = if died { "the program exited and was restarted, " } else { "" };
+    let restart_note = if died {
+        "the program exited and was restarted, "
+    } else {
+        ""
+    };
     let note = format!(
         "Success, {restart_note}another address used, the first one ABANDONED in the store{responder}"
     );

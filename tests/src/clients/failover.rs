@@ -10,7 +10,9 @@ use super::lifecycle;
 use super::site::{ClientSite, Program, TIMEOUT, name_of};
 use crate::dhcp::kind;
 use crate::netns::relay::{self, Upstream};
-use crate::netns::{ClientMode, Message, Node, Outcome, Place, Prefix, Reason, Side, uptime, wait_until};
+use crate::netns::{
+    ClientMode, Message, Node, Outcome, Place, Prefix, Reason, Side, uptime, wait_until,
+};
 
 const CLIENTS: [(Program, Place); 4] = [
     (Program::Dhclient, Place::Direct),
@@ -21,11 +23,14 @@ const CLIENTS: [(Program, Place); 4] = [
 
 /// Clients renew and rebind before and after the active frontend is killed. They release while it is down.
 pub fn kill(site: &mut ClientSite<'_>) -> Result<()> {
-    let servers = [Side::A, Side::B].map(|side| site.lab.near_address(side)).to_vec();
+    let servers = [Side::A, Side::B]
+        .map(|side| site.lab.near_address(side))
+        .to_vec();
     let _relay = relay::start(site.lab, &Upstream::Unicast(servers))?;
     let bound = obtain(site)?;
     renew_and_rebind(site, &bound, "before kill -9")?;
-    site.cluster.kill_node(Node::Frontend(site.cluster.active_side()?))?;
+    site.cluster
+        .kill_node(Node::Frontend(site.cluster.active_side()?))?;
     renew_and_rebind(site, &bound, "after kill -9")?;
     release(site)
 }
@@ -59,12 +64,20 @@ pub fn outage(site: &mut ClientSite<'_>) -> Result<()> {
     let timeout = site.config().t2 + TIMEOUT;
     for subject in &mut site.subjects {
         let what = format!("{subject:?} to send a Rebind at T2");
-        wait_until(&what, timeout, || Ok((subject.scripted()?.sent(Message::Rebind) > 0).then_some(())))?;
+        wait_until(&what, timeout, || {
+            Ok((subject.scripted()?.sent(Message::Rebind) > 0).then_some(()))
+        })?;
     }
     for frontend in frontends {
         site.lab.heal(frontend)?;
     }
-    wait_unchanged(site, &bound, &mark, &Reason::Rebound, "rebind after an outage")?;
+    wait_unchanged(
+        site,
+        &bound,
+        &mark,
+        &Reason::Rebound,
+        "rebind after an outage",
+    )?;
     release(site)
 }
 
@@ -80,7 +93,11 @@ struct Mark {
 
 impl Mark {
     fn now(site: &mut ClientSite<'_>) -> Result<Self> {
-        let mut mark = Self { at: site.now()?, events: Vec::new(), rebinds: Vec::new() };
+        let mut mark = Self {
+            at: site.now()?,
+            events: Vec::new(),
+            rebinds: Vec::new(),
+        };
         for subject in &mut site.subjects {
             let client = subject.scripted()?;
             mark.events.push(client.events()?.len());
@@ -100,13 +117,19 @@ fn obtain(site: &mut ClientSite<'_>) -> Result<Vec<Outcome>> {
     let mut bound = Vec::new();
     for (subject, (_, place)) in site.subjects.iter_mut().zip(CLIENTS) {
         let outcome = subject.scripted()?.wait_for(0, &Reason::Bound, TIMEOUT)?;
-        ensure!(outcome.at <= started + TIMEOUT, "{subject:?} was bound too late");
+        ensure!(
+            outcome.at <= started + TIMEOUT,
+            "{subject:?} was bound too late"
+        );
         let pool = match place {
             Place::Direct => config.direct_addresses,
             Place::Relayed => config.relayed_addresses,
         };
         let address = Prefix::host(outcome.address);
-        ensure!(pool.contains(address), "{subject:?} got {address}, which is not in {pool}");
+        ensure!(
+            pool.contains(address),
+            "{subject:?} got {address}, which is not in {pool}"
+        );
         ensure!(
             subject.held == [address, outcome.prefix].into(),
             "{subject:?} was sent {:?}, but reports {outcome:?}",
@@ -124,13 +147,28 @@ fn obtain(site: &mut ClientSite<'_>) -> Result<Vec<Outcome>> {
 /// Each client's next Renew must be answered with no Rebind before it. Then each is forced to rebind.
 fn renew_and_rebind(site: &mut ClientSite<'_>, bound: &[Outcome], when: &str) -> Result<()> {
     let before = Mark::now(site)?;
-    wait_unchanged(site, bound, &before, &Reason::Renewed, &format!("renew {when}"))?;
+    wait_unchanged(
+        site,
+        bound,
+        &before,
+        &Reason::Renewed,
+        &format!("renew {when}"),
+    )?;
     let renewed = Mark::now(site)?;
     for (index, subject) in site.subjects.iter_mut().enumerate() {
-        ensure!(renewed.rebinds[index] == before.rebinds[index], "{subject:?} had to rebind {when}");
+        ensure!(
+            renewed.rebinds[index] == before.rebinds[index],
+            "{subject:?} had to rebind {when}"
+        );
         subject.scripted()?.rebind_now()?;
     }
-    wait_unchanged(site, bound, &renewed, &Reason::Rebound, &format!("forced rebind {when}"))
+    wait_unchanged(
+        site,
+        bound,
+        &renewed,
+        &Reason::Rebound,
+        &format!("forced rebind {when}"),
+    )
 }
 
 /// Waits until each client reports that it has renewed or rebound, with the leases and server DUID of `bound`.
@@ -149,14 +187,22 @@ fn wait_unchanged(
     let mut results = Vec::new();
     for (index, before) in bound.iter().enumerate() {
         let subject = &mut site.subjects[index];
-        let now = subject.scripted()?.wait_for(since.events[index], reason, due + TIMEOUT)?;
+        let now = subject
+            .scripted()?
+            .wait_for(since.events[index], reason, due + TIMEOUT)?;
         ensure!(
-            now.address == before.address && now.prefix == before.prefix && now.server_id == before.server_id,
+            now.address == before.address
+                && now.prefix == before.prefix
+                && now.server_id == before.server_id,
             "{case}: {subject:?} had {before:?}, and now has {now:?}"
         );
         results.push((index, site.wait_extended(index, msg_type, since.at, due)?));
     }
-    site.add_rows(case, &results, "direct and relayed, same leases and server DUID");
+    site.add_rows(
+        case,
+        &results,
+        "direct and relayed, same leases and server DUID",
+    );
     Ok(())
 }
 
@@ -166,11 +212,22 @@ fn release(site: &mut ClientSite<'_>) -> Result<()> {
     // its Reply regardless, so it does not try again.
     site.cluster.wait_synchronized()?;
     for subject in &mut site.subjects {
-        subject.client.release().with_context(|| format!("{subject:?} could not release"))?;
-        wait_until(&format!("the store to record the Release of {subject:?}"), TIMEOUT, || {
-            let active = site.cluster.active_leases()?;
-            Ok(subject.held.iter().all(|lease| !active.contains_key(&name_of(*lease))).then_some(()))
-        })?;
+        subject
+            .client
+            .release()
+            .with_context(|| format!("{subject:?} could not release"))?;
+        wait_until(
+            &format!("the store to record the Release of {subject:?}"),
+            TIMEOUT,
+            || {
+                let active = site.cluster.active_leases()?;
+                Ok(subject
+                    .held
+                    .iter()
+                    .all(|lease| !active.contains_key(&name_of(*lease)))
+                    .then_some(()))
+            },
+        )?;
     }
     Ok(())
 }

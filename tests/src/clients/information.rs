@@ -26,14 +26,19 @@ pub fn information(site: &mut ClientSite<'_>) -> Result<()> {
     for index in 0..site.subjects.len() {
         let subject = &site.subjects[index];
         let exchange = wait_until(&format!("information for {subject:?}"), TIMEOUT, || {
-            Ok(site.traffic.first_exchange(subject.address, kind::INFORMATION_REQUEST, since))
+            Ok(site
+                .traffic
+                .first_exchange(subject.address, kind::INFORMATION_REQUEST, since))
         })?;
         ensure!(
             exchange.reply.ias.is_empty() && exchange.reply.option(code::DNS_SERVERS).is_some(),
             "{subject:?} received {:?}",
             exchange.reply
         );
-        let (program, responder) = (subject.client.program(), site.responder_note(&[exchange.from].into()));
+        let (program, responder) = (
+            subject.client.program(),
+            site.responder_note(&[exchange.from].into()),
+        );
         let took = exchange.at.saturating_sub(exchange.since);
         site.add_row(
             program,

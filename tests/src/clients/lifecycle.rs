@@ -39,13 +39,24 @@ pub fn obtain(site: &mut ClientSite<'_>, case: impl Fn(ClientMode) -> &'static s
     site.check_partner_answered(&results)?;
     site.wait_recorded(&all, &["ACTIVE"])?;
     for mode in [ClientMode::Address, ClientMode::Prefix, ClientMode::Both] {
-        let matching: Vec<_> =
-            results.iter().filter(|(index, _)| site.subjects[*index].mode == mode).cloned().collect();
+        let matching: Vec<_> = results
+            .iter()
+            .filter(|(index, _)| site.subjects[*index].mode == mode)
+            .cloned()
+            .collect();
         if !matching.is_empty() {
             let clients = matching.len() / site.by_program(&all).len();
             // Whether a client uses its prefix shows only when it renews it.
-            let used = if mode.has_address() { "used, recorded" } else { "recorded" };
-            let many = if clients == 1 { String::new() } else { format!("{clients} clients, distinct, ") };
+            let used = if mode.has_address() {
+                "used, recorded"
+            } else {
+                "recorded"
+            };
+            let many = if clients == 1 {
+                String::new()
+            } else {
+                format!("{clients} clients, distinct, ")
+            };
             let note = format!("{many}{used}");
             site.add_rows(case(mode), &matching, &note);
         }
@@ -59,17 +70,36 @@ fn check_leases(site: &ClientSite<'_>) -> Result<()> {
     let mut seen = BTreeSet::new();
     for subject in &site.subjects {
         for lease in &subject.held {
-            let pools = [config.direct_addresses, config.relayed_addresses, config.delegated];
+            let pools = [
+                config.direct_addresses,
+                config.relayed_addresses,
+                config.delegated,
+            ];
             ensure!(
                 pools.iter().any(|pool| pool.contains(*lease)),
                 "{subject:?} holds {lease}, which is in no pool"
             );
-            let length = if config.delegated.contains(*lease) { config.delegated_length } else { 128 };
-            ensure!(lease.length == length, "{subject:?} holds {lease}, whose length is wrong");
-            ensure!(seen.insert(*lease), "{subject:?} holds {lease}, and so does another client");
+            let length = if config.delegated.contains(*lease) {
+                config.delegated_length
+            } else {
+                128
+            };
+            ensure!(
+                lease.length == length,
+                "{subject:?} holds {lease}, whose length is wrong"
+            );
+            ensure!(
+                seen.insert(*lease),
+                "{subject:?} holds {lease}, and so does another client"
+            );
         }
-        let expected = usize::from(subject.mode.has_address()) + usize::from(subject.mode.has_prefix());
-        ensure!(subject.held.len() == expected, "{subject:?} holds {:?}", subject.held);
+        let expected =
+            usize::from(subject.mode.has_address()) + usize::from(subject.mode.has_prefix());
+        ensure!(
+            subject.held.len() == expected,
+            "{subject:?} holds {:?}",
+            subject.held
+        );
     }
     Ok(())
 }
@@ -88,7 +118,9 @@ pub fn renew(site: &mut ClientSite<'_>) -> Result<()> {
     for index in 0..site.subjects.len() {
         results.push((index, site.wait_extended(index, kind::RENEW, since, due)?));
         let subject = &site.subjects[index];
-        let rebinds = site.traffic.count_sent(subject.address, kind::REBIND, since);
+        let rebinds = site
+            .traffic
+            .count_sent(subject.address, kind::REBIND, since);
         ensure!(rebinds == 0, "{subject:?} had to rebind");
     }
     site.check_partner_answered(&results)?;
@@ -136,5 +168,9 @@ pub fn add_all_clients(site: &mut ClientSite<'_>) -> Result<()> {
 
 /// Filters out delegated prefixes.
 pub(super) fn addresses(leases: &BTreeSet<Prefix>) -> Vec<Prefix> {
-    leases.iter().filter(|lease| lease.length == 128).copied().collect()
+    leases
+        .iter()
+        .filter(|lease| lease.length == 128)
+        .copied()
+        .collect()
 }

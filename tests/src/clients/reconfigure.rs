@@ -49,7 +49,9 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
         let far = site.lab.add_client(Place::Relayed)?;
         site.add_at(far, program, ClientMode::Address)?;
     }
-    let servers = [Side::A, Side::B].map(|side| site.lab.near_address(side)).to_vec();
+    let servers = [Side::A, Side::B]
+        .map(|side| site.lab.near_address(side))
+        .to_vec();
     let _relay = relay::start(site.lab, &Upstream::Unicast(servers))?;
     let forger = site.lab.add_client(Place::Direct)?;
     let started = site.now()?;
@@ -61,9 +63,12 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
         site.wait_obtained(*index, started)?;
     }
     site.wait_recorded(&all, &["ACTIVE"])?;
-    let (supported, unsupported): (Vec<usize>, Vec<usize>) = all
-        .into_iter()
-        .partition(|index| site.subjects[*index].client.unsupported_reason(Ability::Reconfigure).is_none());
+    let (supported, unsupported): (Vec<usize>, Vec<usize>) = all.into_iter().partition(|index| {
+        site.subjects[*index]
+            .client
+            .unsupported_reason(Ability::Reconfigure)
+            .is_none()
+    });
     for index in &supported {
         check_key_received(site, *index, started)?;
     }
@@ -72,13 +77,26 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
     let first = force_renew(site, &supported, sender, started)?;
     for result in first.iter().filter(|result| !result.is_relayed()) {
         check_refused(site, result, forger, &tamper(&result.trigger.payload)?)?;
-        if site.subjects[result.index].client.unsupported_reason(Ability::RefuseReplay).is_none() {
+        if site.subjects[result.index]
+            .client
+            .unsupported_reason(Ability::RefuseReplay)
+            .is_none()
+        {
             check_refused(site, result, forger, &result.trigger.payload)?;
         }
     }
     for result in &first {
-        let forged = if result.is_relayed() { "" } else { "; forged message rejected" };
-        add_row(site, result, CASE, &format!("digest verified, renewed before T1{forged}"));
+        let forged = if result.is_relayed() {
+            ""
+        } else {
+            "; forged message rejected"
+        };
+        add_row(
+            site,
+            result,
+            CASE,
+            &format!("digest verified, renewed before T1{forged}"),
+        );
     }
     site.recover()?;
     let second = force_renew(site, &supported, ACTIVE, started)?;
@@ -101,11 +119,18 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
             .unsupported_reason(Ability::ReconfigureOtherTypes)
             .unwrap_or_default();
         let remark = format!("digest verified, but ignored: {why}");
-        site.add_row(program, "reconfigure for Rebind or Information-request", None, remark);
+        site.add_row(
+            program,
+            "reconfigure for Rebind or Information-request",
+            None,
+            remark,
+        );
     }
     for (program, indices) in site.by_program(&unsupported) {
-        let why =
-            site.subjects[indices[0]].client.unsupported_reason(Ability::Reconfigure).unwrap_or_default();
+        let why = site.subjects[indices[0]]
+            .client
+            .unsupported_reason(Ability::Reconfigure)
+            .unwrap_or_default();
         site.add_row(
             program,
             CASE,
@@ -119,12 +144,21 @@ pub fn reconfigure(site: &mut ClientSite<'_>) -> Result<()> {
 /// Checks that the client sent Reconfigure Accept and received a key in the Reply to its Request.
 fn check_key_received(site: &ClientSite<'_>, index: usize, since: Duration) -> Result<()> {
     let subject = &site.subjects[index];
-    ensure!(site.traffic.accepts_reconfigure(subject.address), "{subject:?} does not accept Reconfigure");
-    let exchange = site.traffic.first_exchange(subject.address, kind::REQUEST, since);
-    let reply = exchange.with_context(|| format!("no Reply to a Request of {subject:?}"))?.reply;
+    ensure!(
+        site.traffic.accepts_reconfigure(subject.address),
+        "{subject:?} does not accept Reconfigure"
+    );
+    let exchange = site
+        .traffic
+        .first_exchange(subject.address, kind::REQUEST, since);
+    let reply = exchange
+        .with_context(|| format!("no Reply to a Request of {subject:?}"))?
+        .reply;
     ensure!(
         reply.option(code::RECONF_ACCEPT).is_some()
-            && reply.authentication().is_some_and(|authentication| authentication.is_key),
+            && reply
+                .authentication()
+                .is_some_and(|authentication| authentication.is_key),
         "{subject:?} was given no key: {reply:?}"
     );
     Ok(())
@@ -139,16 +173,25 @@ fn force_renew(
     sender: Side,
     started: Duration,
 ) -> Result<Vec<Reconfiguration>> {
-    let before: Vec<Verdicts> =
-        supported.iter().map(|index| site.subjects[*index].client.verdicts()).collect();
+    let before: Vec<Verdicts> = supported
+        .iter()
+        .map(|index| site.subjects[*index].client.verdicts())
+        .collect();
     let since = site.now()?;
     request_reconfigure(site, "renew", supported.len())?;
     let mut results = Vec::new();
     for (index, before) in supported.iter().zip(before) {
         let subject = &site.subjects[*index];
         let replies = site.wait_extended(*index, kind::RENEW, since, Duration::ZERO)?;
-        ensure!(replies.at < started + site.config().t1, "{subject:?} may have renewed by itself");
-        let trigger = site.traffic.reconfigures(subject.address, since).into_iter().next();
+        ensure!(
+            replies.at < started + site.config().t1,
+            "{subject:?} may have renewed by itself"
+        );
+        let trigger = site
+            .traffic
+            .reconfigures(subject.address, since)
+            .into_iter()
+            .next();
         let trigger = trigger.with_context(|| format!("{subject:?} was not asked"))?;
         let mut senders = addresses(site, sender).to_vec();
         if !trigger.message.levels.is_empty() {
@@ -162,23 +205,40 @@ fn force_renew(
         ensure!(
             senders.contains(&trigger.from)
                 && trigger.message.reconfigure_type() == Some(kind::RENEW)
-                && trigger.message.authentication().is_some_and(|authentication| !authentication.is_key),
+                && trigger
+                    .message
+                    .authentication()
+                    .is_some_and(|authentication| !authentication.is_key),
             "{subject:?} was asked by {trigger:?}"
         );
         let renewed = site.traffic.first_sent(subject.address, kind::RENEW, since);
-        ensure!(renewed > Some(trigger.at), "{subject:?} renewed before it was asked");
-        wait_until(&format!("{subject:?} to verify a Reconfigure"), TIMEOUT, || {
-            Ok((subject.client.verdicts().accepted > before.accepted).then_some(()))
-        })?;
-        results.push(Reconfiguration { index: *index, trigger, replies });
+        ensure!(
+            renewed > Some(trigger.at),
+            "{subject:?} renewed before it was asked"
+        );
+        wait_until(
+            &format!("{subject:?} to verify a Reconfigure"),
+            TIMEOUT,
+            || Ok((subject.client.verdicts().accepted > before.accepted).then_some(())),
+        )?;
+        results.push(Reconfiguration {
+            index: *index,
+            trigger,
+            replies,
+        });
     }
     Ok(results)
 }
 
 /// Runs `leasehold reconfigure`, which must report one lease per client that supports Reconfigure.
 fn request_reconfigure(site: &ClientSite<'_>, message: &str, clients: usize) -> Result<()> {
-    let answer = site.cluster.admin(&["reconfigure", "--all", "--message", message])?;
-    ensure!(answer["leases"].as_u64() == u64::try_from(clients).ok(), "{clients} can be asked, not {answer}");
+    let answer = site
+        .cluster
+        .admin(&["reconfigure", "--all", "--message", message])?;
+    ensure!(
+        answer["leases"].as_u64() == u64::try_from(clients).ok(),
+        "{clients} can be asked, not {answer}"
+    );
     Ok(())
 }
 
@@ -186,7 +246,9 @@ fn request_reconfigure(site: &ClientSite<'_>, message: &str, clients: usize) -> 
 fn tamper(genuine: &[u8]) -> Result<Vec<u8>> {
     let mut payload = genuine.to_vec();
     let last_of_value = payload.len().checked_sub(REPLAY_FROM_END).map(|at| at + 7);
-    let byte = last_of_value.and_then(|at| payload.get_mut(at)).context("a Reconfigure too short")?;
+    let byte = last_of_value
+        .and_then(|at| payload.get_mut(at))
+        .context("a Reconfigure too short")?;
     *byte = byte.wrapping_add(1);
     Ok(payload)
 }
@@ -201,11 +263,18 @@ fn check_refused(
     let subject = &site.subjects[result.index];
     let before = subject.client.verdicts();
     send(site, forger, subject.address, payload)?;
-    wait_until(&format!("{subject:?} to refuse a forged Reconfigure"), TIMEOUT, || {
-        let after = subject.client.verdicts();
-        ensure!(after.accepted == before.accepted, "{subject:?} accepted a forged Reconfigure");
-        Ok((after.refused > before.refused).then_some(()))
-    })
+    wait_until(
+        &format!("{subject:?} to refuse a forged Reconfigure"),
+        TIMEOUT,
+        || {
+            let after = subject.client.verdicts();
+            ensure!(
+                after.accepted == before.accepted,
+                "{subject:?} accepted a forged Reconfigure"
+            );
+            Ok((after.refused > before.refused).then_some(()))
+        },
+    )
 }
 
 fn send(site: &ClientSite<'_>, forger: Node, client: Ipv6Addr, payload: &[u8]) -> Result<()> {
@@ -225,14 +294,28 @@ fn check_second_request(
     started: Duration,
 ) -> Result<()> {
     let subject = &site.subjects[first.index];
-    let values = [first, second].map(|result| result.trigger.message.authentication().map(|a| a.replay));
-    ensure!(values[0] < values[1], "{subject:?} was sent the replay values {values:?}");
+    let values =
+        [first, second].map(|result| result.trigger.message.authentication().map(|a| a.replay));
+    ensure!(
+        values[0] < values[1],
+        "{subject:?} was sent the replay values {values:?}"
+    );
     // A Renew triggered by a refused Reconfigure would have arrived before the one for the second request.
-    let frontends = [Side::A, Side::B].map(|side| addresses(site, side)).concat();
+    let frontends = [Side::A, Side::B]
+        .map(|side| addresses(site, side))
+        .concat();
     let triggers = site.traffic.reconfigures(subject.address, started);
-    let genuine = triggers.iter().filter(|trigger| frontends.contains(&trigger.from)).count();
-    let renews = site.traffic.count_transactions(subject.address, kind::RENEW, started);
-    ensure!(renews <= genuine, "{subject:?} was asked {genuine} times, and sent {renews} Renews");
+    let genuine = triggers
+        .iter()
+        .filter(|trigger| frontends.contains(&trigger.from))
+        .count();
+    let renews = site
+        .traffic
+        .count_transactions(subject.address, kind::RENEW, started);
+    ensure!(
+        renews <= genuine,
+        "{subject:?} was asked {genuine} times, and sent {renews} Renews"
+    );
     let what = match subject.client.unsupported_reason(Ability::RefuseReplay) {
         None if second.is_relayed() => "accepted with a higher replay value".to_owned(),
         None => "replay refused; accepted with a higher replay value".to_owned(),
@@ -243,15 +326,23 @@ fn check_second_request(
 }
 
 /// Requests another message type. Every client that supports Reconfigure must accept the digest.
-fn check_other_type_verified(site: &ClientSite<'_>, supported: &[usize], message: &str) -> Result<()> {
-    let before: Vec<Verdicts> =
-        supported.iter().map(|index| site.subjects[*index].client.verdicts()).collect();
+fn check_other_type_verified(
+    site: &ClientSite<'_>,
+    supported: &[usize],
+    message: &str,
+) -> Result<()> {
+    let before: Vec<Verdicts> = supported
+        .iter()
+        .map(|index| site.subjects[*index].client.verdicts())
+        .collect();
     request_reconfigure(site, message, supported.len())?;
     for (index, before) in supported.iter().zip(before) {
         let subject = &site.subjects[*index];
-        wait_until(&format!("{subject:?} to find a Reconfigure for {message} genuine"), TIMEOUT, || {
-            Ok((subject.client.verdicts().accepted > before.accepted).then_some(()))
-        })?;
+        wait_until(
+            &format!("{subject:?} to find a Reconfigure for {message} genuine"),
+            TIMEOUT,
+            || Ok((subject.client.verdicts().accepted > before.accepted).then_some(())),
+        )?;
     }
     Ok(())
 }
@@ -259,9 +350,12 @@ fn check_other_type_verified(site: &ClientSite<'_>, supported: &[usize], message
 /// Checks that the client ignored the requests for Rebind and Information-request. Its driver states the reason.
 fn check_other_types_ignored(site: &ClientSite<'_>, index: usize, started: Duration) -> Result<()> {
     let subject = &site.subjects[index];
-    let reason = subject.client.unsupported_reason(Ability::ReconfigureOtherTypes);
-    let why = reason
-        .with_context(|| format!("{subject:?} supports this, so the test must wait for its message"))?;
+    let reason = subject
+        .client
+        .unsupported_reason(Ability::ReconfigureOtherTypes);
+    let why = reason.with_context(|| {
+        format!("{subject:?} supports this, so the test must wait for its message")
+    })?;
     for msg_type in [kind::REBIND, kind::INFORMATION_REQUEST] {
         let count = site.traffic.count_sent(subject.address, msg_type, started);
         ensure!(count == 0, "{subject:?} sent type {msg_type}, though {why}");
@@ -272,13 +366,20 @@ fn check_other_types_ignored(site: &ClientSite<'_>, index: usize, started: Durat
 /// Checks that the client never accepted Reconfigure, and therefore got no key and no Reconfigure.
 fn check_never_reconfigured(site: &ClientSite<'_>, index: usize, started: Duration) -> Result<()> {
     let subject = &site.subjects[index];
-    let exchange = site.traffic.first_exchange(subject.address, kind::REQUEST, started);
-    let reply = exchange.with_context(|| format!("no Reply to a Request of {subject:?}"))?.reply;
+    let exchange = site
+        .traffic
+        .first_exchange(subject.address, kind::REQUEST, started);
+    let reply = exchange
+        .with_context(|| format!("no Reply to a Request of {subject:?}"))?
+        .reply;
     ensure!(
         !site.traffic.accepts_reconfigure(subject.address)
             && reply.option(code::RECONF_ACCEPT).is_none()
             && reply.option(code::AUTH).is_none()
-            && site.traffic.reconfigures(subject.address, started).is_empty(),
+            && site
+                .traffic
+                .reconfigures(subject.address, started)
+                .is_empty(),
         "{subject:?} was offered Reconfigure: {reply:?}"
     );
     Ok(())
@@ -287,14 +388,26 @@ fn check_never_reconfigured(site: &ClientSite<'_>, index: usize, started: Durati
 /// Adds a row with the time from the Reconfigure to the Reply.
 fn add_row(site: &mut ClientSite<'_>, result: &Reconfiguration, case: &str, what: &str) {
     let program = site.subjects[result.index].client.program();
-    let place = if result.is_relayed() { ", through dhcrelay" } else { "" };
-    let responder = match (site.frontends, addresses(site, ACTIVE).contains(&result.trigger.from)) {
+    let place = if result.is_relayed() {
+        ", through dhcrelay"
+    } else {
+        ""
+    };
+    let responder = match (
+        site.frontends,
+        addresses(site, ACTIVE).contains(&result.trigger.from),
+    ) {
         (Frontends::One | Frontends::Both, _) => "",
         (Frontends::Pair, true) => "; sent by the restarted frontend",
         (Frontends::Pair, false) => "; sent by the partner",
     };
     let took = result.replies.at.saturating_sub(result.trigger.at);
-    site.add_row(program, &format!("{case}{place}"), Some(took), format!("{what}{responder}"));
+    site.add_row(
+        program,
+        &format!("{case}{place}"),
+        Some(took),
+        format!("{what}{responder}"),
+    );
 }
 
 /// The addresses from which a frontend sends: on its own link, and to the relay.

@@ -21,11 +21,16 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
     let mut relays = Vec::new();
     let mut client_groups: Vec<Vec<usize>> = Vec::new();
     for (number, arrangement) in (1..).zip(&ARRANGEMENTS) {
-        let running = arrange(lab, number, arrangement).with_context(|| format!("{arrangement:?}"))?;
+        let running =
+            arrange(lab, number, arrangement).with_context(|| format!("{arrangement:?}"))?;
         let mut clients = Vec::new();
         for program in Program::ALL {
             clients.push(site.subjects.len());
-            site.add_at(lab.add_client_on(&running.bridge)?, program, ClientMode::Both)?;
+            site.add_at(
+                lab.add_client_on(&running.bridge)?,
+                program,
+                ClientMode::Both,
+            )?;
         }
         client_groups.push(clients);
         relays.push(running);
@@ -38,12 +43,28 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
     for (arrangement, clients) in ARRANGEMENTS.iter().zip(&client_groups) {
         let mut results = Vec::new();
         for index in clients {
-            let replies = site.wait_obtained(*index, since).with_context(|| format!("{arrangement:?}"))?;
-            let in_pool = replies.leases.iter().all(|lease| lease.length != 128 || pool.contains(*lease));
-            ensure!(in_pool, "{:?} holds {:?}", site.subjects[*index], replies.leases);
+            let replies = site
+                .wait_obtained(*index, since)
+                .with_context(|| format!("{arrangement:?}"))?;
+            let in_pool = replies
+                .leases
+                .iter()
+                .all(|lease| lease.length != 128 || pool.contains(*lease));
+            ensure!(
+                in_pool,
+                "{:?} holds {:?}",
+                site.subjects[*index],
+                replies.leases
+            );
             results.push(replies);
         }
-        add_row(site, arrangement, "obtain", &results, "all programs, an address and a prefix each")?;
+        add_row(
+            site,
+            arrangement,
+            "obtain",
+            &results,
+            "all programs, an address and a prefix each",
+        )?;
     }
     let all: Vec<usize> = client_groups.iter().flatten().copied().collect();
     site.wait_recorded(&all, &["ACTIVE"])?;
@@ -59,22 +80,37 @@ pub fn through_relays(site: &mut ClientSite<'_>) -> Result<()> {
                     .with_context(|| format!("{arrangement:?}"))?,
             );
         }
-        add_row(site, arrangement, "renew", &results, "all programs, same leases")?;
+        add_row(
+            site,
+            arrangement,
+            "renew",
+            &results,
+            "all programs, same leases",
+        )?;
     }
 
     for (arrangement, clients) in ARRANGEMENTS.iter().zip(&client_groups) {
         let supported: Vec<usize> = clients
             .iter()
             .copied()
-            .filter(|index| site.subjects[*index].client.unsupported_reason(Ability::Release).is_none())
+            .filter(|index| {
+                site.subjects[*index]
+                    .client
+                    .unsupported_reason(Ability::Release)
+                    .is_none()
+            })
             .collect();
         let since = site.now()?;
         for index in &supported {
             site.subjects[*index].client.release()?;
         }
-        site.wait_recorded(&supported, &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"])?;
+        site.wait_recorded(
+            &supported,
+            &["RELEASED", "PENDING-FREE", "FREE", "FREE-BACKUP"],
+        )?;
         let released = |index: &usize| {
-            site.traffic.summarize_replies(site.subjects[*index].address, &[kind::RELEASE], since)
+            site.traffic
+                .summarize_replies(site.subjects[*index].address, &[kind::RELEASE], since)
         };
         let results: Vec<ReplySummary> = supported.iter().map(released).collect();
         add_row(
@@ -99,13 +135,27 @@ fn add_row(
 ) -> Result<()> {
     for replies in results {
         let levels = usize::from(arrangement.levels);
-        ensure!(replies.levels == levels, "{arrangement:?}, {step}: {replies:?}");
+        ensure!(
+            replies.levels == levels,
+            "{arrangement:?}, {step}: {replies:?}"
+        );
     }
     let took = results.iter().map(|replies| replies.wait).max();
-    let from: BTreeSet<_> = results.iter().flat_map(|replies| replies.from.iter().copied()).collect();
+    let from: BTreeSet<_> = results
+        .iter()
+        .flat_map(|replies| replies.from.iter().copied())
+        .collect();
     let responder = site.responder_note(&from);
-    let levels = if arrangement.levels == 1 { "one level" } else { "two levels" };
-    let delivery = if arrangement.unicast { "unicast" } else { "multicast" };
+    let levels = if arrangement.levels == 1 {
+        "one level"
+    } else {
+        "two levels"
+    };
+    let delivery = if arrangement.unicast {
+        "unicast"
+    } else {
+        "multicast"
+    };
     site.add_row(
         arrangement.name(),
         &format!("{levels}, {delivery}: {step}"),

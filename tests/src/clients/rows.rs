@@ -29,8 +29,17 @@ pub struct Row {
 
 impl fmt::Display for Row {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { frontends, program, case, took, note } = self;
-        let took = took.map_or_else(|| "-".to_owned(), |took| format!("{:.1}", took.as_secs_f64() * 1e3));
+        let Self {
+            frontends,
+            program,
+            case,
+            took,
+            note,
+        } = self;
+        let took = took.map_or_else(
+            || "-".to_owned(),
+            |took| format!("{:.1}", took.as_secs_f64() * 1e3),
+        );
         write!(out, "{frontends} | {program} | {case} | {took} | {note}")
     }
 }

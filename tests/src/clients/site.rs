@@ -16,8 +16,8 @@ use super::traffic::{ReplySummary, Traffic, now};
 use crate::dhcp::kind;
 use crate::interop::{Deployment, ServerConfig, Setup};
 use crate::netns::{
-    ClientMode, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix, ScriptedClient,
-    Side, Wide, in_lab, wait_until,
+    ClientMode, Dhclient, DhcpClient, Dhcpcd, Dibbler, Lab, Networkd, Node, Place, Prefix,
+    ScriptedClient, Side, Wide, in_lab, wait_until,
 };
 
 /// How late a response may be: four retransmissions of an initial Solicit (RFC 9915 §7.6).
@@ -63,7 +63,13 @@ pub enum Program {
 }
 
 impl Program {
-    pub const ALL: [Self; 5] = [Self::Dhclient, Self::Dhcpcd, Self::Dibbler, Self::Wide, Self::Networkd];
+    pub const ALL: [Self; 5] = [
+        Self::Dhclient,
+        Self::Dhcpcd,
+        Self::Dibbler,
+        Self::Wide,
+        Self::Networkd,
+    ];
 
     fn client<'lab>(
         self,
@@ -94,13 +100,22 @@ pub struct Subject<'lab> {
 
 impl Subject<'_> {
     pub(super) fn scripted(&mut self) -> Result<&mut dyn ScriptedClient> {
-        self.client.as_scripted().context("the program has no hook script")
+        self.client
+            .as_scripted()
+            .context("the program has no hook script")
     }
 }
 
 impl fmt::Debug for Subject<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{} in {} ({:?}, {})", self.client.program(), self.node, self.mode, self.address)
+        write!(
+            out,
+            "{} in {} ({:?}, {})",
+            self.client.program(),
+            self.node,
+            self.mode,
+            self.address
+        )
     }
 }
 
@@ -141,7 +156,14 @@ impl<'lab> ClientSite<'lab> {
         if frontends == Frontends::One {
             cluster.kill_node(Node::Frontend(ACTIVE.other()))?;
         }
-        Ok(Self { lab, frontends, cluster, traffic, subjects: Vec::new(), rows: Vec::new() })
+        Ok(Self {
+            lab,
+            frontends,
+            cluster,
+            traffic,
+            subjects: Vec::new(),
+            rows: Vec::new(),
+        })
     }
 
     /// Prepares a client on the frontends' own link.
@@ -159,9 +181,17 @@ impl<'lab> ClientSite<'lab> {
     /// When the program is not available.
     pub fn add_at(&mut self, node: Node, program: Program, mode: ClientMode) -> Result<()> {
         // The kernel assigns the address shortly after the interface comes up.
-        let address = wait_until("a link-local address", TIMEOUT, || Ok(self.lab.link_local_of(node).ok()))?;
+        let address = wait_until("a link-local address", TIMEOUT, || {
+            Ok(self.lab.link_local_of(node).ok())
+        })?;
         let client = program.client(self.lab, node, mode)?;
-        self.subjects.push(Subject { node, address, mode, client, held: BTreeSet::new() });
+        self.subjects.push(Subject {
+            node,
+            address,
+            mode,
+            client,
+            held: BTreeSet::new(),
+        });
         Ok(())
     }
 
@@ -193,7 +223,9 @@ impl<'lab> ClientSite<'lab> {
             Frontends::One | Frontends::Both => Ok(ACTIVE),
             Frontends::Pair => wait_until("the store to notice a frontend's loss", TIMEOUT, || {
                 // The store may have no leader for a moment.
-                let Ok(serving) = self.cluster.active_side() else { return Ok(None) };
+                let Ok(serving) = self.cluster.active_side() else {
+                    return Ok(None);
+                };
                 Ok((serving != ACTIVE).then_some(serving))
             }),
         }
@@ -207,8 +239,10 @@ impl<'lab> ClientSite<'lab> {
     pub fn kill_active_on(&mut self, msg_type: u8, since: Duration, due: Duration) -> Result<()> {
         if self.frontends == Frontends::Pair {
             wait_until("the message that triggers the kill", due + TIMEOUT, || {
-                let sent =
-                    self.subjects.iter().any(|s| self.traffic.count_sent(s.address, msg_type, since) > 0);
+                let sent = self
+                    .subjects
+                    .iter()
+                    .any(|s| self.traffic.count_sent(s.address, msg_type, since) > 0);
                 Ok(sent.then_some(()))
             })?;
         }
@@ -240,18 +274,38 @@ impl<'lab> ClientSite<'lab> {
         let subject = &self.subjects[index];
         let what = format!("leases for {subject:?}");
         let mut replies = wait_until(&what, TIMEOUT, || {
-            let replies =
-                self.traffic.summarize_replies(subject.address, &[kind::SOLICIT, kind::REQUEST], since);
-            let has = |address: bool| replies.leases.iter().any(|lease| (lease.length == 128) == address);
-            let complete =
-                (!subject.mode.has_address() || has(true)) && (!subject.mode.has_prefix() || has(false));
+            let replies = self.traffic.summarize_replies(
+                subject.address,
+                &[kind::SOLICIT, kind::REQUEST],
+                since,
+            );
+            let has = |address: bool| {
+                replies
+                    .leases
+                    .iter()
+                    .any(|lease| (lease.length == 128) == address)
+            };
+            let complete = (!subject.mode.has_address() || has(true))
+                && (!subject.mode.has_prefix() || has(false));
             Ok(complete.then_some(replies))
         })?;
-        let solicited = self.traffic.first_sent(subject.address, kind::SOLICIT, since);
-        replies.wait =
-            replies.at.saturating_sub(solicited.with_context(|| format!("{subject:?} never solicited"))?);
-        let first = |address: bool| replies.in_order.iter().find(|lease| (lease.length == 128) == address);
-        replies.leases = [first(true), first(false)].into_iter().flatten().copied().collect();
+        let solicited = self
+            .traffic
+            .first_sent(subject.address, kind::SOLICIT, since);
+        replies.wait = replies
+            .at
+            .saturating_sub(solicited.with_context(|| format!("{subject:?} never solicited"))?);
+        let first = |address: bool| {
+            replies
+                .in_order
+                .iter()
+                .find(|lease| (lease.length == 128) == address)
+        };
+        replies.leases = [first(true), first(false)]
+            .into_iter()
+            .flatten()
+            .copied()
+            .collect();
         self.subjects[index].held.clone_from(&replies.leases);
         self.wait_configured(index)?;
         Ok(replies)
@@ -263,11 +317,19 @@ impl<'lab> ClientSite<'lab> {
     /// When it does not in time.
     pub fn wait_configured(&self, index: usize) -> Result<()> {
         let subject = &self.subjects[index];
-        let addresses: BTreeSet<Ipv6Addr> =
-            subject.held.iter().filter(|lease| lease.length == 128).map(|lease| lease.address).collect();
+        let addresses: BTreeSet<Ipv6Addr> = subject
+            .held
+            .iter()
+            .filter(|lease| lease.length == 128)
+            .map(|lease| lease.address)
+            .collect();
         let what = format!("{addresses:?} to be used by {subject:?}");
         wait_until(&what, TIMEOUT, || {
-            Ok(self.lab.global_addresses(subject.node)?.is_superset(&addresses).then_some(()))
+            Ok(self
+                .lab
+                .global_addresses(subject.node)?
+                .is_superset(&addresses)
+                .then_some(()))
         })
     }
 
@@ -286,7 +348,9 @@ impl<'lab> ClientSite<'lab> {
         let subject = &self.subjects[index];
         let what = format!("leases of {subject:?} extended by messages of type {msg_type}");
         let replies = wait_until(&what, due + TIMEOUT, || {
-            let replies = self.traffic.summarize_replies(subject.address, &[msg_type], since);
+            let replies = self
+                .traffic
+                .summarize_replies(subject.address, &[msg_type], since);
             Ok(replies.leases.is_superset(&subject.held).then_some(replies))
         })?;
         ensure!(
@@ -304,13 +368,25 @@ impl<'lab> ClientSite<'lab> {
     /// When it does not in time.
     pub fn wait_recorded(&self, indices: &[usize], states: &[&str]) -> Result<()> {
         let mut last = BTreeMap::new();
-        let held = indices.iter().flat_map(|index| &self.subjects[*index].held).copied().collect::<Vec<_>>();
+        let held = indices
+            .iter()
+            .flat_map(|index| &self.subjects[*index].held)
+            .copied()
+            .collect::<Vec<_>>();
         let waited = wait_until(&format!("{states:?} in the store"), TIMEOUT, || {
             // The store may have no leader for a moment.
-            let Ok(known) = self.cluster.lease_states() else { return Ok(None) };
-            last = held.iter().map(|lease| (*lease, known.get(&name_of(*lease)).cloned())).collect();
-            let all =
-                last.values().all(|state| state.as_deref().is_some_and(|state| states.contains(&state)));
+            let Ok(known) = self.cluster.lease_states() else {
+                return Ok(None);
+            };
+            last = held
+                .iter()
+                .map(|lease| (*lease, known.get(&name_of(*lease)).cloned()))
+                .collect();
+            let all = last.values().all(|state| {
+                state
+                    .as_deref()
+                    .is_some_and(|state| states.contains(&state))
+            });
             Ok(all.then_some(()))
         });
         waited.with_context(|| format!("the store has {last:?}"))
@@ -340,8 +416,10 @@ impl<'lab> ClientSite<'lab> {
                 .map(|(_, replies)| replies)
                 .collect();
             let took = own.iter().map(|replies| replies.wait).max();
-            let from: BTreeSet<Ipv6Addr> =
-                own.iter().flat_map(|replies| replies.from.iter().copied()).collect();
+            let from: BTreeSet<Ipv6Addr> = own
+                .iter()
+                .flat_map(|replies| replies.from.iter().copied())
+                .collect();
             let responder_note = self.responder_note(&from);
             self.add_row(program, case, took, format!("{note}{responder_note}"));
         }
@@ -354,23 +432,46 @@ impl<'lab> ClientSite<'lab> {
     /// When the partner answered none.
     pub fn check_partner_answered(&self, results: &[(usize, ReplySummary)]) -> Result<()> {
         let partner = ACTIVE.other();
-        let answered = results.iter().any(|(_, replies)| self.is_among(partner, &replies.from));
-        ensure!(self.frontends != Frontends::Pair || answered, "the partner answered nobody");
+        let answered = results
+            .iter()
+            .any(|(_, replies)| self.is_among(partner, &replies.from));
+        ensure!(
+            self.frontends != Frontends::Pair || answered,
+            "the partner answered nobody"
+        );
         Ok(())
     }
 
     fn is_among(&self, side: Side, from: &BTreeSet<Ipv6Addr>) -> bool {
-        [self.lab.link_local(side), self.lab.near_address(side)].iter().any(|address| from.contains(address))
+        [self.lab.link_local(side), self.lab.near_address(side)]
+            .iter()
+            .any(|address| from.contains(address))
     }
 
-    pub fn add_row(&mut self, program: &'static str, case: &str, took: Option<Duration>, note: String) {
-        self.rows.push(Row { frontends: self.frontends, program, case: case.to_owned(), took, note });
+    pub fn add_row(
+        &mut self,
+        program: &'static str,
+        case: &str,
+        took: Option<Duration>,
+        note: String,
+    ) {
+        self.rows.push(Row {
+            frontends: self.frontends,
+            program,
+            case: case.to_owned(),
+            took,
+            note,
+        });
     }
 
     /// The note suffix that states which frontend of a pair answered.
     #[must_use]
     pub fn responder_note(&self, from: &BTreeSet<Ipv6Addr>) -> &'static str {
-        match (self.frontends, self.is_among(ACTIVE, from), self.is_among(ACTIVE.other(), from)) {
+        match (
+            self.frontends,
+            self.is_among(ACTIVE, from),
+            self.is_among(ACTIVE.other(), from),
+        ) {
             (Frontends::One | Frontends::Both, ..) => "",
             (_, true, false) => "; answered before the kill",
             (_, false, true) => "; answered by the partner",
@@ -391,5 +492,9 @@ impl<'lab> ClientSite<'lab> {
 
 /// Formats a lease as the store does.
 pub(super) fn name_of(lease: Prefix) -> String {
-    if lease.length == 128 { lease.address.to_string() } else { lease.to_string() }
+    if lease.length == 128 {
+        lease.address.to_string()
+    } else {
+        lease.to_string()
+    }
 }

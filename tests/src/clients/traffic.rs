@@ -78,7 +78,10 @@ impl Traffic {
         let records = Arc::new(Mutex::new(BTreeMap::new()));
         let seen = Arc::clone(&records);
         let capture = lab.capture("near", move |datagram| {
-            record_datagram(&mut seen.lock().unwrap_or_else(PoisonError::into_inner), datagram);
+            record_datagram(
+                &mut seen.lock().unwrap_or_else(PoisonError::into_inner),
+                datagram,
+            );
         })?;
         Ok(Self { records, capture })
     }
@@ -98,7 +101,11 @@ impl Traffic {
     #[must_use]
     pub fn count_sent(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> usize {
         self.with_record(client, |record| {
-            record.sent.iter().filter(|(at, kind, _)| *kind == msg_type && *at >= since).count()
+            record
+                .sent
+                .iter()
+                .filter(|(at, kind, _)| *kind == msg_type && *at >= since)
+                .count()
         })
     }
 
@@ -106,7 +113,10 @@ impl Traffic {
     #[must_use]
     pub fn count_transactions(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> usize {
         self.with_record(client, |record| {
-            let of_kind = record.sent.iter().filter(|(at, kind, _)| *kind == msg_type && *at >= since);
+            let of_kind = record
+                .sent
+                .iter()
+                .filter(|(at, kind, _)| *kind == msg_type && *at >= since);
             of_kind.map(|(.., id)| *id).collect::<BTreeSet<_>>().len()
         })
     }
@@ -115,13 +125,22 @@ impl Traffic {
     #[must_use]
     pub fn first_sent(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> Option<Duration> {
         self.with_record(client, |record| {
-            record.sent.iter().find(|(at, kind, _)| *kind == msg_type && *at >= since).map(|(at, ..)| *at)
+            record
+                .sent
+                .iter()
+                .find(|(at, kind, _)| *kind == msg_type && *at >= since)
+                .map(|(at, ..)| *at)
         })
     }
 
     /// A client's first completed exchange of this type from `since` on.
     #[must_use]
-    pub fn first_exchange(&self, client: Ipv6Addr, msg_type: u8, since: Duration) -> Option<Exchange> {
+    pub fn first_exchange(
+        &self,
+        client: Ipv6Addr,
+        msg_type: u8,
+        since: Duration,
+    ) -> Option<Exchange> {
         self.with_record(client, |record| {
             record
                 .exchanges
@@ -133,11 +152,18 @@ impl Traffic {
 
     /// Summarises the Replies to these message types from `since` on.
     #[must_use]
-    pub fn summarize_replies(&self, client: Ipv6Addr, msg_types: &[u8], since: Duration) -> ReplySummary {
+    pub fn summarize_replies(
+        &self,
+        client: Ipv6Addr,
+        msg_types: &[u8],
+        since: Duration,
+    ) -> ReplySummary {
         let mut summary = ReplySummary::default();
         self.with_record(client, |record| {
-            for exchange in
-                record.exchanges.iter().filter(|e| msg_types.contains(&e.msg_type) && e.at >= since)
+            for exchange in record
+                .exchanges
+                .iter()
+                .filter(|e| msg_types.contains(&e.msg_type) && e.at >= since)
             {
                 for lease in exchange.reply.assigned() {
                     if summary.leases.insert(lease) {
@@ -157,7 +183,12 @@ impl Traffic {
     #[must_use]
     pub fn reconfigures(&self, client: Ipv6Addr, since: Duration) -> Vec<CapturedReconfigure> {
         self.with_record(client, |record| {
-            record.reconfigures.iter().filter(|reconfigure| reconfigure.at >= since).cloned().collect()
+            record
+                .reconfigures
+                .iter()
+                .filter(|reconfigure| reconfigure.at >= since)
+                .cloned()
+                .collect()
         })
     }
 
@@ -179,25 +210,37 @@ impl Traffic {
 ///
 /// If the clock is before 1970.
 pub fn now() -> Result<Duration> {
-    SystemTime::UNIX_EPOCH.elapsed().context("the clock is before 1970")
+    SystemTime::UNIX_EPOCH
+        .elapsed()
+        .context("the clock is before 1970")
 }
 
 fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram<'_>) {
-    let Ok(message) = Parsed::new(datagram.payload) else { return };
+    let Ok(message) = Parsed::new(datagram.payload) else {
+        return;
+    };
     if message.kind == kind::REPLY {
         if datagram.source.1 != SERVER_PORT {
             return;
         }
         let client = message.peer().unwrap_or(datagram.destination.0);
-        let Some(record) = records.get_mut(&client) else { return };
-        let Some(msg_type) = record.sent.iter().rev().find(|(.., id)| *id == message.transaction_id) else {
+        let Some(record) = records.get_mut(&client) else {
+            return;
+        };
+        let Some(msg_type) = record
+            .sent
+            .iter()
+            .rev()
+            .find(|(.., id)| *id == message.transaction_id)
+        else {
             return;
         };
         let msg_type = msg_type.1;
         let before = record.exchanges.iter().rev();
         let before = before
             .filter(|exchange| {
-                exchange.msg_type == msg_type && exchange.reply.transaction_id == message.transaction_id
+                exchange.msg_type == msg_type
+                    && exchange.reply.transaction_id == message.transaction_id
             })
             .map(|exchange| exchange.at)
             .next();
@@ -209,20 +252,32 @@ fn record_datagram(records: &mut BTreeMap<Ipv6Addr, Record>, datagram: &Datagram
             })
             .map_or(datagram.at, |(at, ..)| *at);
         let (at, from) = (datagram.at, datagram.source.0);
-        record.exchanges.push(Exchange { msg_type, since, at, from, reply: message });
+        record.exchanges.push(Exchange {
+            msg_type,
+            since,
+            at,
+            from,
+            reply: message,
+        });
     } else if message.kind == kind::RECONFIGURE {
         let (at, from, payload) = (datagram.at, datagram.source.0, datagram.payload.to_vec());
         let client = message.peer().unwrap_or(datagram.destination.0);
-        records.entry(client).or_default().reconfigures.push(CapturedReconfigure {
-            at,
-            from,
-            message,
-            payload,
-        });
+        records
+            .entry(client)
+            .or_default()
+            .reconfigures
+            .push(CapturedReconfigure {
+                at,
+                from,
+                message,
+                payload,
+            });
     } else if datagram.destination.1 == SERVER_PORT || datagram.source.1 == CLIENT_PORT {
         let client = message.peer().unwrap_or(datagram.source.0);
         let record = records.entry(client).or_default();
-        record.sent.push((datagram.at, message.kind, message.transaction_id));
+        record
+            .sent
+            .push((datagram.at, message.kind, message.transaction_id));
         record.accepts_reconfigure |= message.option(code::RECONF_ACCEPT).is_some();
     }
 }
@@ -232,7 +287,8 @@ mod tests {
     use super::*;
 
     fn capture(records: &mut BTreeMap<Ipv6Addr, Record>, at: u64, kind: u8, id: u8) {
-        let (client, server): (Ipv6Addr, Ipv6Addr) = ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
+        let (client, server): (Ipv6Addr, Ipv6Addr) =
+            ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
         let (source, destination) = if kind == kind::REPLY {
             ((server, SERVER_PORT), (client, CLIENT_PORT))
         } else {
@@ -241,7 +297,12 @@ mod tests {
         let payload = [kind, 0, 0, id];
         record_datagram(
             records,
-            &Datagram { at: Duration::from_secs(at), source, destination, payload: &payload },
+            &Datagram {
+                at: Duration::from_secs(at),
+                source,
+                destination,
+                payload: &payload,
+            },
         );
     }
 
@@ -262,25 +323,43 @@ mod tests {
             capture(&mut records, at, kind, id);
         }
         let record = records.values().next().unwrap();
-        let waits: Vec<_> =
-            record.exchanges.iter().map(|e| (e.msg_type, (e.at - e.since).as_secs())).collect();
-        assert_eq!(waits, [(kind::REQUEST, 1), (kind::RENEW, 11), (kind::RENEW, 1)]);
+        let waits: Vec<_> = record
+            .exchanges
+            .iter()
+            .map(|e| (e.msg_type, (e.at - e.since).as_secs()))
+            .collect();
+        assert_eq!(
+            waits,
+            [(kind::REQUEST, 1), (kind::RENEW, 11), (kind::RENEW, 1)]
+        );
     }
 
     #[test]
     fn reconfigure_is_recorded_for_its_recipient() {
-        let (client, server): (Ipv6Addr, Ipv6Addr) = ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
+        let (client, server): (Ipv6Addr, Ipv6Addr) =
+            ("fe80::c".parse().unwrap(), "fe80::a".parse().unwrap());
         let payload = [kind::RECONFIGURE, 0, 0, 0];
         let (source, destination) = ((server, SERVER_PORT), (client, CLIENT_PORT));
         let mut records = BTreeMap::new();
         record_datagram(
             &mut records,
-            &Datagram { at: Duration::from_secs(3), source, destination, payload: &payload },
+            &Datagram {
+                at: Duration::from_secs(3),
+                source,
+                destination,
+                payload: &payload,
+            },
         );
         let record = &records[&client];
-        assert!(record.sent.is_empty() && records.len() == 1, "it is not a client message");
-        let reconfigures: Vec<_> =
-            record.reconfigures.iter().map(|p| (p.at.as_secs(), p.from, &p.payload[..])).collect();
+        assert!(
+            record.sent.is_empty() && records.len() == 1,
+            "it is not a client message"
+        );
+        let reconfigures: Vec<_> = record
+            .reconfigures
+            .iter()
+            .map(|p| (p.at.as_secs(), p.from, &p.payload[..]))
+            .collect();
         assert_eq!(reconfigures, [(3, server, &payload[..])]);
     }
 }

@@ -18,7 +18,8 @@ const MAX_LEVELS: usize = 6;
 /// Creates `root` and unpacks `package` into it, with the dependencies that the program `name` needs.
 pub(super) fn fetch(name: &str, package: &str, root: &Path) -> Result<()> {
     let archives = root.join(".archives");
-    fs::create_dir_all(&archives).with_context(|| format!("cannot create {}", archives.display()))?;
+    fs::create_dir_all(&archives)
+        .with_context(|| format!("cannot create {}", archives.display()))?;
     let mut seen = BTreeSet::from([package.to_owned()]);
     let mut level = vec![package.to_owned()];
     for _ in 0..=MAX_LEVELS {
@@ -70,9 +71,13 @@ pub(super) fn unpack(archives: &Path, root: &Path) -> Result<Vec<String>> {
     let mut depends = Vec::new();
     for archive in listing(archives)? {
         run(Command::new("dpkg-deb").arg("-x").arg(&archive).arg(root))?;
-        let fields = run(Command::new("dpkg-deb").arg("-f").arg(&archive).args(["Pre-Depends", "Depends"]))?;
+        let fields = run(Command::new("dpkg-deb")
+            .arg("-f")
+            .arg(&archive)
+            .args(["Pre-Depends", "Depends"]))?;
         depends.extend(dependency_names(&String::from_utf8_lossy(&fields.stdout)));
-        fs::remove_file(&archive).with_context(|| format!("cannot remove {}", archive.display()))?;
+        fs::remove_file(&archive)
+            .with_context(|| format!("cannot remove {}", archive.display()))?;
     }
     Ok(depends)
 }
@@ -88,16 +93,24 @@ fn listing(dir: &Path) -> Result<Vec<PathBuf>> {
 
 /// The package names in `Depends: a (>= 1), b:any | c` lines. Of several alternatives, only the first.
 fn dependency_names(fields: &str) -> Vec<String> {
-    let values = fields.lines().map(|line| line.split_once(": ").map_or(line, |(_, value)| value));
+    let values = fields
+        .lines()
+        .map(|line| line.split_once(": ").map_or(line, |(_, value)| value));
     let clauses = values.flat_map(|value| value.split(','));
-    let names = clauses.filter_map(|clause| clause.split(['|', '(', ':', ' ']).find(|word| !word.is_empty()));
+    let names = clauses.filter_map(|clause| {
+        clause
+            .split(['|', '(', ':', ' '])
+            .find(|word| !word.is_empty())
+    });
     names.map(str::to_owned).collect()
 }
 
 fn is_installed(package: &str) -> bool {
     let mut query = Command::new("dpkg-query");
     query.args(["-W", "-f=${db:Status-Status}", package]);
-    query.output().is_ok_and(|output| output.status.success() && output.stdout == b"installed")
+    query
+        .output()
+        .is_ok_and(|output| output.status.success() && output.stdout == b"installed")
 }
 
 /// The shared libraries that the loader would not find for a program.
@@ -112,14 +125,24 @@ fn missing_libraries(program: &super::Program) -> Result<Vec<String>> {
     let output = run(ldd.arg("ldd").arg(program.path()))?;
     let text = String::from_utf8_lossy(&output.stdout);
     let missing = text.lines().filter(|line| line.contains("not found"));
-    Ok(missing.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect())
+    Ok(missing
+        .filter_map(|line| line.split_whitespace().next())
+        .map(str::to_owned)
+        .collect())
 }
 
 /// Runs a command to completion. Errors include the command and its stderr.
 pub(super) fn run(command: &mut Command) -> Result<Output> {
-    let output = command.output().with_context(|| format!("cannot run {command:?}"))?;
+    let output = command
+        .output()
+        .with_context(|| format!("cannot run {command:?}"))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{command:?} failed ({}): {}", output.status, stderr.trim());
+    ensure!(
+        output.status.success(),
+        "{command:?} failed ({}): {}",
+        output.status,
+        stderr.trim()
+    );
     Ok(output)
 }
 
@@ -129,8 +152,10 @@ mod tests {
 
     #[test]
     fn dependency_fields_yield_the_first_alternatives() {
-        let fields =
-            "Pre-Depends: init-system-helpers (>= 1.54~)\nDepends: libc6 (>= 2.36), a:any | b, iproute2\n";
-        assert_eq!(dependency_names(fields), ["init-system-helpers", "libc6", "a", "iproute2"]);
+        let fields = "Pre-Depends: init-system-helpers (>= 1.54~)\nDepends: libc6 (>= 2.36), a:any | b, iproute2\n";
+        assert_eq!(
+            dependency_names(fields),
+            ["init-system-helpers", "libc6", "a", "iproute2"]
+        );
     }
 }

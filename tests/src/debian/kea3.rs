@@ -28,10 +28,16 @@ pub fn hooks_dir() -> Result<PathBuf> {
 /// If the packages cannot be fetched.
 pub fn argv(program: &str) -> Result<Vec<OsString>> {
     let root = super::cached("kea3", fetch)?;
-    let is_loader =
-        |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("ld-linux"));
-    let mut files = fs::read_dir(libraries(&root))?.flatten().map(|entry| entry.path());
-    let loader = files.find(is_loader).context("Kea 3 was unpacked without a dynamic loader")?;
+    let is_loader = |path: &PathBuf| {
+        path.file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with("ld-linux"))
+    };
+    let mut files = fs::read_dir(libraries(&root))?
+        .flatten()
+        .map(|entry| entry.path());
+    let loader = files
+        .find(is_loader)
+        .context("Kea 3 was unpacked without a dynamic loader")?;
     let mut hooks = OsString::from("KEA_HOOKS_PATH=");
     hooks.push(libraries(&root).join("kea/hooks"));
     let program = root.join("usr/sbin").join(program);
@@ -55,18 +61,33 @@ fn fetch(root: &Path) -> Result<()> {
     for dir in ["lists/partial", "cache/archives/partial"] {
         fs::create_dir_all(apt.join(dir))?;
     }
-    let query = ["indextargets", "--format", "$(REPO_URI)", "Origin: Debian", "Label: Debian"];
+    let query = [
+        "indextargets",
+        "--format",
+        "$(REPO_URI)",
+        "Origin: Debian",
+        "Label: Debian",
+    ];
     let mirrors = String::from_utf8(run(Command::new("apt-get").args(query))?.stdout)?;
-    let mirror = mirrors.lines().next().context("apt knows no Debian mirror; run `apt-get update`")?;
+    let mirror = mirrors
+        .lines()
+        .next()
+        .context("apt knows no Debian mirror; run `apt-get update`")?;
     let keys = "signed-by=/usr/share/keyrings/debian-archive-keyring.gpg";
     fs::write(
         apt.join("sources.list"),
-        SUITES.map(|suite| format!("deb [{keys}] {mirror} {suite} main\n")).concat(),
+        SUITES
+            .map(|suite| format!("deb [{keys}] {mirror} {suite} main\n"))
+            .concat(),
     )?;
     fs::write(apt.join("status"), "")?;
     let apt_get = || {
         let mut command = Command::new("apt-get");
-        command.args(["-qq", "-oDir::Etc::sourceparts=-", "-oAPT::Sandbox::User=root"]);
+        command.args([
+            "-qq",
+            "-oDir::Etc::sourceparts=-",
+            "-oAPT::Sandbox::User=root",
+        ]);
         for (key, name) in [
             ("Etc::sourcelist", "sources.list"),
             ("State::lists", "lists"),
@@ -79,7 +100,14 @@ fn fetch(root: &Path) -> Result<()> {
     };
     run(apt_get().arg("update"))?;
     run(apt_get()
-        .args(["install", "-y", "--download-only", "--no-install-recommends", "-t", SUITES[1]])
+        .args([
+            "install",
+            "-y",
+            "--download-only",
+            "--no-install-recommends",
+            "-t",
+            SUITES[1],
+        ])
         .args(PACKAGES))?;
     let archives = apt.join("cache/archives");
     fs::remove_dir_all(archives.join("partial"))?;

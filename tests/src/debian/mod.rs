@@ -48,8 +48,15 @@ pub const PACKAGES: &[(&str, &str)] = &[
 ];
 
 /// Directories that contain executables, relative to the root.
-const PROGRAM_DIRS: [&str; 7] =
-    ["usr/sbin", "usr/bin", "sbin", "bin", "lib/systemd", "usr/lib/systemd", "usr/lib/frr"];
+const PROGRAM_DIRS: [&str; 7] = [
+    "usr/sbin",
+    "usr/bin",
+    "sbin",
+    "bin",
+    "lib/systemd",
+    "usr/lib/systemd",
+    "usr/lib/frr",
+];
 
 /// An executable and the extra library directories it needs.
 #[derive(Clone, Debug)]
@@ -78,7 +85,9 @@ impl Program {
 
     pub fn command(&self) -> Command {
         let argv = self.argv();
-        let (first, rest) = argv.split_first().expect("the command line includes the path");
+        let (first, rest) = argv
+            .split_first()
+            .expect("the command line includes the path");
         let mut command = Command::new(first);
         command.args(rest);
         command
@@ -105,8 +114,15 @@ pub fn tool(name: &str) -> Result<Program> {
     let search_path = std::env::var_os("PATH").unwrap_or_default();
     let listed = std::env::split_paths(&search_path);
     let usual = PROGRAM_DIRS.iter().map(|dir| Path::new("/").join(dir));
-    match listed.chain(usual).map(|dir| dir.join(name)).find(|path| path.is_file()) {
-        Some(path) => Ok(Program { path, library_dirs: Vec::new() }),
+    match listed
+        .chain(usual)
+        .map(|dir| dir.join(name))
+        .find(|path| path.is_file())
+    {
+        Some(path) => Ok(Program {
+            path,
+            library_dirs: Vec::new(),
+        }),
         None => program(name),
     }
 }
@@ -136,17 +152,21 @@ fn cached(name: &str, fill: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf>
     let cache = cache_dir()?;
     fs::create_dir_all(&cache).with_context(|| format!("cannot create {}", cache.display()))?;
     let lock_path = cache.join("lock");
-    let lock = File::create(&lock_path).with_context(|| format!("cannot create {}", lock_path.display()))?;
-    lock.lock().with_context(|| format!("cannot lock {}", lock_path.display()))?;
+    let lock = File::create(&lock_path)
+        .with_context(|| format!("cannot create {}", lock_path.display()))?;
+    lock.lock()
+        .with_context(|| format!("cannot lock {}", lock_path.display()))?;
 
     let home = cache.join(name);
     if !home.exists() {
         let staging = cache.join(format!("{name}.partial"));
         if staging.exists() {
-            fs::remove_dir_all(&staging).with_context(|| format!("cannot remove {}", staging.display()))?;
+            fs::remove_dir_all(&staging)
+                .with_context(|| format!("cannot remove {}", staging.display()))?;
         }
         fill(&staging)?;
-        fs::rename(&staging, &home).with_context(|| format!("cannot rename {}", staging.display()))?;
+        fs::rename(&staging, &home)
+            .with_context(|| format!("cannot rename {}", staging.display()))?;
     }
     Ok(home)
 }
@@ -156,19 +176,26 @@ fn cache_dir() -> Result<PathBuf> {
     let test = std::env::current_exe().context("cannot locate the test binary")?;
     // Tests are in the profile's `deps`, whereas the benchmark is directly in the profile's directory.
     let target = test.ancestors().filter(|dir| !dir.ends_with("deps")).nth(2);
-    let target = target.with_context(|| format!("{} is not in a cargo target directory", test.display()))?;
+    let target =
+        target.with_context(|| format!("{} is not in a cargo target directory", test.display()))?;
     Ok(target.join("test-programs"))
 }
 
 /// Finds the program in an unpacked tree.
 fn locate(name: &str, root: &Path) -> Result<Program> {
-    let path = PROGRAM_DIRS.iter().map(|dir| root.join(dir).join(name)).find(|path| path.is_file());
+    let path = PROGRAM_DIRS
+        .iter()
+        .map(|dir| root.join(dir).join(name))
+        .find(|path| path.is_file());
     let path = match path {
         Some(path) => Some(path),
         None => find_file(&root.join("usr"), name, 3)?,
     };
     let Some(path) = path else {
-        bail!("there is no program `{name}` in {}: delete that directory and run again", root.display());
+        bail!(
+            "there is no program `{name}` in {}: delete that directory and run again",
+            root.display()
+        );
     };
     let mut library_dirs = Vec::new();
     for dir in ["lib", "usr/lib"] {

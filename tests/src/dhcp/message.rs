@@ -67,14 +67,20 @@ impl Message {
     /// Adds an IA_NA with these addresses and all times 0.
     #[must_use]
     pub fn na(self, iaid: u32, addresses: &[Prefix]) -> Self {
-        let inner: Vec<u8> = addresses.iter().flat_map(|address| ia_address(*address, 0, 0)).collect();
+        let inner: Vec<u8> = addresses
+            .iter()
+            .flat_map(|address| ia_address(*address, 0, 0))
+            .collect();
         self.option(code::IA_NA, ia_data(iaid, 0, 0, &inner))
     }
 
     /// Adds an IA_PD with these prefixes and all times 0.
     #[must_use]
     pub fn pd(self, iaid: u32, prefixes: &[Prefix]) -> Self {
-        let inner: Vec<u8> = prefixes.iter().flat_map(|prefix| ia_prefix(*prefix, 0, 0)).collect();
+        let inner: Vec<u8> = prefixes
+            .iter()
+            .flat_map(|prefix| ia_prefix(*prefix, 0, 0))
+            .collect();
         self.option(code::IA_PD, ia_data(iaid, 0, 0, &inner))
     }
 
@@ -110,7 +116,12 @@ impl Level {
     #[must_use]
     pub fn new(link: Ipv6Addr, peer: u32) -> Self {
         let peer = Ipv6Addr::from_bits((0xfe80 << 112) | u128::from(peer));
-        Self { hop_count: 0, link, peer, options: Vec::new() }
+        Self {
+            hop_count: 0,
+            link,
+            peer,
+            options: Vec::new(),
+        }
     }
 
     /// Sets the hop-count.
@@ -159,21 +170,33 @@ pub fn option_claiming(code: u16, length: u16, data: &[u8]) -> Vec<u8> {
 /// The data of an IA_NA or IA_PD.
 #[must_use]
 pub fn ia_data(iaid: u32, t1: u32, t2: u32, inner: &[u8]) -> Vec<u8> {
-    [&iaid.to_be_bytes()[..], &t1.to_be_bytes(), &t2.to_be_bytes(), inner].concat()
+    [
+        &iaid.to_be_bytes()[..],
+        &t1.to_be_bytes(),
+        &t2.to_be_bytes(),
+        inner,
+    ]
+    .concat()
 }
 
 /// An IAADDR option.
 #[must_use]
 pub fn ia_address(address: Prefix, preferred: u32, valid: u32) -> Vec<u8> {
     let times = [preferred.to_be_bytes(), valid.to_be_bytes()].concat();
-    option(code::IA_ADDR, [&address.address.octets()[..], &times].concat())
+    option(
+        code::IA_ADDR,
+        [&address.address.octets()[..], &times].concat(),
+    )
 }
 
 /// An IAPREFIX option.
 #[must_use]
 pub fn ia_prefix(prefix: Prefix, preferred: u32, valid: u32) -> Vec<u8> {
     let times = [preferred.to_be_bytes(), valid.to_be_bytes()].concat();
-    option(code::IA_PREFIX, [&times[..], &[prefix.length], &prefix.address.octets()].concat())
+    option(
+        code::IA_PREFIX,
+        [&times[..], &[prefix.length], &prefix.address.octets()].concat(),
+    )
 }
 
 /// The data of a list of option codes.

@@ -11,5 +11,7 @@ pub use message::{
     Level, Message, cidr, codes_data, ia_address, ia_data, ia_prefix, option, option_claiming,
 };
 pub use numbers::{CLIENT_PORT, SERVER_PORT, code, kind, status};
-pub use parsed::{Ia, Lease, Opt, Parsed, ParsedLevel, ReconfigureAuthentication, read_lease, read_options};
+pub use parsed::{
+    Ia, Lease, Opt, Parsed, ParsedLevel, ReconfigureAuthentication, read_lease, read_options,
+};
 pub use relay::Relay;

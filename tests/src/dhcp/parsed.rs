@@ -75,13 +75,28 @@ impl Parsed {
     /// Parses a datagram, which must be well-formed.
     pub fn new(datagram: &[u8]) -> Result<Self> {
         let (mut bytes, mut levels) = (datagram.to_vec(), Vec::new());
-        while let [kind @ (kind::RELAY_FORWARD | kind::RELAY_REPLY), hop_count, ..] = bytes[..] {
+        while let [
+            kind @ (kind::RELAY_FORWARD | kind::RELAY_REPLY),
+            hop_count,
+            ..,
+        ] = bytes[..]
+        {
             let mut rest = &bytes[2..];
             let (link, peer) = (take_address(&mut rest)?, take_address(&mut rest)?);
             let mut options = read_options(rest)?;
-            let at = options.iter().position(|option| option.code == code::RELAY_MESSAGE);
-            bytes = options.remove(at.context("a relay level has no Relay Message")?).data;
-            levels.push(ParsedLevel { kind, hop_count, link, peer, options });
+            let at = options
+                .iter()
+                .position(|option| option.code == code::RELAY_MESSAGE);
+            bytes = options
+                .remove(at.context("a relay level has no Relay Message")?)
+                .data;
+            levels.push(ParsedLevel {
+                kind,
+                hop_count,
+                link,
+                peer,
+                options,
+            });
         }
         let mut rest = &bytes[..];
         let [kind, x0, x1, x2] = take(&mut rest)?;
@@ -93,20 +108,35 @@ impl Parsed {
                     ias.push(read_ia(&option).context("unreadable IA")?);
                     continue;
                 }
-                code::STATUS_CODE => status = Some(u16::from_be_bytes(take(&mut &option.data[..])?)),
-                code::PREFERENCE => ensure!(option.data.len() == 1, "a Preference has the wrong length"),
+                code::STATUS_CODE => {
+                    status = Some(u16::from_be_bytes(take(&mut &option.data[..])?))
+                }
+                code::PREFERENCE => {
+                    ensure!(option.data.len() == 1, "a Preference has the wrong length")
+                }
                 _ => {}
             }
             options.push(option);
         }
-        Ok(Self { levels, kind, transaction_id, status, ias, options, bytes })
+        Ok(Self {
+            levels,
+            kind,
+            transaction_id,
+            status,
+            ias,
+            options,
+            bytes,
+        })
     }
 
     /// Like [`Parsed::new`], but refuses a Relay-forward at any level.
     pub fn from_server(datagram: &[u8]) -> Result<Self> {
         let message = Self::new(datagram)?;
         for level in &message.levels {
-            ensure!(level.kind == kind::RELAY_REPLY, "a server sent a Relay-forward");
+            ensure!(
+                level.kind == kind::RELAY_REPLY,
+                "a server sent a Relay-forward"
+            );
         }
         Ok(message)
     }
@@ -118,7 +148,10 @@ impl Parsed {
 
     /// The data of the first option with this code.
     pub fn option(&self, code: u16) -> Option<&[u8]> {
-        self.options.iter().find(|option| option.code == code).map(|option| option.data.as_slice())
+        self.options
+            .iter()
+            .find(|option| option.code == code)
+            .map(|option| option.data.as_slice())
     }
 
     pub fn server_id(&self) -> Option<&[u8]> {
@@ -137,13 +170,22 @@ impl Parsed {
 
     /// The addresses and prefixes with a nonzero valid lifetime.
     pub fn assigned(&self) -> Vec<Prefix> {
-        self.leases().filter(|lease| lease.valid_secs > 0).map(|lease| lease.prefix).collect()
+        self.leases()
+            .filter(|lease| lease.valid_secs > 0)
+            .map(|lease| lease.prefix)
+            .collect()
     }
 
     /// Like [`Parsed::assigned`], for one IA.
     pub fn assigned_to(&self, ia_code: u16, iaid: u32) -> Vec<Prefix> {
-        let ias = self.ias.iter().filter(|ia| ia.code == ia_code && ia.iaid == iaid);
-        ias.flat_map(|ia| &ia.leases).filter(|lease| lease.valid_secs > 0).map(|lease| lease.prefix).collect()
+        let ias = self
+            .ias
+            .iter()
+            .filter(|ia| ia.code == ia_code && ia.iaid == iaid);
+        ias.flat_map(|ia| &ia.leases)
+            .filter(|lease| lease.valid_secs > 0)
+            .map(|lease| lease.prefix)
+            .collect()
     }
 
     /// The message type that a Reconfigure requests.
@@ -170,8 +212,13 @@ pub fn read_options(mut bytes: &[u8]) -> Result<Vec<Opt>> {
     let mut options = Vec::new();
     while let [c0, c1, l0, l1, rest @ ..] = bytes {
         let length = usize::from(u16::from_be_bytes([*l0, *l1]));
-        let (data, rest) = rest.split_at_checked(length).context("an option runs past its container")?;
-        options.push(Opt { code: u16::from_be_bytes([*c0, *c1]), data: data.to_vec() });
+        let (data, rest) = rest
+            .split_at_checked(length)
+            .context("an option runs past its container")?;
+        options.push(Opt {
+            code: u16::from_be_bytes([*c0, *c1]),
+            data: data.to_vec(),
+        });
         bytes = rest;
     }
     ensure!(bytes.is_empty(), "an option header is truncated");
@@ -180,8 +227,19 @@ pub fn read_options(mut bytes: &[u8]) -> Result<Vec<Opt>> {
 
 fn read_ia(option: &Opt) -> Result<Ia> {
     let mut rest = &option.data[..];
-    let (iaid, t1, t2) = (take_u32(&mut rest)?, take_u32(&mut rest)?, take_u32(&mut rest)?);
-    let mut ia = Ia { code: option.code, iaid, t1, t2, leases: Vec::new(), options: Vec::new() };
+    let (iaid, t1, t2) = (
+        take_u32(&mut rest)?,
+        take_u32(&mut rest)?,
+        take_u32(&mut rest)?,
+    );
+    let mut ia = Ia {
+        code: option.code,
+        iaid,
+        t1,
+        t2,
+        leases: Vec::new(),
+        options: Vec::new(),
+    };
     for inner in read_options(rest)? {
         match (option.code, inner.code) {
             (code::IA_NA, code::IA_ADDR) | (code::IA_PD, code::IA_PREFIX) => {
@@ -204,9 +262,17 @@ pub fn read_lease(option: &Opt) -> Result<Lease> {
         (preferred_secs, valid_secs) = (take_u32(&mut rest)?, take_u32(&mut rest)?);
         let [length] = take(&mut rest)?;
         ensure!(length <= 128, "a prefix length of {length}");
-        prefix = Prefix { length, address: take_address(&mut rest)? };
+        prefix = Prefix {
+            length,
+            address: take_address(&mut rest)?,
+        };
     }
-    Ok(Lease { prefix, preferred_secs, valid_secs, options: read_options(rest)? })
+    Ok(Lease {
+        prefix,
+        preferred_secs,
+        valid_secs,
+        options: read_options(rest)?,
+    })
 }
 
 /// Removes a field from the front of `bytes`.
@@ -238,8 +304,14 @@ mod tests {
         let mut bytes = [
             &[kind::REPLY, 1, 2, 3][..],
             &option(code::STATUS_CODE, [0, 4, b'n']),
-            &option(code::IA_NA, ia_data(0, 0, 0, &option(code::IA_ADDR, &address))),
-            &option(code::IA_PD, ia_data(0, 0, 0, &option(code::IA_PREFIX, &prefix))),
+            &option(
+                code::IA_NA,
+                ia_data(0, 0, 0, &option(code::IA_ADDR, &address)),
+            ),
+            &option(
+                code::IA_PD,
+                ia_data(0, 0, 0, &option(code::IA_PREFIX, &prefix)),
+            ),
         ]
         .concat();
         for peer in ["fe80::1", "fe80::2"] {
@@ -248,18 +320,41 @@ mod tests {
             bytes = [header, option(code::RELAY_MESSAGE, &bytes)].concat();
         }
         let message = Parsed::new(&bytes).unwrap();
-        assert_eq!((message.kind, message.transaction_id, message.levels.len()), (kind::REPLY, 0x01_0203, 2));
-        assert_eq!(message.peer(), Some("fe80::1".parse().unwrap()), "from the innermost relay");
-        assert_eq!((message.status, message.ias.len()), (Some(status::NOT_ON_LINK), 2));
-        let leases: Vec<_> = message.leases().map(|l| (l.prefix.to_string(), l.valid_secs)).collect();
-        assert_eq!(leases, [("2001:db8::7/128".to_owned(), 60), ("2001:db8:100::/56".to_owned(), 70)]);
-        assert!(Parsed::new(&bytes[..bytes.len() - 1]).is_err(), "a truncated message");
+        assert_eq!(
+            (message.kind, message.transaction_id, message.levels.len()),
+            (kind::REPLY, 0x01_0203, 2)
+        );
+        assert_eq!(
+            message.peer(),
+            Some("fe80::1".parse().unwrap()),
+            "from the innermost relay"
+        );
+        assert_eq!(
+            (message.status, message.ias.len()),
+            (Some(status::NOT_ON_LINK), 2)
+        );
+        let leases: Vec<_> = message
+            .leases()
+            .map(|l| (l.prefix.to_string(), l.valid_secs))
+            .collect();
+        assert_eq!(
+            leases,
+            [
+                ("2001:db8::7/128".to_owned(), 60),
+                ("2001:db8:100::/56".to_owned(), 70)
+            ]
+        );
+        assert!(
+            Parsed::new(&bytes[..bytes.len() - 1]).is_err(),
+            "a truncated message"
+        );
     }
 
     #[test]
     fn parses_reconfigure_type_and_replay_value() {
-        let authentication =
-            |header: [u8; 3], kind: u8| [&header[..], &7_u64.to_be_bytes(), &[kind], &[0xaa; 16]].concat();
+        let authentication = |header: [u8; 3], kind: u8| {
+            [&header[..], &7_u64.to_be_bytes(), &[kind], &[0xaa; 16]].concat()
+        };
         let parse = |data: &[u8]| {
             let bytes = [
                 &[kind::RECONFIGURE, 0, 0, 0][..],
@@ -269,13 +364,28 @@ mod tests {
             Parsed::new(&bytes.concat()).unwrap()
         };
         let message = parse(&authentication([3, 1, 0], 2));
-        assert_eq!((message.kind, message.reconfigure_type()), (kind::RECONFIGURE, Some(kind::REBIND)));
+        assert_eq!(
+            (message.kind, message.reconfigure_type()),
+            (kind::RECONFIGURE, Some(kind::REBIND))
+        );
         let expected = |replay, is_key| Some(ReconfigureAuthentication { replay, is_key });
         assert_eq!(message.authentication(), expected(7, false));
-        assert_eq!(parse(&authentication([3, 1, 0], 1)).authentication(), expected(7, true));
-        for (header, kind) in [([2, 1, 0], 2), ([3, 2, 0], 2), ([3, 1, 1], 2), ([3, 1, 0], 3)] {
+        assert_eq!(
+            parse(&authentication([3, 1, 0], 1)).authentication(),
+            expected(7, true)
+        );
+        for (header, kind) in [
+            ([2, 1, 0], 2),
+            ([3, 2, 0], 2),
+            ([3, 1, 1], 2),
+            ([3, 1, 0], 3),
+        ] {
             assert_eq!(parse(&authentication(header, kind)).authentication(), None);
         }
-        assert_eq!(parse(&authentication([3, 1, 0], 2)[..27]).authentication(), None, "a truncated digest");
+        assert_eq!(
+            parse(&authentication([3, 1, 0], 2)[..27]).authentication(),
+            None,
+            "a truncated digest"
+        );
     }
 }

@@ -20,22 +20,36 @@ impl Relay {
     /// A relay on a free loopback port.
     pub fn on_loopback(servers: &[SocketAddrV6]) -> Result<Self> {
         let socket = UdpSocket::bind("[::1]:0")?;
-        Ok(Self { port: socket.local_addr()?.port(), socket, servers: servers.to_vec() })
+        Ok(Self {
+            port: socket.local_addr()?.port(),
+            socket,
+            servers: servers.to_vec(),
+        })
     }
 
     /// A relay on port 547 of this address, in the lab's relay namespace.
     pub fn in_lab(lab: &Lab, address: Ipv6Addr, sides: &[Side]) -> Result<Self> {
         // A process that another test is spawning holds a copy of the previous socket until it calls exec.
-        let bind = || Ok(lab.inside(Node::Relay, || UdpSocket::bind((address, SERVER_PORT)))?.ok());
+        let bind = || {
+            Ok(lab
+                .inside(Node::Relay, || UdpSocket::bind((address, SERVER_PORT)))?
+                .ok())
+        };
         let socket = wait_until("port 547 to be free", Duration::from_secs(10), bind)?;
-        let mut relay = Self { socket, port: SERVER_PORT, servers: Vec::new() };
+        let mut relay = Self {
+            socket,
+            port: SERVER_PORT,
+            servers: Vec::new(),
+        };
         relay.set_servers(lab, sides);
         Ok(relay)
     }
 
     pub fn set_servers(&mut self, lab: &Lab, sides: &[Side]) {
-        self.servers =
-            sides.iter().map(|side| SocketAddrV6::new(lab.near_address(*side), SERVER_PORT, 0, 0)).collect();
+        self.servers = sides
+            .iter()
+            .map(|side| SocketAddrV6::new(lab.near_address(*side), SERVER_PORT, 0, 0))
+            .collect();
     }
 
     /// Sends a client's message in a Relay-forward.
@@ -59,10 +73,18 @@ impl Relay {
     pub fn receive(&self, timeout: Duration) -> Result<Option<Parsed>> {
         let mut buffer = [0; 1500];
         self.socket.set_read_timeout(Some(timeout))?;
-        let Ok(length) = self.socket.recv(&mut buffer) else { return Ok(None) };
+        let Ok(length) = self.socket.recv(&mut buffer) else {
+            return Ok(None);
+        };
         let response = Parsed::from_server(&buffer[..length])?;
-        ensure!(!response.levels.is_empty(), "not a Relay-reply: {response:?}");
-        ensure!(matches!(response.kind, kind::ADVERTISE | kind::REPLY), "not a response: {response:?}");
+        ensure!(
+            !response.levels.is_empty(),
+            "not a Relay-reply: {response:?}"
+        );
+        ensure!(
+            matches!(response.kind, kind::ADVERTISE | kind::REPLY),
+            "not a response: {response:?}"
+        );
         Ok(Some(response))
     }
 

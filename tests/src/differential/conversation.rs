@@ -90,14 +90,17 @@ impl Sockets {
     /// On timeout.
     pub fn server_id(&self, timeout: Duration) -> Result<Vec<u8>> {
         let probe = self.probe();
-        self.client.set_read_timeout(Some(Duration::from_millis(200)))?;
+        self.client
+            .set_read_timeout(Some(Duration::from_millis(200)))?;
         let found = wait_until("the server's first answer", timeout, || {
             // The kernel assigns the client's link-local address shortly after the link comes up.
             if self.client.send_to(probe.bytes(), self.multicast).is_err() {
                 return Ok(None);
             }
             match receive(&self.client) {
-                Ok(response) => Ok(Parsed::from_server(&response)?.server_id().map(<[u8]>::to_vec)),
+                Ok(response) => Ok(Parsed::from_server(&response)?
+                    .server_id()
+                    .map(<[u8]>::to_vec)),
                 Err(_) => Ok(None),
             }
         })?;
@@ -114,21 +117,32 @@ impl Sockets {
             Transport::Multicast => (&self.client, self.multicast, self.probe(), self.multicast),
             // A server need not answer unicast, so the probe is sent by multicast.
             Transport::Unicast => (&self.client, self.unicast, self.probe(), self.multicast),
-            Transport::Relays(_) => {
-                (&self.relay, self.global, relayed_probe(Level::on(FAR_RELAY)), self.global)
-            }
+            Transport::Relays(_) => (
+                &self.relay,
+                self.global,
+                relayed_probe(Level::on(FAR_RELAY)),
+                self.global,
+            ),
             Transport::RelaysFromOddPort(_) => {
                 // The level has a Relay Source Port option, so the answer comes back to the port from which the probe
                 // was sent.
                 let level = Level::on(FAR_RELAY).option(code::RELAY_SOURCE_PORT, [0, 0]);
-                (&self.odd_relay, self.global, relayed_probe(level), self.global)
+                (
+                    &self.odd_relay,
+                    self.global,
+                    relayed_probe(level),
+                    self.global,
+                )
             }
         };
         socket.send_to(message.bytes(), to).context("cannot send")?;
-        socket.send_to(probe.bytes(), probe_to).context("cannot send")?;
+        socket
+            .send_to(probe.bytes(), probe_to)
+            .context("cannot send")?;
         let mut responses = Vec::new();
         loop {
-            let datagram = receive(socket).context("the server does not answer an Information-request")?;
+            let datagram =
+                receive(socket).context("the server does not answer an Information-request")?;
             if Parsed::from_server(&datagram)
                 .is_ok_and(|response| response.transaction_id == self.probes.get())
             {
@@ -180,7 +194,8 @@ impl Sockets {
     fn probe(&self) -> Message {
         self.probes.set(self.probes.get() + 1);
         let client_id = [&[0, 4][..], b"probe", &self.probes.get().to_be_bytes()].concat();
-        Message::new(kind::INFORMATION_REQUEST, self.probes.get()).option(code::CLIENT_ID, client_id)
+        Message::new(kind::INFORMATION_REQUEST, self.probes.get())
+            .option(code::CLIENT_ID, client_id)
     }
 }
 
@@ -239,8 +254,15 @@ impl Received {
     }
 
     fn lease(&self, ia_code: u16, iaid: u32) -> Result<Prefix> {
-        let leases = self.0.as_ref().map(|response| response.assigned_to(ia_code, iaid)).unwrap_or_default();
-        leases.first().copied().context("the script cannot go on: no lease was given")
+        let leases = self
+            .0
+            .as_ref()
+            .map(|response| response.assigned_to(ia_code, iaid))
+            .unwrap_or_default();
+        leases
+            .first()
+            .copied()
+            .context("the script cannot go on: no lease was given")
     }
 }
 
@@ -316,7 +338,9 @@ impl<'w> Conversation<'w> {
 
     /// A message of this type with Client ID and Elapsed Time.
     pub fn to_all(&self, kind: u8) -> Message {
-        self.bare(kind).option(code::CLIENT_ID, &self.client_id).option(code::ELAPSED_TIME, [0, 0])
+        self.bare(kind)
+            .option(code::CLIENT_ID, &self.client_id)
+            .option(code::ELAPSED_TIME, [0, 0])
     }
 
     /// A message of this type with Client ID, Server ID and Elapsed Time.
@@ -369,7 +393,10 @@ impl<'w> Conversation<'w> {
         let wrapped = self.wrap(message);
         let responses = self.sockets.exchange(&self.transport, &wrapped)?;
         let (received, lines) = self.read(&wrapped, &responses);
-        self.steps.push(Step { message: format!("{} {name}", self.steps.len() + 1), response: lines });
+        self.steps.push(Step {
+            message: format!("{} {name}", self.steps.len() + 1),
+            response: lines,
+        });
         Ok(received)
     }
 
@@ -402,7 +429,10 @@ impl<'w> Conversation<'w> {
             Ok((!responses.is_empty()).then_some(responses))
         })?;
         let (received, lines) = self.read(&wrapped, &responses);
-        self.steps.push(Step { message: format!("{} {name}", self.steps.len() + 1), response: lines });
+        self.steps.push(Step {
+            message: format!("{} {name}", self.steps.len() + 1),
+            response: lines,
+        });
         Ok(received)
     }
 
@@ -419,21 +449,27 @@ impl<'w> Conversation<'w> {
             responses.push(receive(&self.sockets.client)?);
         }
         let (received, lines) = self.read(&wrapped, &responses);
-        self.steps.push(Step { message: format!("{} {name}", self.steps.len() + 1), response: lines });
+        self.steps.push(Step {
+            message: format!("{} {name}", self.steps.len() + 1),
+            response: lines,
+        });
         Ok(received)
     }
 
     /// Records that the script aborted.
     pub(super) fn record_abort(&mut self, error: &anyhow::Error) {
-        self.steps.push(Step { message: END.to_owned(), response: vec![format!("{error:#}")] });
+        self.steps.push(Step {
+            message: END.to_owned(),
+            response: vec![format!("{error:#}")],
+        });
     }
 
     fn wrap(&self, message: Message) -> Message {
         match &self.transport {
             Transport::Multicast | Transport::Unicast => message,
-            Transport::Relays(levels) | Transport::RelaysFromOddPort(levels) => {
-                levels.iter().fold(message, |inner, level| Message::relayed(level, &inner))
-            }
+            Transport::Relays(levels) | Transport::RelaysFromOddPort(levels) => levels
+                .iter()
+                .fold(message, |inner, level| Message::relayed(level, &inner)),
         }
     }
 
@@ -451,7 +487,10 @@ impl<'w> Conversation<'w> {
                     let lines = normal_form(&response, &request);
                     (Received(Some(response)), lines)
                 }
-                Err(error) => (Received::default(), vec![format!("unreadable answer: {error:#}")]),
+                Err(error) => (
+                    Received::default(),
+                    vec![format!("unreadable answer: {error:#}")],
+                ),
             },
             many => (Received::default(), vec![format!("{} answers", many.len())]),
         };

@@ -66,7 +66,11 @@ pub fn record(lab: &Lab, is_kea: bool) -> Result<Vec<String>> {
         fs::write(lab.dir().join("kea.json"), config.to_string())?;
         let arguments = ["import", "kea", "kea.json", "--frontend", "fe-a"];
         let network = String::from_utf8(
-            Command::new(binary()).args(arguments).current_dir(lab.dir()).output()?.stdout,
+            Command::new(binary())
+                .args(arguments)
+                .current_dir(lab.dir())
+                .output()?
+                .stdout,
         )?;
         let hook = "[[hook]]\nname = 'kea'\nprogram = ['script']\nkea = true\nwrite = ['calls']\n\
                     events = ['assigned', 'renewed', 'released', 'expired', 'declined']";
@@ -81,14 +85,24 @@ pub fn record(lab: &Lab, is_kea: bool) -> Result<Vec<String>> {
             .na(1, &leases[0])
             .pd(2, &leases[1]);
         let message = Message::relayed(&Level::on(&format!("2001:db8:2::{relay}")), &message);
-        let reply = sockets.request(&message, number, TIMEOUT)?.context("no Reply")?;
-        leases = [reply.assigned_to(code::IA_NA, 1), reply.assigned_to(code::IA_PD, 2)];
+        let reply = sockets
+            .request(&message, number, TIMEOUT)?
+            .context("no Reply")?;
+        leases = [
+            reply.assigned_to(code::IA_NA, 1),
+            reply.assigned_to(code::IA_PD, 2),
+        ];
         wait_until(&format!("the calls for message {number}"), TIMEOUT, || {
             Ok((read().matches("leases6_committed").count() >= number as usize).then_some(()))
         })?;
     }
     // Kea does not wait for one call before it makes the next. Each Renew and Release has a call for both leases.
-    let total = EXCHANGES.iter().map(|(_, kind, _)| if *kind == kind::REQUEST { 1 } else { 3 }).sum();
-    wait_until("the remaining calls", TIMEOUT, || Ok((read().lines().count() >= total).then_some(())))?;
+    let total = EXCHANGES
+        .iter()
+        .map(|(_, kind, _)| if *kind == kind::REQUEST { 1 } else { 3 })
+        .sum();
+    wait_until("the remaining calls", TIMEOUT, || {
+        Ok((read().lines().count() >= total).then_some(()))
+    })?;
     Ok(read().lines().map(str::to_owned).collect())
 }

@@ -39,14 +39,26 @@ pub(super) fn start(lab: &Lab, release: Release, config: &str) -> Result<Proc> {
         Release::Kea2 => debian::program("kea-dhcp6")?.argv(),
         Release::Kea3 => debian::kea3::argv("kea-dhcp6")?,
     };
-    let version = Command::new("env").args(&program).arg("-v").output().context("cannot run kea-dhcp6")?;
+    let version = Command::new("env")
+        .args(&program)
+        .arg("-v")
+        .output()
+        .context("cannot run kea-dhcp6")?;
     let (version, expected) = (String::from_utf8_lossy(&version.stdout), release.version());
-    ensure!(version.starts_with(expected), "the verdicts are about Kea {expected}, and this is {version:?}");
+    ensure!(
+        version.starts_with(expected),
+        "the verdicts are about Kea {expected}, and this is {version:?}"
+    );
     let dir = lab.dir();
     let file = dir.join("kea.json");
     fs::write(&file, config).with_context(|| format!("cannot write {}", file.display()))?;
     let mut argv = vec![OsString::from("env")];
-    for name in ["KEA_PIDFILE_DIR", "KEA_LOCKFILE_DIR", "KEA_DHCP_DATA_DIR", "KEA_HOOK_SCRIPTS_PATH"] {
+    for name in [
+        "KEA_PIDFILE_DIR",
+        "KEA_LOCKFILE_DIR",
+        "KEA_DHCP_DATA_DIR",
+        "KEA_HOOK_SCRIPTS_PATH",
+    ] {
         argv.push(format!("{name}={}", dir.display()).into());
     }
     argv.extend(program);

@@ -61,21 +61,34 @@ impl Server {
     fn new(lab: &Lab, processes: Vec<Proc>) -> Result<Self> {
         let sockets = Sockets::open(lab)?;
         let server_id = sockets.server_id(TIMEOUT)?;
-        wait_until("a client to take the leases of the full link", TIMEOUT, || {
-            let mut conv = Conversation::new(&sockets, &server_id, 0);
-            conv.via_relay("2001:db8:4::1");
-            let reply = conv.setup(conv.request().na(1, &[]).pd(1, &[]));
-            Ok(reply.is_ok_and(|reply| reply.na(1).is_ok() && reply.pd(1).is_ok()).then_some(()))
-        })?;
+        wait_until(
+            "a client to take the leases of the full link",
+            TIMEOUT,
+            || {
+                let mut conv = Conversation::new(&sockets, &server_id, 0);
+                conv.via_relay("2001:db8:4::1");
+                let reply = conv.setup(conv.request().na(1, &[]).pd(1, &[]));
+                Ok(reply
+                    .is_ok_and(|reply| reply.na(1).is_ok() && reply.pd(1).is_ok())
+                    .then_some(()))
+            },
+        )?;
         // Use a new client for each attempt, to avoid per-client rate limits.
         let mut others = 2..=u8::MAX;
         wait_until("the server to know that the link is full", TIMEOUT, || {
             let mut conv = Conversation::new(&sockets, &server_id, 0);
             conv.use_client(others.next().context("the link is never full")?);
             conv.via_relay("2001:db8:4::1");
-            Ok(conv.setup(conv.solicit().na(1, &[]).pd(1, &[])).is_ok().then_some(()))
+            Ok(conv
+                .setup(conv.solicit().na(1, &[]).pd(1, &[]))
+                .is_ok()
+                .then_some(()))
         })?;
-        Ok(Self { sockets, server_id, processes })
+        Ok(Self {
+            sockets,
+            server_id,
+            processes,
+        })
     }
 
     /// Runs a script. `number` must be unique and nonzero.
@@ -134,16 +147,26 @@ pub struct Outcome {
 /// If a server exits.
 pub fn compare(ours: &mut Server, kea: &mut Server, groups: &[Group]) -> Result<Vec<Outcome>> {
     let mut outcomes = Vec::new();
-    let scripts =
-        groups.iter().flat_map(|group| group.scripts.iter().map(move |script| (group.name, script)));
+    let scripts = groups
+        .iter()
+        .flat_map(|group| group.scripts.iter().map(move |script| (group.name, script)));
     for (number, (group, script)) in (1..).zip(scripts) {
-        let steps = ours.play(number, script).with_context(|| format!("{group}: {}", script.name))?;
-        let others = kea.play(number, script).with_context(|| format!("{group}: {}, Kea", script.name))?;
+        let steps = ours
+            .play(number, script)
+            .with_context(|| format!("{group}: {}", script.name))?;
+        let others = kea
+            .play(number, script)
+            .with_context(|| format!("{group}: {}, Kea", script.name))?;
         outcomes.push(Outcome {
             group,
             script: script.name,
             messages: steps.len().max(others.len()),
-            aborted: steps.iter().chain(&others).filter(|step| step.is_abort()).count() == 2,
+            aborted: steps
+                .iter()
+                .chain(&others)
+                .filter(|step| step.is_abort())
+                .count()
+                == 2,
             differences: differences(&steps, &others),
             responses: steps,
         });
@@ -156,12 +179,19 @@ fn differences(ours: &[Step], kea: &[Step]) -> Vec<Difference> {
     let mut found = Vec::new();
     for at in 0..ours.len().max(kea.len()) {
         let (left, right) = (ours.get(at), kea.get(at));
-        let message = left.or(right).map(|step| step.message.clone()).unwrap_or_default();
+        let message = left
+            .or(right)
+            .map(|step| step.message.clone())
+            .unwrap_or_default();
         let left = left.map_or_else(missing, |step| step.response.clone());
         let right = right.map_or_else(missing, |step| step.response.clone());
         let (only_ours, only_kea) = (without(&left, &right), without(&right, &left));
         if !(only_ours.is_empty() && only_kea.is_empty()) {
-            found.push(Difference { message, ours: only_ours, kea: only_kea });
+            found.push(Difference {
+                message,
+                ours: only_ours,
+                kea: only_kea,
+            });
         }
     }
     found
@@ -186,16 +216,25 @@ mod tests {
     use super::*;
 
     fn step(message: &str, answer: &[&str]) -> Step {
-        Step { message: message.into(), response: answer.iter().map(|line| (*line).into()).collect() }
+        Step {
+            message: message.into(),
+            response: answer.iter().map(|line| (*line).into()).collect(),
+        }
     }
 
     #[test]
     fn reports_only_differing_lines() {
-        let ours = [step("1 Solicit", &["Advertise", "a", "a"]), step("2 Request", &["silence"])];
+        let ours = [
+            step("1 Solicit", &["Advertise", "a", "a"]),
+            step("2 Request", &["silence"]),
+        ];
         let kea = [step("1 Solicit", &["Advertise", "a", "b"])];
         let found = differences(&ours, &kea);
         assert_eq!(found.len(), 2);
-        assert_eq!((&found[0].ours[..], &found[0].kea[..]), (&["a".to_owned()][..], &["b".to_owned()][..]));
+        assert_eq!(
+            (&found[0].ours[..], &found[0].kea[..]),
+            (&["a".to_owned()][..], &["b".to_owned()][..])
+        );
         assert_eq!(found[1].kea, ["not reached"]);
         assert!(differences(&ours, &ours).is_empty());
     }

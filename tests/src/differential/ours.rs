@@ -30,7 +30,11 @@ pub(super) fn start(
 ) -> Result<Vec<Proc>> {
     let address = "[::1]:7547".parse()?;
     let stores = vec![("store-1".to_owned(), address)];
-    let files = NodeFiles { cluster: "lab", stores, security: Security::InsecureLoopback };
+    let files = NodeFiles {
+        cluster: "lab",
+        stores,
+        security: Security::InsecureLoopback,
+    };
     // Responses must arrive in order, so none may wait for the working set to be synced.
     let mut frontend = files.frontend("fe-a", None, "working_set = false\n");
     frontend += "[[interface]]\nname = \"eth0\"\nrelays = true\n";
@@ -43,7 +47,12 @@ pub(super) fn start(
     write_toml(dir, "network", network)?;
     let run = |kind: &str| {
         let file = dir.join(format!("{kind}.toml"));
-        let args = [binary().into_os_string(), kind.into(), "-c".into(), file.into()];
+        let args = [
+            binary().into_os_string(),
+            kind.into(),
+            "-c".into(),
+            file.into(),
+        ];
         lab.spawn(NODE, &args)
     };
     let mut store = run("store")?;

@@ -12,7 +12,11 @@ use super::{Difference, Outcome};
 /// Lists differences without an entry in `table`, and entries whose difference did not occur.
 #[must_use]
 pub fn mismatches(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
-    let explained: BTreeSet<&str> = table.iter().flat_map(|entry| entry.scripts).copied().collect();
+    let explained: BTreeSet<&str> = table
+        .iter()
+        .flat_map(|entry| entry.scripts)
+        .copied()
+        .collect();
     let mut mismatches = Vec::new();
     for outcome in outcomes {
         let has_verdict = explained.contains(outcome.script);
@@ -23,7 +27,10 @@ pub fn mismatches(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
                 format_differences(&outcome.differences)
             ));
         }
-        for entry in table.iter().filter(|entry| has_verdict && entry.scripts.contains(&outcome.script)) {
+        for entry in table
+            .iter()
+            .filter(|entry| has_verdict && entry.scripts.contains(&outcome.script))
+        {
             if !contains_marker(&outcome.differences, entry.marker) {
                 mismatches.push(format!(
                     "`{}` does not show the difference `{}`",
@@ -36,7 +43,11 @@ pub fn mismatches(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
         }
     }
     let known: BTreeSet<&str> = outcomes.iter().map(|outcome| outcome.script).collect();
-    mismatches.extend(explained.difference(&known).map(|name| format!("no script is called `{name}`")));
+    mismatches.extend(
+        explained
+            .difference(&known)
+            .map(|name| format!("no script is called `{name}`")),
+    );
     mismatches
 }
 
@@ -44,7 +55,8 @@ pub fn mismatches(outcomes: &[Outcome], table: &[Entry]) -> Vec<String> {
 fn contains_marker(differences: &[Difference], marker: &str) -> bool {
     differences.iter().any(|Difference { ours, kea, .. }| {
         let ours = ours.iter().map(|line| format!("ours: {line}"));
-        ours.chain(kea.iter().map(|line| format!("Kea: {line}"))).any(|line| line.contains(marker))
+        ours.chain(kea.iter().map(|line| format!("Kea: {line}")))
+            .any(|line| line.contains(marker))
     })
 }
 
@@ -52,10 +64,17 @@ fn contains_marker(differences: &[Difference], marker: &str) -> bool {
 #[must_use]
 pub fn summary(outcomes: &[Outcome], table: &[Entry]) -> String {
     let messages: usize = outcomes.iter().map(|outcome| outcome.messages).sum();
-    let identical = outcomes.iter().filter(|outcome| outcome.differences.is_empty()).count();
+    let identical = outcomes
+        .iter()
+        .filter(|outcome| outcome.differences.is_empty())
+        .count();
     let verdicts = |wanted| {
         let entries = table.iter().filter(|entry| entry.reason.verdict == wanted);
-        let scripts: BTreeSet<&str> = entries.clone().flat_map(|entry| entry.scripts).copied().collect();
+        let scripts: BTreeSet<&str> = entries
+            .clone()
+            .flat_map(|entry| entry.scripts)
+            .copied()
+            .collect();
         format!("{} (reasons: {})", scripts.len(), entries.count())
     };
     format!(
@@ -83,15 +102,20 @@ servers' responses for each case.
 #[must_use]
 pub fn page(table: &[Entry]) -> String {
     let mut text = PAGE_HEAD.to_owned();
-    for (verdict, title) in
-        [(Verdict::Intentional, "Intentional differences"), (Verdict::Defect, "Known defects")]
-    {
+    for (verdict, title) in [
+        (Verdict::Intentional, "Intentional differences"),
+        (Verdict::Defect, "Known defects"),
+    ] {
         if table.iter().all(|entry| entry.reason.verdict != verdict) {
             continue;
         }
-        text += &format!("\n## {title}\n\n| Leasehold | Details | Reference |\n| --- | --- | --- |\n");
+        text +=
+            &format!("\n## {title}\n\n| Leasehold | Details | Reference |\n| --- | --- | --- |\n");
         for Entry { reason, .. } in table.iter().filter(|entry| entry.reason.verdict == verdict) {
-            text += &format!("| {} | {} | {} |\n", reason.title, reason.explanation, reason.references);
+            text += &format!(
+                "| {} | {} | {} |\n",
+                reason.title, reason.explanation, reason.references
+            );
         }
     }
     text
@@ -127,11 +151,19 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
     for group in groups {
         let own = || outcomes.iter().filter(|outcome| outcome.group == group);
         let messages: usize = own().map(|outcome| outcome.messages).sum();
-        let differ = own().filter(|outcome| !outcome.differences.is_empty()).count();
-        line(&format!("| {group} | {} | {messages} | {differ} |", own().count()));
+        let differ = own()
+            .filter(|outcome| !outcome.differences.is_empty())
+            .count();
+        line(&format!(
+            "| {group} | {} | {messages} | {differ} |",
+            own().count()
+        ));
     }
     let mut group = "";
-    for outcome in outcomes.iter().filter(|outcome| !outcome.differences.is_empty()) {
+    for outcome in outcomes
+        .iter()
+        .filter(|outcome| !outcome.differences.is_empty())
+    {
         if outcome.group != group {
             group = outcome.group;
             line(&format!(
@@ -140,9 +172,15 @@ pub fn list(outcomes: &[Outcome], table: &[Entry]) -> String {
         }
         let reasons = reasons_of(outcome.script, table);
         for (at, Difference { message, ours, kea }) in outcome.differences.iter().enumerate() {
-            let (name, reasons) = if at == 0 { (outcome.script, reasons.as_str()) } else { ("", "") };
+            let (name, reasons) = if at == 0 {
+                (outcome.script, reasons.as_str())
+            } else {
+                ("", "")
+            };
             let (ours, kea) = (cell(ours), cell(kea));
-            line(&format!("| {name} | {message} | {ours} | {kea} | {reasons} |"));
+            line(&format!(
+                "| {name} | {message} | {ours} | {kea} | {reasons} |"
+            ));
         }
     }
     text
@@ -161,20 +199,26 @@ fn cell(lines: &[String]) -> String {
 /// The titles of the reasons for which a script differs.
 fn reasons_of(script: &str, table: &[Entry]) -> String {
     let entries = table.iter().filter(|entry| entry.scripts.contains(&script));
-    entries.map(|entry| entry.reason.title).collect::<Vec<_>>().join("<br>")
+    entries
+        .map(|entry| entry.reason.title)
+        .collect::<Vec<_>>()
+        .join("<br>")
 }
 
 fn format_differences(differences: &[Difference]) -> String {
-    differences.iter().fold(String::new(), |mut text, Difference { message, ours, kea }| {
-        // Writing into a String cannot fail.
-        let _ = writeln!(text, "  {message}");
-        for (server, lines) in [("ours", ours), ("Kea", kea)] {
-            for line in lines {
-                let _ = writeln!(text, "    {server:<4} {line}");
+    differences.iter().fold(
+        String::new(),
+        |mut text, Difference { message, ours, kea }| {
+            // Writing into a String cannot fail.
+            let _ = writeln!(text, "  {message}");
+            for (server, lines) in [("ours", ours), ("Kea", kea)] {
+                for line in lines {
+                    let _ = writeln!(text, "    {server:<4} {line}");
+                }
             }
-        }
-        text
-    })
+            text
+        },
+    )
 }
 
 #[cfg(test)]
@@ -183,7 +227,12 @@ mod tests {
     use super::*;
 
     const TABLE: &[Entry] = &[Entry {
-        reason: Reason { title: "t", verdict: Verdict::Defect, references: "SV-1", explanation: "w" },
+        reason: Reason {
+            title: "t",
+            verdict: Verdict::Defect,
+            references: "SV-1",
+            explanation: "w",
+        },
         scripts: &["known"],
         marker: "ours: silence",
     }];
@@ -194,27 +243,51 @@ mod tests {
             ours: vec!["silence".into()],
             kea: vec!["Reply".into()],
         };
-        let differences = if differs { vec![difference] } else { Vec::new() };
-        Outcome { group: "g", script, responses: Vec::new(), messages: 1, aborted: false, differences }
+        let differences = if differs {
+            vec![difference]
+        } else {
+            Vec::new()
+        };
+        Outcome {
+            group: "g",
+            script,
+            responses: Vec::new(),
+            messages: 1,
+            aborted: false,
+            differences,
+        }
     }
 
     #[test]
     fn missing_and_stale_verdicts_are_mismatches() {
         assert!(mismatches(&[outcome("known", true), outcome("alike", false)], TABLE).is_empty());
         assert_eq!(mismatches(&[outcome("known", false)], TABLE).len(), 1);
-        assert_eq!(mismatches(&[outcome("known", true), outcome("new", true)], TABLE).len(), 1);
+        assert_eq!(
+            mismatches(&[outcome("known", true), outcome("new", true)], TABLE).len(),
+            1
+        );
         assert_eq!(mismatches(&[outcome("other", false)], TABLE).len(), 1);
         let mut changed = outcome("known", true);
         changed.differences[0].ours = vec!["Advertise".into()];
-        assert_eq!(mismatches(&[changed], TABLE).len(), 1, "the reason is gone, though the script differs");
+        assert_eq!(
+            mismatches(&[changed], TABLE).len(),
+            1,
+            "the reason is gone, though the script differs"
+        );
     }
 
     #[test]
     fn list_shows_scripts_and_page_shows_only_reasons() {
         let text = list(&[outcome("known", true), outcome("alike", false)], TABLE);
-        assert!(text.contains("| known | 1 Solicit | silence | Reply | t |"), "{text}");
+        assert!(
+            text.contains("| known | 1 Solicit | silence | Reply | t |"),
+            "{text}"
+        );
         assert!(!text.contains("| alike"));
         let text = page(TABLE);
-        assert!(text.contains("| t | w | SV-1 |") && !text.contains("known"), "{text}");
+        assert!(
+            text.contains("| t | w | SV-1 |") && !text.contains("known"),
+            "{text}"
+        );
     }
 }

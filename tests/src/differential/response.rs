@@ -37,10 +37,22 @@ pub(super) fn normal_form(response: &Parsed, request: &RequestContext<'_>) -> Ve
         lines.push("transaction id of another message".to_owned());
     }
     for (number, level) in response.levels.iter().enumerate() {
-        let ParsedLevel { hop_count, link, peer, options, .. } = level;
+        let ParsedLevel {
+            hop_count,
+            link,
+            peer,
+            options,
+            ..
+        } = level;
         let name = format!("relay level {}", number + 1);
-        lines.push(format!("{name}: hop-count {hop_count}, link {link}, peer {peer}"));
-        lines.extend(options.iter().map(|option| format!("{name}: {}", format_option(option))));
+        lines.push(format!(
+            "{name}: hop-count {hop_count}, link {link}, peer {peer}"
+        ));
+        lines.extend(
+            options
+                .iter()
+                .map(|option| format!("{name}: {}", format_option(option))),
+        );
     }
     for id in [code::CLIENT_ID, code::SERVER_ID] {
         if response.option(id).is_none() {
@@ -52,7 +64,9 @@ pub(super) fn normal_form(response: &Parsed, request: &RequestContext<'_>) -> Ve
             code::CLIENT_ID if find(request.sent, &option.data).is_some() => {
                 lines.push("Client ID as sent".to_owned());
             }
-            code::SERVER_ID if option.data == request.server_id => lines.push("own Server ID".to_owned()),
+            code::SERVER_ID if option.data == request.server_id => {
+                lines.push("own Server ID".to_owned())
+            }
             _ => lines.push(format_option(option)),
         }
     }
@@ -66,12 +80,16 @@ pub(super) fn normal_form(response: &Parsed, request: &RequestContext<'_>) -> Ve
 /// The parts of the response that depend on the configuration, by name. IAs without leases are omitted.
 pub(super) fn aspects(response: &Parsed) -> Result<BTreeMap<String, String>> {
     let mut aspects: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    let mut add = |aspect: &str, value: String| aspects.entry(aspect.to_owned()).or_default().push(value);
+    let mut add =
+        |aspect: &str, value: String| aspects.entry(aspect.to_owned()).or_default().push(value);
     add("type", response.kind.to_string());
     for ia in &response.ias {
         for lease in &ia.leases {
             add("leases", lease.prefix.to_string());
-            add("lifetimes", format!("{}/{}", lease.preferred_secs, lease.valid_secs));
+            add(
+                "lifetimes",
+                format!("{}/{}", lease.preferred_secs, lease.valid_secs),
+            );
             add("timers", format!("{}/{}", ia.t1, ia.t2));
             for inner in &lease.options {
                 add("exclusion", format_option(inner));
@@ -83,7 +101,10 @@ pub(super) fn aspects(response: &Parsed) -> Result<BTreeMap<String, String>> {
             (code::VENDOR_OPTS, [e0, e1, e2, e3, rest @ ..]) => {
                 let enterprise = u32::from_be_bytes([*e0, *e1, *e2, *e3]);
                 for inner in read_options(rest)? {
-                    add(&format!("option 17.{enterprise}.{}", inner.code), hexadecimal(&inner.data));
+                    add(
+                        &format!("option 17.{enterprise}.{}", inner.code),
+                        hexadecimal(&inner.data),
+                    );
                 }
             }
             (code::CLIENT_FQDN, [flags, name @ ..]) => {
@@ -96,7 +117,10 @@ pub(super) fn aspects(response: &Parsed) -> Result<BTreeMap<String, String>> {
     for values in aspects.values_mut() {
         values.sort();
     }
-    Ok(aspects.into_iter().map(|(aspect, values)| (aspect, values.join(" "))).collect())
+    Ok(aspects
+        .into_iter()
+        .map(|(aspect, values)| (aspect, values.join(" ")))
+        .collect())
 }
 
 fn ia_lines(ia: &Ia, request: &RequestContext<'_>) -> Vec<String> {
@@ -115,12 +139,22 @@ fn ia_lines(ia: &Ia, request: &RequestContext<'_>) -> Vec<String> {
         } else {
             "new"
         };
-        lines.push(format!("{name}: {place}, {origin}, {}/{} s", lease.preferred_secs, lease.valid_secs));
+        lines.push(format!(
+            "{name}: {place}, {origin}, {}/{} s",
+            lease.preferred_secs, lease.valid_secs
+        ));
         lines.extend(
-            lease.options.iter().map(|option| format!("{name}: in the lease: {}", format_option(option))),
+            lease
+                .options
+                .iter()
+                .map(|option| format!("{name}: in the lease: {}", format_option(option))),
         );
     }
-    lines.extend(ia.options.iter().map(|option| format!("{name}: {}", format_option(option))));
+    lines.extend(
+        ia.options
+            .iter()
+            .map(|option| format!("{name}: {}", format_option(option))),
+    );
     lines
 }
 
@@ -144,13 +178,18 @@ fn format_option(option: &Opt) -> String {
         },
         code::DNS_SERVERS if data.len().is_multiple_of(16) => {
             let (servers, _) = data.as_chunks::<16>();
-            let servers: Vec<String> =
-                servers.iter().map(|bytes| Ipv6Addr::from(*bytes).to_string()).collect();
+            let servers: Vec<String> = servers
+                .iter()
+                .map(|bytes| Ipv6Addr::from(*bytes).to_string())
+                .collect();
             format!("{name}: {}", servers.join(", "))
         }
         code::DOMAIN_LIST => format!("{name}: {}", domain_names(data)),
         code::INFO_REFRESH_TIME | code::SOL_MAX_RT | code::INF_MAX_RT if data.len() == 4 => {
-            format!("{name}: {}", u32::from_be_bytes([data[0], data[1], data[2], data[3]]))
+            format!(
+                "{name}: {}",
+                u32::from_be_bytes([data[0], data[1], data[2], data[3]])
+            )
         }
         _ if data.is_empty() => name,
         _ => format!("{name}: {}", hexadecimal(data)),
@@ -160,7 +199,9 @@ fn format_option(option: &Opt) -> String {
 fn domain_names(mut data: &[u8]) -> String {
     let mut text = String::new();
     while let Some((length, rest)) = data.split_first() {
-        let Some((label, rest)) = rest.split_at_checked(usize::from(*length)) else { break };
+        let Some((label, rest)) = rest.split_at_checked(usize::from(*length)) else {
+            break;
+        };
         text += &String::from_utf8_lossy(label);
         text += if label.is_empty() { " " } else { "." };
         data = rest;
@@ -177,9 +218,18 @@ fn hexadecimal(data: &[u8]) -> String {
 }
 
 fn status_name(status: u16) -> String {
-    let known =
-        ["Success", "UnspecFail", "NoAddrsAvail", "NoBinding", "NotOnLink", "UseMulticast", "NoPrefixAvail"];
-    known.get(usize::from(status)).map_or_else(|| format!("status {status}"), |name| (*name).to_owned())
+    let known = [
+        "Success",
+        "UnspecFail",
+        "NoAddrsAvail",
+        "NoBinding",
+        "NotOnLink",
+        "UseMulticast",
+        "NoPrefixAvail",
+    ];
+    known
+        .get(usize::from(status))
+        .map_or_else(|| format!("status {status}"), |name| (*name).to_owned())
 }
 
 fn name_of(code: u16) -> String {
@@ -213,7 +263,9 @@ fn find(bytes: &[u8], wanted: &[u8]) -> Option<usize> {
     if wanted.is_empty() {
         return Some(0);
     }
-    bytes.windows(wanted.len()).position(|window| window == wanted)
+    bytes
+        .windows(wanted.len())
+        .position(|window| window == wanted)
 }
 
 #[cfg(test)]
@@ -223,7 +275,12 @@ mod tests {
 
     fn lines(response: &[u8], sent: &[u8]) -> Vec<String> {
         let known = BTreeSet::from([cidr("2001:db8:1:0:1::8/128")]);
-        let request = RequestContext { sent, transaction_id: 7, server_id: &[0, 2, 9], known: &known };
+        let request = RequestContext {
+            sent,
+            transaction_id: 7,
+            server_id: &[0, 2, 9],
+            known: &known,
+        };
         normal_form(&Parsed::from_server(response).unwrap(), &request)
     }
 
@@ -232,13 +289,25 @@ mod tests {
         let sent = Message::new(kind::REQUEST, 7)
             .option(code::CLIENT_ID, [0, 3, 1])
             .na(1, &[cidr("2001:db8:1:0:1::7/128")]);
-        let inner: Vec<u8> = ["2001:db8:1:0:1::7/128", "2001:db8:1:0:1::8/128", "2001:db8:1:0:1::9/128"]
-            .iter()
-            .flat_map(|address| ia_address(cidr(address), 10, 20))
-            .collect();
+        let inner: Vec<u8> = [
+            "2001:db8:1:0:1::7/128",
+            "2001:db8:1:0:1::8/128",
+            "2001:db8:1:0:1::9/128",
+        ]
+        .iter()
+        .flat_map(|address| ia_address(cidr(address), 10, 20))
+        .collect();
         let reply = Message::new(kind::REPLY, 7)
             .option(code::SERVER_ID, [0, 2, 9])
-            .option(code::IA_NA, ia_data(1, 5, 8, &[inner, option(code::STATUS_CODE, [0, 0, 65])].concat()))
+            .option(
+                code::IA_NA,
+                ia_data(
+                    1,
+                    5,
+                    8,
+                    &[inner, option(code::STATUS_CODE, [0, 0, 65])].concat(),
+                ),
+            )
             .option(code::CLIENT_ID, [0, 3, 1]);
         let expected = [
             "Client ID as sent",
@@ -258,7 +327,11 @@ mod tests {
         let sent = Message::new(kind::SOLICIT, 7).option(code::CLIENT_ID, [0, 3, 1]);
         let reply = Message::new(kind::ADVERTISE, 8).option(code::SERVER_ID, [0, 2, 8]);
         let lines = lines(reply.bytes(), sent.bytes());
-        for fault in ["transaction id of another message", "no Client ID", "Server ID: 000208"] {
+        for fault in [
+            "transaction id of another message",
+            "no Client ID",
+            "Server ID: 000208",
+        ] {
             assert!(lines.iter().any(|line| line == fault), "{fault}: {lines:?}");
         }
         let error = Parsed::from_server(reply.option(code::IA_NA, [0; 11]).bytes()).unwrap_err();
@@ -271,8 +344,10 @@ mod tests {
     fn relay_levels_are_unwrapped_outermost_first() {
         let inner = Message::new(kind::REPLY, 7);
         let level = |hop, link: &str| Level::on(link).hop(hop).option(code::INTERFACE_ID, [hop]);
-        let message =
-            Message::relayed(&level(1, "::"), &Message::relayed(&level(0, "2001:db8:2::1"), &inner));
+        let message = Message::relayed(
+            &level(1, "::"),
+            &Message::relayed(&level(0, "2001:db8:2::1"), &inner),
+        );
         assert!(Parsed::from_server(message.bytes()).is_err());
         // The layout is the same as a Relay-reply's, except for the type.
         let mut bytes = message.bytes().to_vec();

@@ -33,11 +33,22 @@ pub struct Link {
     pub dns_servers: &'static [&'static str],
 }
 
-const PLAIN: Link =
-    Link { name: "", prefix: "", rapid_commit: false, interface: None, interface_id: None, dns_servers: &[] };
+const PLAIN: Link = Link {
+    name: "",
+    prefix: "",
+    rapid_commit: false,
+    interface: None,
+    interface_id: None,
+    dns_servers: &[],
+};
 
 pub const LINKS: &[Link] = &[
-    Link { name: "lan", prefix: "2001:db8:1::/64", interface: Some("eth0"), ..PLAIN },
+    Link {
+        name: "lan",
+        prefix: "2001:db8:1::/64",
+        interface: Some("eth0"),
+        ..PLAIN
+    },
     Link {
         name: "far",
         prefix: "2001:db8:2::/64",
@@ -46,9 +57,18 @@ pub const LINKS: &[Link] = &[
         ..PLAIN
     },
     // Its one address and its one prefix are taken before the scripts begin.
-    Link { name: "full", prefix: "2001:db8:4::/64", ..PLAIN },
+    Link {
+        name: "full",
+        prefix: "2001:db8:4::/64",
+        ..PLAIN
+    },
     // Addresses only.
-    Link { name: "port", prefix: "2001:db8:6::/64", interface_id: Some("port-6"), ..PLAIN },
+    Link {
+        name: "port",
+        prefix: "2001:db8:6::/64",
+        interface_id: Some("port-6"),
+        ..PLAIN
+    },
 ];
 
 /// A pool of [`RANGE_SIZE`] leases, or of one.
@@ -63,21 +83,65 @@ pub struct Pool {
 }
 
 pub const POOLS: &[Pool] = &[
-    Pool { name: "lan-addresses", link: "lan", range: "2001:db8:1:0:1::/108", length: 128 },
-    Pool { name: "lan-56", link: "lan", range: "2001:db8:1000::/36", length: 56 },
-    Pool { name: "lan-60", link: "lan", range: "2001:db8:2000::/40", length: 60 },
-    Pool { name: "far-addresses", link: "far", range: "2001:db8:2:0:1::/108", length: 128 },
-    Pool { name: "far-56", link: "far", range: "2001:db8:3000::/36", length: 56 },
-    Pool { name: "full-address", link: "full", range: "2001:db8:4::10/128", length: 128 },
-    Pool { name: "full-56", link: "full", range: "2001:db8:400::/56", length: 56 },
-    Pool { name: "port-addresses", link: "port", range: "2001:db8:6:0:1::/108", length: 128 },
+    Pool {
+        name: "lan-addresses",
+        link: "lan",
+        range: "2001:db8:1:0:1::/108",
+        length: 128,
+    },
+    Pool {
+        name: "lan-56",
+        link: "lan",
+        range: "2001:db8:1000::/36",
+        length: 56,
+    },
+    Pool {
+        name: "lan-60",
+        link: "lan",
+        range: "2001:db8:2000::/40",
+        length: 60,
+    },
+    Pool {
+        name: "far-addresses",
+        link: "far",
+        range: "2001:db8:2:0:1::/108",
+        length: 128,
+    },
+    Pool {
+        name: "far-56",
+        link: "far",
+        range: "2001:db8:3000::/36",
+        length: 56,
+    },
+    Pool {
+        name: "full-address",
+        link: "full",
+        range: "2001:db8:4::10/128",
+        length: 128,
+    },
+    Pool {
+        name: "full-56",
+        link: "full",
+        range: "2001:db8:400::/56",
+        length: 56,
+    },
+    Pool {
+        name: "port-addresses",
+        link: "port",
+        range: "2001:db8:6:0:1::/108",
+        length: 128,
+    },
 ];
 
 /// The name of the pool from which a lease comes, by its address and length.
 #[must_use]
 pub fn pool_of(lease: Prefix) -> Option<&'static str> {
     let contains = |pool: &&Pool| {
-        lease.length == pool.length && pool.range.parse::<Prefix>().is_ok_and(|range| range.contains(lease))
+        lease.length == pool.length
+            && pool
+                .range
+                .parse::<Prefix>()
+                .is_ok_and(|range| range.contains(lease))
     };
     POOLS.iter().find(contains).map(|pool| pool.name)
 }
@@ -89,9 +153,21 @@ const DOMAIN_SEARCH: &[&str] = &["example.org", "example.net"];
 #[must_use]
 pub fn ours() -> String {
     // Writing into a String cannot fail.
-    let mut text = format!("[options]\ndns_servers = {DNS_SERVERS:?}\ndomain_search = {DOMAIN_SEARCH:?}\n");
-    for Link { name, prefix, rapid_commit, interface_id, dns_servers, .. } in LINKS {
-        let _ = write!(text, "\n[[link]]\nname = {name:?}\nprefixes = [{prefix:?}]\n");
+    let mut text =
+        format!("[options]\ndns_servers = {DNS_SERVERS:?}\ndomain_search = {DOMAIN_SEARCH:?}\n");
+    for Link {
+        name,
+        prefix,
+        rapid_commit,
+        interface_id,
+        dns_servers,
+        ..
+    } in LINKS
+    {
+        let _ = write!(
+            text,
+            "\n[[link]]\nname = {name:?}\nprefixes = [{prefix:?}]\n"
+        );
         let _ = writeln!(text, "rapid_commit = {rapid_commit}");
         if let Some(id) = interface_id {
             let _ = writeln!(text, "interface_id = {id:?}");
@@ -100,12 +176,22 @@ pub fn ours() -> String {
             let _ = writeln!(text, "options = {{ dns_servers = {dns_servers:?} }}");
         }
     }
-    for Pool { name, link, range, length } in POOLS {
+    for Pool {
+        name,
+        link,
+        range,
+        length,
+    } in POOLS
+    {
         let what = match length {
             128 => format!("addresses = {range:?}"),
             _ => format!("prefixes = {range:?}\ndelegated_length = {length}"),
         };
-        let range_size = if range.ends_with(&format!("/{length}")) { 1 } else { RANGE_SIZE };
+        let range_size = if range.ends_with(&format!("/{length}")) {
+            1
+        } else {
+            RANGE_SIZE
+        };
         let _ = write!(
             text,
             "\n[[pool]]\nname = {name:?}\nlink = {link:?}\n{what}\nrange_size = {range_size}\nmclt = \"2h\"\n\
@@ -113,7 +199,10 @@ pub fn ours() -> String {
         );
     }
     let pools: Vec<&str> = POOLS.iter().map(|pool| pool.name).collect();
-    let _ = write!(text, "\n[[relationship]]\nname = \"site\"\nprimary = \"fe-a\"\npools = {pools:?}\n");
+    let _ = write!(
+        text,
+        "\n[[relationship]]\nname = \"site\"\nprimary = \"fe-a\"\npools = {pools:?}\n"
+    );
     text
 }
 
@@ -173,9 +262,15 @@ mod tests {
 
     #[test]
     fn leases_are_found_in_their_pools() {
-        assert_eq!(pool_of("2001:db8:1:0:1:0:f:ffff/128".parse().unwrap()), Some("lan-addresses"));
+        assert_eq!(
+            pool_of("2001:db8:1:0:1:0:f:ffff/128".parse().unwrap()),
+            Some("lan-addresses")
+        );
         assert_eq!(pool_of("2001:db8:1:0:1:0:10:0/128".parse().unwrap()), None);
-        assert_eq!(pool_of("2001:db8:1fff:ff00::/56".parse().unwrap()), Some("lan-56"));
+        assert_eq!(
+            pool_of("2001:db8:1fff:ff00::/56".parse().unwrap()),
+            Some("lan-56")
+        );
         assert_eq!(pool_of("2001:db8:1fff:ff00::/60".parse().unwrap()), None);
     }
 }

@@ -404,7 +404,12 @@ const fn intentional(
     scripts: &'static [&'static str],
 ) -> Entry {
     Entry {
-        reason: Reason { title, verdict: Verdict::Intentional, references, explanation },
+        reason: Reason {
+            title,
+            verdict: Verdict::Intentional,
+            references,
+            explanation,
+        },
         scripts,
         marker: "",
     }

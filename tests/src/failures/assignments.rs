@@ -24,7 +24,9 @@ impl Assignments {
         lease: Prefix,
         valid: Lifetime,
     ) -> Option<DuplicateAssignment> {
-        let until = valid.finite_secs().map_or(LocalTime::NEVER, |_| now + valid.as_duration());
+        let until = valid
+            .finite_secs()
+            .map_or(LocalTime::NEVER, |_| now + valid.as_duration());
         self.last.insert(lease, (client, until));
         self.by_client.entry(client).or_default().insert(lease);
         self.oracle.record_promise(now, client, lease, valid)
@@ -45,8 +47,16 @@ impl Assignments {
     /// The leases that a client holds.
     pub(super) fn held_by(&self, now: LocalTime, client: ClientNumber) -> Vec<Prefix> {
         let holds = |lease: &Prefix| {
-            self.last.get(lease).is_some_and(|(last, until)| *last == client && *until > now)
+            self.last
+                .get(lease)
+                .is_some_and(|(last, until)| *last == client && *until > now)
         };
-        self.by_client.get(&client).into_iter().flatten().copied().filter(holds).collect()
+        self.by_client
+            .get(&client)
+            .into_iter()
+            .flatten()
+            .copied()
+            .filter(holds)
+            .collect()
     }
 }

@@ -46,7 +46,12 @@ impl SlowStore {
     pub fn start(lab: &Lab) -> Result<Self> {
         let delay_ms = Arc::new(AtomicU64::new(0));
         let forwarded = Arc::new(AtomicU64::new(0));
-        let build = || Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let build = || {
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build()
+        };
         let runtime = lab.inside(Node::Core, build)?.context("no runtime")?;
         for side in [Side::A, Side::B] {
             for number in 1..=3 {
@@ -57,17 +62,25 @@ impl SlowStore {
                 argv.extend(["addr", "add", &own, "dev", "lo", "nodad"].map(OsString::from));
                 lab.run(node, &argv)?;
                 let listener = lab.inside(node, || listen(store))?;
-                let listener = listener.with_context(|| format!("cannot listen for {store} in {node}"))?;
+                let listener =
+                    listener.with_context(|| format!("cannot listen for {store} in {node}"))?;
                 let shared = (Arc::clone(&delay_ms), Arc::clone(&forwarded));
                 runtime.spawn(accept(listener, store, shared));
             }
         }
-        Ok(Self { delay_ms, forwarded, _runtime: runtime })
+        Ok(Self {
+            delay_ms,
+            forwarded,
+            _runtime: runtime,
+        })
     }
 
     /// Delays all new data by this time in each direction.
     pub fn set(&self, delay: Duration) {
-        self.delay_ms.store(u64::try_from(delay.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.delay_ms.store(
+            u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
+            Ordering::Relaxed,
+        );
     }
 
     /// Bytes forwarded so far, which shows whether the frontends use the proxy.
@@ -86,7 +99,9 @@ fn listen(store: Ipv6Addr) -> std::io::Result<Listener> {
 }
 
 async fn accept(listener: Listener, store: Ipv6Addr, shared: Shared) {
-    let Ok(listener) = TcpListener::from_std(listener) else { return };
+    let Ok(listener) = TcpListener::from_std(listener) else {
+        return;
+    };
     while let Ok((near, _)) = listener.accept().await {
         tokio::spawn(proxy(near, store, shared.clone()));
     }
@@ -95,7 +110,9 @@ async fn accept(listener: Listener, store: Ipv6Addr, shared: Shared) {
 /// Relays one connection until either side ends it.
 async fn proxy(near: TcpStream, store: Ipv6Addr, shared: Shared) {
     // If the store node is down, the connection ends, as it would without this relay.
-    let Ok(far) = TcpStream::connect((store, STORE_PORT)).await else { return };
+    let Ok(far) = TcpStream::connect((store, STORE_PORT)).await else {
+        return;
+    };
     for stream in [&near, &far] {
         // Nagle's algorithm would delay small chunks.
         let _ = stream.set_nodelay(true);

@@ -57,7 +57,10 @@ pub fn run_failure(
     let first = run_once(failure, &setup, &inject)?;
     let pause = now()?.saturating_sub(wall).abs_diff(monotonic.elapsed());
     if let (Err(error), true) = (&first, pause >= PAUSE_MIN) {
-        eprintln!("repeating {}, because the machine was paused for {pause:?}: {error}", failure.test);
+        eprintln!(
+            "repeating {}, because the machine was paused for {pause:?}: {error}",
+            failure.test
+        );
         return run_once(failure, &setup, &inject)?;
     }
     first
@@ -93,7 +96,10 @@ fn run_once(
 /// Each real client's event count and leases.
 fn client_baselines(site: &Site<'_>) -> Result<Vec<(usize, Told)>> {
     let baseline = |(_, client): &(_, Box<dyn crate::netns::ScriptedClient>)| {
-        Ok((client.events()?.len(), client.wait_for(0, &Reason::Bound, Duration::ZERO)?))
+        Ok((
+            client.events()?.len(),
+            client.wait_for(0, &Reason::Bound, Duration::ZERO)?,
+        ))
     };
     site.clients.iter().map(baseline).collect()
 }
@@ -111,9 +117,14 @@ fn wait_extended(site: &Site<'_>, baselines: &[(usize, Told)]) -> Result<()> {
             let is_extension = |event: &&crate::netns::ClientEvent| {
                 matches!(event.reason, Reason::Renewed | Reason::Rebound)
             };
-            let address =
-                recent.iter().filter(is_extension).any(|event| event.address == Some(before.address));
-            let prefix = recent.iter().filter(is_extension).any(|event| event.prefix == Some(before.prefix));
+            let address = recent
+                .iter()
+                .filter(is_extension)
+                .any(|event| event.address == Some(before.address));
+            let prefix = recent
+                .iter()
+                .filter(is_extension)
+                .any(|event| event.prefix == Some(before.prefix));
             Ok((address && prefix).then_some(()))
         })?;
     }
@@ -129,28 +140,49 @@ fn check_leases(
     note: String,
 ) -> Result<Line> {
     // The store's first response must contain every committed lease, so do not retry beyond it.
-    let after = wait_until("the store's list of leases", RECOVERY_TIMEOUT, || Ok(site.committed().ok()))?;
+    let after = wait_until("the store's list of leases", RECOVERY_TIMEOUT, || {
+        Ok(site.committed().ok())
+    })?;
     let held = site.with_checker(|checker| checker.held(ended));
-    let lost: Vec<_> = before.iter().filter(|(lease, duid)| after.get(*lease) != Some(duid)).collect();
-    let misattributed: Vec<_> =
-        after.iter().filter(|(lease, duid)| held.get(*lease).is_some_and(|owner| owner != *duid)).collect();
+    let lost: Vec<_> = before
+        .iter()
+        .filter(|(lease, duid)| after.get(*lease) != Some(duid))
+        .collect();
+    let misattributed: Vec<_> = after
+        .iter()
+        .filter(|(lease, duid)| held.get(*lease).is_some_and(|owner| owner != *duid))
+        .collect();
     // A lease assigned just before a frontend crashed is recorded only when the client renews.
-    let unrecorded = held.iter().filter(|(lease, duid)| after.get(*lease) != Some(duid)).count();
+    let unrecorded = held
+        .iter()
+        .filter(|(lease, duid)| after.get(*lease) != Some(duid))
+        .count();
     let missed = site.stop_capture()?;
 
     let waits: Vec<Wait> = site.with_checker(|checker| checker.waits_since(started).collect());
     let end = now()?;
     let longest = |kind: WaitKind| {
-        let generated = waits.iter().filter(|wait| wait.kind == kind && is_generated(&wait.duid));
-        generated.map(|wait| wait.until.unwrap_or(end).saturating_sub(wait.since)).max().unwrap_or_default()
+        let generated = waits
+            .iter()
+            .filter(|wait| wait.kind == kind && is_generated(&wait.duid));
+        generated
+            .map(|wait| wait.until.unwrap_or(end).saturating_sub(wait.since))
+            .max()
+            .unwrap_or_default()
     };
     let (renew, new) = (longest(WaitKind::Renewal), longest(WaitKind::New));
     let (duplicates, withdrawn, examples) = site.with_checker(|checker| {
-        (checker.duplicates(), checker.withdrawals().len(), checker.examples().to_vec())
+        (
+            checker.duplicates(),
+            checker.withdrawals().len(),
+            checker.examples().to_vec(),
+        )
     });
     let (replies, retransmissions) =
         site.with_checker(|checker| (checker.replies(), checker.retransmissions_since(started)));
-    let mut notes = vec![format!("{replies} Replies read, {retransmissions} retransmissions")];
+    let mut notes = vec![format!(
+        "{replies} Replies read, {retransmissions} retransmissions"
+    )];
     if !note.is_empty() {
         notes.insert(0, note);
     }
@@ -167,9 +199,15 @@ fn check_leases(
     };
     table::add(&line)?;
 
-    ensure!(missed == 0, "{missed} frames were missed, so the result is inconclusive");
+    ensure!(
+        missed == 0,
+        "{missed} frames were missed, so the result is inconclusive"
+    );
     ensure!(duplicates == 0, "assigned twice: {examples:#?}");
-    ensure!(misattributed.is_empty(), "recorded for the wrong client: {misattributed:?}");
+    ensure!(
+        misattributed.is_empty(),
+        "recorded for the wrong client: {misattributed:?}"
+    );
     ensure!(lost.is_empty(), "committed leases were lost: {lost:?}");
     ensure!(withdrawn == 0, "leases were withdrawn: {examples:#?}");
     Ok(line)
@@ -179,11 +217,26 @@ fn check_leases(
 fn check_service(failure: &Failure, outcomes: &[Outcome], line: &Line) -> Result<()> {
     for outcome in outcomes {
         let report = &outcome.report;
-        ensure!(report.leases_lost + report.leases_expired == 0, "leases lost or expired: {report}");
-        ensure!(report.clients_unanswered == 0, "clients without an answer: {report}");
+        ensure!(
+            report.leases_lost + report.leases_expired == 0,
+            "leases lost or expired: {report}"
+        );
+        ensure!(
+            report.clients_unanswered == 0,
+            "clients without an answer: {report}"
+        );
     }
-    let (renew, new) = (Duration::from_millis(line.renew_ms), Duration::from_millis(line.new_ms));
-    ensure!(renew <= failure.renew_max, "a client waited {renew:?} for an extension: {line}");
-    ensure!(new <= failure.new_max, "a client waited {new:?} for a first lease: {line}");
+    let (renew, new) = (
+        Duration::from_millis(line.renew_ms),
+        Duration::from_millis(line.new_ms),
+    );
+    ensure!(
+        renew <= failure.renew_max,
+        "a client waited {renew:?} for an extension: {line}"
+    );
+    ensure!(
+        new <= failure.new_max,
+        "a client waited {new:?} for a first lease: {line}"
+    );
     Ok(())
 }

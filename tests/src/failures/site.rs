@@ -15,7 +15,9 @@ use leasehold_proto::types::Prefix;
 
 use super::checker::TrafficChecker;
 use crate::interop::{Deployment, Setup};
-use crate::netns::{Capture, ClientMode, Dhclient, Dhcpcd, Lab, Node, Place, ScriptedClient, wait_until};
+use crate::netns::{
+    Capture, ClientMode, Dhclient, Dhcpcd, Lab, Node, Place, ScriptedClient, wait_until,
+};
 
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 /// Timeout for reaching the steady state before a failure.
@@ -54,14 +56,22 @@ pub struct Workload {
 impl Default for Workload {
     /// Enough clients that some are mid-exchange whenever a failure starts, but few enough for a small machine.
     fn default() -> Self {
-        Self { renewing_clients: 200, new_clients_per_second: 40, max_duration: Duration::from_secs(120) }
+        Self {
+            renewing_clients: 200,
+            new_clients_per_second: 40,
+            max_duration: Duration::from_secs(120),
+        }
     }
 }
 
 /// The setup that failures use, unless they need another.
 #[must_use]
 pub fn setup() -> Setup {
-    Setup { preferred_secs: PREFERRED_SECS, valid_secs: VALID_SECS, ..Setup::default() }
+    Setup {
+        preferred_secs: PREFERRED_SECS,
+        valid_secs: VALID_SECS,
+        ..Setup::default()
+    }
 }
 
 impl<'lab> Site<'lab> {
@@ -74,14 +84,28 @@ impl<'lab> Site<'lab> {
         let checker = Arc::new(Mutex::new(TrafficChecker::default()));
         let seen = Arc::clone(&checker);
         let capture = lab.capture("near", move |datagram| {
-            seen.lock().unwrap_or_else(PoisonError::into_inner).observe(datagram);
+            seen.lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .observe(datagram);
         })?;
         let cluster = Deployment::start_with(lab, setup)?;
-        let load_nodes = [lab.add_client(Place::Direct)?, lab.add_client(Place::Direct)?];
-        let [first, second] = [lab.add_client(Place::Direct)?, lab.add_client(Place::Direct)?];
+        let load_nodes = [
+            lab.add_client(Place::Direct)?,
+            lab.add_client(Place::Direct)?,
+        ];
+        let [first, second] = [
+            lab.add_client(Place::Direct)?,
+            lab.add_client(Place::Direct)?,
+        ];
         let mut clients: Vec<(Node, Box<dyn ScriptedClient + 'lab>)> = vec![
-            (first, Box::new(Dhclient::new(lab, first, ClientMode::Both)?)),
-            (second, Box::new(Dhcpcd::new(lab, second, ClientMode::Both)?)),
+            (
+                first,
+                Box::new(Dhclient::new(lab, first, ClientMode::Both)?),
+            ),
+            (
+                second,
+                Box::new(Dhcpcd::new(lab, second, ClientMode::Both)?),
+            ),
         ];
         for (_, client) in &mut clients {
             client.start()?;
@@ -95,10 +119,23 @@ impl<'lab> Site<'lab> {
                 let seconds = u32::try_from(workload.max_duration.as_secs()).unwrap_or(u32::MAX);
                 let rate_per_sec = Some(f64::from(workload.new_clients_per_second));
                 let clients = workload.new_clients_per_second.saturating_mul(seconds);
-                Plan { avalanche: None, rate_per_sec, ..plan(target, workload, clients, 2) }
+                Plan {
+                    avalanche: None,
+                    rate_per_sec,
+                    ..plan(target, workload, clients, 2)
+                }
             })?,
         ];
-        Ok(Self { lab, cluster, load_nodes, clients, checker, capture: Some(capture), loads, workload })
+        Ok(Self {
+            lab,
+            cluster,
+            load_nodes,
+            clients,
+            checker,
+            capture: Some(capture),
+            loads,
+            workload,
+        })
     }
 
     /// Waits until all renewing and real clients hold committed leases, and returns the committed leases.
@@ -155,7 +192,10 @@ impl<'lab> Site<'lab> {
         for run in self.loads.iter() {
             run.finish_early();
         }
-        self.loads.drain(..).map(|load| load.join().context("a load failed")).collect()
+        self.loads
+            .drain(..)
+            .map(|load| load.join().context("a load failed"))
+            .collect()
     }
 
     /// Ends the capture and returns how many frames it missed.
@@ -163,7 +203,10 @@ impl<'lab> Site<'lab> {
     /// # Errors
     /// When the capture had failed before.
     pub fn stop_capture(&mut self) -> Result<u32> {
-        self.capture.take().context("the capture is already stopped")?.stop()
+        self.capture
+            .take()
+            .context("the capture is already stopped")?
+            .stop()
     }
 }
 
@@ -173,24 +216,35 @@ impl<'lab> Site<'lab> {
 ///
 /// If the system clock is before 1970.
 pub fn now() -> Result<Duration> {
-    SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is before 1970")
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .context("the clock is before 1970")
 }
 
 /// Whether a DUID belongs to a generated client.
 pub(super) fn is_generated(duid: &[u8]) -> bool {
-    [1, 2].into_iter().any(|run| ClientDuid::client_of(run, duid).is_some())
+    [1, 2]
+        .into_iter()
+        .any(|run| ClientDuid::client_of(run, duid).is_some())
 }
 
 fn prefixes(leases: BTreeMap<String, String>) -> Result<BTreeMap<Prefix, String>> {
     let parsed = leases.into_iter().map(|(lease, duid)| {
-        let prefix = lease.parse().map_err(|error| anyhow::anyhow!("{lease}: {error}"))?;
+        let prefix = lease
+            .parse()
+            .map_err(|error| anyhow::anyhow!("{lease}: {error}"))?;
         Ok((prefix, duid))
     });
     parsed.collect()
 }
 
 fn behaviour(prefixes: bool, renew_after: Option<Duration>) -> Behaviour {
-    Behaviour { addresses: true, prefixes, rapid_commit: false, renew_after }
+    Behaviour {
+        addresses: true,
+        prefixes,
+        rapid_commit: false,
+        renew_after,
+    }
 }
 
 /// All clients start within a second. The rate has headroom, so that they can catch up after a delay.

@@ -25,8 +25,18 @@ pub struct Line {
 
 impl fmt::Display for Line {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { failure, renew_ms, new_ms, lost, duplicates, note } = self;
-        write!(out, "{failure} | {renew_ms} | {new_ms} | {lost} | {duplicates} | {note}")
+        let Self {
+            failure,
+            renew_ms,
+            new_ms,
+            lost,
+            duplicates,
+            note,
+        } = self;
+        write!(
+            out,
+            "{failure} | {renew_ms} | {new_ms} | {lost} | {duplicates} | {note}"
+        )
     }
 }
 

@@ -55,9 +55,13 @@ impl Deployment<'_> {
     /// If there is none within 30 s.
     pub fn leader(&self) -> Result<Node> {
         wait_until("a leader of the store", TIMEOUT, || {
-            let Ok(status) = self.admin(&["status"]) else { return Ok(None) };
+            let Ok(status) = self.admin(&["status"]) else {
+                return Ok(None);
+            };
             let name = status["leader"].as_str().unwrap_or_default();
-            Ok(STORES.map(Node::Store).find(|node| name_of(*node).is_ok_and(|own| own == name)))
+            Ok(STORES
+                .map(Node::Store)
+                .find(|node| name_of(*node).is_ok_and(|own| own == name)))
         })
     }
 
@@ -68,7 +72,9 @@ impl Deployment<'_> {
     pub fn move_leader(&mut self) -> Result<()> {
         let leader = self.leader()?;
         self.kill_node(leader)?;
-        wait_until("another leader", TIMEOUT, || Ok((self.leader()? != leader).then_some(())))?;
+        wait_until("another leader", TIMEOUT, || {
+            Ok((self.leader()? != leader).then_some(()))
+        })?;
         self.run(leader)?;
         self.wait_caught_up(leader)
     }
@@ -79,8 +85,11 @@ impl Deployment<'_> {
     /// When it has not within 30 s.
     pub fn wait_caught_up(&self, node: Node) -> Result<()> {
         let applied = |status: &Value| status["applied_index"].as_u64();
-        let leader_status = wait_until("the leader's status", TIMEOUT, || Ok(self.admin(&["status"]).ok()))?;
-        let goal = applied(&leader_status).with_context(|| format!("no index in {leader_status}"))?;
+        let leader_status = wait_until("the leader's status", TIMEOUT, || {
+            Ok(self.admin(&["status"]).ok())
+        })?;
+        let goal =
+            applied(&leader_status).with_context(|| format!("no index in {leader_status}"))?;
         wait_until(&format!("{node} to catch up"), TIMEOUT, || {
             // A node that cannot be reached has not caught up yet.
             let own = self.admin_at(node, &["--stale", "status"]).ok();
@@ -101,18 +110,24 @@ impl Deployment<'_> {
 
     /// Waits until each running frontend has reported its lease updates and has received those of its partner.
     pub fn wait_synchronized(&self) -> Result<()> {
-        wait_until("the frontends to exchange their lease updates", TIMEOUT, || {
-            let index = self.flush_frontends()?;
-            // A lease that changed later may not have reached the partner yet.
-            let leases = self.admin(&["leases"])?;
-            for lease in leases.as_array().context("a list of leases is expected")? {
-                let version = lease["version"].as_u64().with_context(|| format!("no version in {lease}"))?;
-                if version > index {
-                    return Ok(None);
+        wait_until(
+            "the frontends to exchange their lease updates",
+            TIMEOUT,
+            || {
+                let index = self.flush_frontends()?;
+                // A lease that changed later may not have reached the partner yet.
+                let leases = self.admin(&["leases"])?;
+                for lease in leases.as_array().context("a list of leases is expected")? {
+                    let version = lease["version"]
+                        .as_u64()
+                        .with_context(|| format!("no version in {lease}"))?;
+                    if version > index {
+                        return Ok(None);
+                    }
                 }
-            }
-            Ok(Some(()))
-        })
+                Ok(Some(()))
+            },
+        )
     }
 
     /// Waits until each running frontend has reported its updates so far and has read the log up to the returned index.
@@ -121,7 +136,9 @@ impl Deployment<'_> {
     /// so this adds a host that matches no client, which every frontend must acknowledge.
     fn flush_frontends(&self) -> Result<u64> {
         let status = self.admin(&["status"])?;
-        let index = status["applied_index"].as_u64().with_context(|| format!("no index in {status}"))?;
+        let index = status["applied_index"]
+            .as_u64()
+            .with_context(|| format!("no index in {status}"))?;
         let (host, duid) = (format!("marker-{index}"), format!("00030001{index:012x}"));
         self.admin(&["hosts", "add", &host, "--duid", &duid])?;
         for side in SIDES {
@@ -130,15 +147,24 @@ impl Deployment<'_> {
                 continue;
             }
             let name = name_of(node)?;
-            wait_until(&format!("{name} to acknowledge an event after index {index}"), TIMEOUT, || {
-                let sessions = self.admin(&["frontends"])?;
-                for session in sessions.as_array().context("a list of frontends is expected")? {
-                    if session["name"] == name.as_str() && session["acked_index"].as_u64() > Some(index) {
-                        return Ok(Some(()));
+            wait_until(
+                &format!("{name} to acknowledge an event after index {index}"),
+                TIMEOUT,
+                || {
+                    let sessions = self.admin(&["frontends"])?;
+                    for session in sessions
+                        .as_array()
+                        .context("a list of frontends is expected")?
+                    {
+                        if session["name"] == name.as_str()
+                            && session["acked_index"].as_u64() > Some(index)
+                        {
+                            return Ok(Some(()));
+                        }
                     }
-                }
-                Ok(None)
-            })?;
+                    Ok(None)
+                },
+            )?;
         }
         Ok(index)
     }
@@ -150,7 +176,8 @@ impl Deployment<'_> {
     pub fn apply(&self, network: &str) -> Result<()> {
         let file = self.dir.join("network.toml");
         fs::write(&file, network).context("cannot write the network file")?;
-        self.admin(&["network", "apply", &file.display().to_string()]).map(drop)
+        self.admin(&["network", "apply", &file.display().to_string()])
+            .map(drop)
     }
 
     /// Runs `leasehold admin` with `args` against any store node, and returns its JSON output.
@@ -164,7 +191,12 @@ impl Deployment<'_> {
 
     /// Like [`Deployment::admin`], but contacts this store node, which may redirect to the leader.
     pub fn admin_at(&self, node: Node, args: &[&str]) -> Result<Value> {
-        run_admin(self.lab, Node::Core, &self.dir.join(format!("admin-{}.toml", name_of(node)?)), args)
+        run_admin(
+            self.lab,
+            Node::Core,
+            &self.dir.join(format!("admin-{}.toml", name_of(node)?)),
+            args,
+        )
     }
 
     /// Maps each active lease (address or `prefix/length`) to its client's DUID.
@@ -194,12 +226,21 @@ impl Deployment<'_> {
 /// Runs `leasehold admin` in a node's namespace, and returns its JSON output.
 pub(crate) fn run_admin(lab: &Lab, node: Node, profile: &Path, args: &[&str]) -> Result<Value> {
     let mut command = lab.command(node, "timeout");
-    command.arg(ADMIN_TIMEOUT).arg(binary()).args(["admin", "--output", "json", "-c"]);
+    command
+        .arg(ADMIN_TIMEOUT)
+        .arg(binary())
+        .args(["admin", "--output", "json", "-c"]);
     command.arg(profile).args(args);
     let output = command.output().context("cannot run leasehold admin")?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "admin {args:?} failed ({}): {}", output.status, stderr.trim());
-    serde_json::from_slice(&output.stdout).with_context(|| format!("admin {args:?} printed no JSON"))
+    ensure!(
+        output.status.success(),
+        "admin {args:?} failed ({}): {}",
+        output.status,
+        stderr.trim()
+    );
+    serde_json::from_slice(&output.stdout)
+        .with_context(|| format!("admin {args:?} printed no JSON"))
 }
 
 /// Applies the network file in `dir`. Retries, because a new store refuses until it has a leader.
@@ -207,7 +248,12 @@ pub(crate) fn apply_first_network(lab: &Lab, node: Node, dir: &Path) -> Result<(
     let mut last = String::new();
     let network = dir.join("network.toml").display().to_string();
     let applied = wait_until("the network configuration to be applied", TIMEOUT, || {
-        if let Err(error) = run_admin(lab, node, &dir.join("admin.toml"), &["network", "apply", &network]) {
+        if let Err(error) = run_admin(
+            lab,
+            node,
+            &dir.join("admin.toml"),
+            &["network", "apply", &network],
+        ) {
             last = format!("{error:#}");
             return Ok(None);
         }
@@ -226,7 +272,13 @@ fn duids_by_lease(listed: &Value) -> Result<BTreeMap<String, String>> {
 fn column(listed: &Value, field: &str) -> Result<BTreeMap<String, String>> {
     let leases = listed.as_array().context("a list of leases is expected")?;
     let text = |lease: &Value, key: &str| {
-        lease[key].as_str().map(str::to_owned).with_context(|| format!("no `{key}` in {lease}"))
+        lease[key]
+            .as_str()
+            .map(str::to_owned)
+            .with_context(|| format!("no `{key}` in {lease}"))
     };
-    leases.iter().map(|lease| Ok((text(lease, "lease")?, text(lease, field)?))).collect()
+    leases
+        .iter()
+        .map(|lease| Ok((text(lease, "lease")?, text(lease, field)?)))
+        .collect()
 }

@@ -36,10 +36,26 @@ const LINKS: [(&str, &str); 2] = [("lan", "2001:db8:1::/64"), ("far", "2001:db8:
 
 /// Each pool's name, link and range in network file syntax.
 const POOLS: [(&str, &str, &str); 4] = [
-    ("lan-addresses", "lan", "addresses = \"2001:db8:1:0:1::/80\""),
-    ("far-addresses", "far", "addresses = \"2001:db8:2:0:1::/80\""),
-    ("lan-prefixes", "lan", "prefixes = \"2001:db8:100::/41\"\ndelegated_length = 56"),
-    ("far-prefixes", "far", "prefixes = \"2001:db8:180::/41\"\ndelegated_length = 56"),
+    (
+        "lan-addresses",
+        "lan",
+        "addresses = \"2001:db8:1:0:1::/80\"",
+    ),
+    (
+        "far-addresses",
+        "far",
+        "addresses = \"2001:db8:2:0:1::/80\"",
+    ),
+    (
+        "lan-prefixes",
+        "lan",
+        "prefixes = \"2001:db8:100::/41\"\ndelegated_length = 56",
+    ),
+    (
+        "far-prefixes",
+        "far",
+        "prefixes = \"2001:db8:180::/41\"\ndelegated_length = 56",
+    ),
 ];
 
 /// The server's configuration, against which clients are checked.
@@ -98,31 +114,65 @@ pub fn name_of(node: Node) -> Result<String> {
 pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
     let mut stores = Vec::new();
     for node in STORES.map(Node::Store) {
-        stores.push((name_of(node)?, SocketAddrV6::new(lab.store_address(node)?, 7547, 0, 0)));
+        stores.push((
+            name_of(node)?,
+            SocketAddrV6::new(lab.store_address(node)?, 7547, 0, 0),
+        ));
     }
-    let files =
-        NodeFiles { cluster: "lab", stores, security: Security::Tls { dir: "certs", has_crl: false } };
+    let files = NodeFiles {
+        cluster: "lab",
+        stores,
+        security: Security::Tls {
+            dir: "certs",
+            has_crl: false,
+        },
+    };
     let (certificates, validity) = (dir.join("certs"), Validity::days(30)?);
     let ca = CertificateAuthority::create(&certificates, files.cluster)?;
     for (name, address) in &files.stores {
         ca.issue(Role::Store, name, validity, &certificates)?;
-        write_toml(dir, name, &(files.store(name, *address, "") + &setup.extra.store))?;
-        let only_this_node = NodeFiles { stores: vec![(name.clone(), *address)], ..files };
-        write_toml(dir, &format!("admin-{name}"), &only_this_node.profile("admin"))?;
+        write_toml(
+            dir,
+            name,
+            &(files.store(name, *address, "") + &setup.extra.store),
+        )?;
+        let only_this_node = NodeFiles {
+            stores: vec![(name.clone(), *address)],
+            ..files
+        };
+        write_toml(
+            dir,
+            &format!("admin-{name}"),
+            &only_this_node.profile("admin"),
+        )?;
     }
     for side in SIDES {
         let name = name_of(Node::Frontend(side))?;
         ca.issue(Role::Frontend, &name, validity, &certificates)?;
         let interface = "\n[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
-        write_toml(dir, &name, &(files.frontend(&name, None, "") + interface + &setup.extra.frontend))?;
+        write_toml(
+            dir,
+            &name,
+            &(files.frontend(&name, None, "") + interface + &setup.extra.frontend),
+        )?;
     }
     ca.issue(Role::Admin, "admin", validity, &certificates)?;
     write_toml(dir, "admin", &files.profile("admin"))?;
-    write_toml(dir, "network", &setup.network.clone().unwrap_or_else(|| network(setup)))
+    write_toml(
+        dir,
+        "network",
+        &setup.network.clone().unwrap_or_else(|| network(setup)),
+    )
 }
 
 fn network(setup: &Setup) -> String {
-    let Setup { preferred_secs, valid_secs, autonomy, reconfigure, .. } = setup;
+    let Setup {
+        preferred_secs,
+        valid_secs,
+        autonomy,
+        reconfigure,
+        ..
+    } = setup;
     let mut network = NETWORK.to_owned();
     for (name, prefix) in LINKS {
         let _ = write!(
@@ -132,8 +182,11 @@ fn network(setup: &Setup) -> String {
     }
     for (name, link, what) in POOLS {
         let (preferred, valid) = (lifetime(*preferred_secs), lifetime(*valid_secs));
-        let lifetimes = format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
-        let autonomy = autonomy.map(|duration| format!("autonomy = \"{duration}\"\n")).unwrap_or_default();
+        let lifetimes =
+            format!("preferred_lifetime = \"{preferred}\"\nvalid_lifetime = \"{valid}\"");
+        let autonomy = autonomy
+            .map(|duration| format!("autonomy = \"{duration}\"\n"))
+            .unwrap_or_default();
         let _ = write!(
             network,
             "\n[[pool]]\nname = \"{name}\"\nlink = \"{link}\"\n{what}\n{lifetimes}\n{autonomy}"
@@ -149,7 +202,11 @@ pub(crate) fn write_toml(dir: &Path, name: &str, text: &str) -> Result<()> {
 
 /// Formats a lifetime for the network file.
 fn lifetime(secs: u64) -> String {
-    if secs == INFINITE { "infinite".to_owned() } else { format!("{secs}s") }
+    if secs == INFINITE {
+        "infinite".to_owned()
+    } else {
+        format!("{secs}s")
+    }
 }
 
 /// The directory with the files and data of all nodes.

@@ -42,12 +42,17 @@ pub fn perfdhcp(lab: &Lab, count: usize, per_second: u32) -> Result<()> {
     let argv = format!(
         "-6 -A 1 -l {first} -e address-and-prefix -b duid={FIRST:028x} -R {count} -n {count} -r {per_second} -W 1000000 {server}"
     );
-    let argv: Vec<OsString> =
-        debian::program("perfdhcp")?.argv().into_iter().chain(argv.split(' ').map(Into::into)).collect();
+    let argv: Vec<OsString> = debian::program("perfdhcp")?
+        .argv()
+        .into_iter()
+        .chain(argv.split(' ').map(Into::into))
+        .collect();
     let mut running = lab.spawn(Node::Relay, &argv)?;
     running.wait_exit(Duration::from_secs(1200))?;
     let output = running.output();
-    let replies = output.lines().rfind(|line| line.starts_with("received packets"));
+    let replies = output
+        .lines()
+        .rfind(|line| line.starts_with("received packets"));
     println!(
         "perfdhcp, Replies to {count} clients: {}",
         replies.ok_or_else(|| anyhow!("perfdhcp printed {output}"))?
@@ -61,7 +66,11 @@ fn duid(number: usize) -> Vec<u8> {
 
 fn message(kind: u8, number: usize, state: &ClientState) -> Result<Message> {
     // Clients added later use IAIDs with the top bit set, which PostgreSQL stores as negative numbers.
-    let iaid = if number >> 23 == 0 { 1 } else { 0xfedc_ba98_u32 };
+    let iaid = if number >> 23 == 0 {
+        1
+    } else {
+        0xfedc_ba98_u32
+    };
     let mut message = Message::new(kind, number.try_into()?)
         .identifiers(&duid(number), &state.server)
         .option(code::ELAPSED_TIME, [0, 0])
@@ -83,12 +92,18 @@ fn exchange_all(
     let relay = Relay::in_lab(lab, RELAY, &[Side::A])?;
     let (mut answers, mut timeouts) = (BTreeMap::new(), 0);
     for _ in 0..4 {
-        let left: Vec<_> = clients.iter().filter(|(number, _)| !answers.contains_key(*number)).collect();
+        let left: Vec<_> = clients
+            .iter()
+            .filter(|(number, _)| !answers.contains_key(*number))
+            .collect();
         for chunk in left.chunks(WINDOW) {
             for (number, state) in chunk {
                 relay.forward(&Level::new(RELAY, 1), &message(kind, **number, state)?)?;
             }
-            while chunk.iter().any(|(number, _)| !answers.contains_key(*number)) {
+            while chunk
+                .iter()
+                .any(|(number, _)| !answers.contains_key(*number))
+            {
                 let Some(answer) = relay.receive(Duration::from_secs(2))? else {
                     timeouts += 1;
                     break;
@@ -99,8 +114,17 @@ fn exchange_all(
                     .map(|code| answer.option(code).unwrap_or_default().to_vec());
                 let number = answer.transaction_id as usize;
                 // A slow server may still be answering `perfdhcp`.
-                if clients.contains_key(&number) && answer.option(code::CLIENT_ID) == Some(&duid(number)) {
-                    answers.insert(number, ClientState { server, leases, dns_servers });
+                if clients.contains_key(&number)
+                    && answer.option(code::CLIENT_ID) == Some(&duid(number))
+                {
+                    answers.insert(
+                        number,
+                        ClientState {
+                            server,
+                            leases,
+                            dns_servers,
+                        },
+                    );
                 }
             }
             ensure!(
@@ -139,11 +163,19 @@ impl Clients {
         let offers = exchange_all(
             lab,
             kind::SOLICIT,
-            &numbers.map(|number| (number, ClientState::default())).collect(),
+            &numbers
+                .map(|number| (number, ClientState::default()))
+                .collect(),
         )?;
-        self.0.append(&mut exchange_all(lab, kind::REQUEST, &offers)?);
+        self.0
+            .append(&mut exchange_all(lab, kind::REQUEST, &offers)?);
         let leases: BTreeSet<_> = self.0.values().flat_map(|state| &state.leases).collect();
-        ensure!(leases.len() == expected, "{} clients have {} different leases", self.0.len(), leases.len());
+        ensure!(
+            leases.len() == expected,
+            "{} clients have {} different leases",
+            self.0.len(),
+            leases.len()
+        );
         Ok(())
     }
 
@@ -154,16 +186,29 @@ impl Clients {
     /// On any mismatch.
     pub fn check_unchanged(&self, lab: &Lab, kind: u8, server: &str) -> Result<()> {
         let (started, answers) = (Instant::now(), exchange_all(lab, kind, &self.0)?);
-        let mismatches: Vec<_> =
-            self.0.iter().filter(|(number, state)| answers.get(number) != Some(state)).collect();
-        let (all, verb) = (self.0.len(), if kind == kind::RENEW { "renew" } else { "rebind" });
+        let mismatches: Vec<_> = self
+            .0
+            .iter()
+            .filter(|(number, state)| answers.get(number) != Some(state))
+            .collect();
+        let (all, verb) = (
+            self.0.len(),
+            if kind == kind::RENEW {
+                "renew"
+            } else {
+                "rebind"
+            },
+        );
         println!(
             "{} of {all} clients {verb} at {server} with the same leases and DUID, in {:.1?}",
             all - mismatches.len(),
             started.elapsed()
         );
         let first = mismatches.first().map(|(number, state)| {
-            format!("client {number} had {state:?}, and got {:?}", answers.get(number))
+            format!(
+                "client {number} had {state:?}, and got {:?}",
+                answers.get(number)
+            )
         });
         first.map_or(Ok(()), |why| Err(anyhow!(why)))
     }

@@ -69,9 +69,19 @@ impl<'lab> Database<'lab> {
             "sh",
             &dir.to_string_lossy(),
         ];
-        let database = Self { lab, kind, server: lab.spawn(Node::Core, &argv)? };
-        let create = if kind == "mysql" { "CREATE DATABASE kea" } else { "SELECT 1" };
-        wait_until("the database", Duration::from_secs(120), || Ok(database.run_in("", create).ok()))?;
+        let database = Self {
+            lab,
+            kind,
+            server: lab.spawn(Node::Core, &argv)?,
+        };
+        let create = if kind == "mysql" {
+            "CREATE DATABASE kea"
+        } else {
+            "SELECT 1"
+        };
+        wait_until("the database", Duration::from_secs(120), || {
+            Ok(database.run_in("", create).ok())
+        })?;
         let perfdhcp = debian::program("perfdhcp")?;
         let share = perfdhcp
             .path()
@@ -79,7 +89,9 @@ impl<'lab> Database<'lab> {
             .nth(2)
             .context("unexpected path to perfdhcp")?
             .join("share/kea/scripts");
-        database.run(&fs::read_to_string(share.join(format!("{dialect}/dhcpdb_create.{dialect}")))?)?;
+        database.run(&fs::read_to_string(
+            share.join(format!("{dialect}/dhcpdb_create.{dialect}")),
+        )?)?;
         database.run(&HOST.replace("MAC", mac))?;
         Ok(database)
     }
@@ -106,17 +118,25 @@ impl<'lab> Database<'lab> {
     fn run_in(&self, name: &str, script: &str) -> Result<()> {
         let file = self.lab.dir().join("script.sql");
         fs::write(&file, script)?;
-        let mut command = Command::new(if self.kind == "mysql" { "mariadb" } else { "psql" });
+        let mut command = Command::new(if self.kind == "mysql" {
+            "mariadb"
+        } else {
+            "psql"
+        });
         match self.kind {
-            "mysql" => {
-                command.args(["-uroot", &format!("--database={name}"), "-S"]).arg(mysql_socket(self.lab))
-            }
+            "mysql" => command
+                .args(["-uroot", &format!("--database={name}"), "-S"])
+                .arg(mysql_socket(self.lab)),
             _ => command
                 .args(["-Xq", "-v", "ON_ERROR_STOP=on", "-Ukea", "-dpostgres", "-h"])
                 .arg(self.lab.dir().join("database")),
         };
         let output = command.stdin(fs::File::open(file)?).output()?;
-        ensure!(output.status.success(), "the script failed: {}", String::from_utf8_lossy(&output.stderr));
+        ensure!(
+            output.status.success(),
+            "the script failed: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         Ok(())
     }
 }

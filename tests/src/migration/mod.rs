@@ -22,7 +22,11 @@ use old_server::OldServer;
 
 #[must_use]
 pub fn client_count() -> usize {
-    std::env::var("LEASEHOLD_MOVED_LEASES").ok().and_then(|count| count.parse().ok()).unwrap_or(2000) / 2
+    std::env::var("LEASEHOLD_MOVED_LEASES")
+        .ok()
+        .and_then(|count| count.parse().ok())
+        .unwrap_or(2000)
+        / 2
 }
 
 /// Runs `leasehold` in the lab's directory and returns its stdout.
@@ -32,11 +36,26 @@ pub fn client_count() -> usize {
 /// If the command fails.
 pub fn leasehold<W: AsRef<OsStr> + std::fmt::Debug>(lab: &Lab, args: &[W]) -> Result<String> {
     let mut command = lab.command(Node::Core, "timeout");
-    command.arg("600").arg(binary()).args(args).current_dir(lab.dir());
-    let (started, output) =
-        (Instant::now(), command.env("MYSQL_UNIX_PORT", database::mysql_socket(lab)).output()?);
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    ensure!(output.status.success(), "leasehold {args:?} failed ({}): {stdout}{stderr}", output.status);
+    command
+        .arg("600")
+        .arg(binary())
+        .args(args)
+        .current_dir(lab.dir());
+    let (started, output) = (
+        Instant::now(),
+        command
+            .env("MYSQL_UNIX_PORT", database::mysql_socket(lab))
+            .output()?,
+    );
+    let (stdout, stderr) = (
+        String::from_utf8_lossy(&output.stdout),
+        String::from_utf8_lossy(&output.stderr),
+    );
+    ensure!(
+        output.status.success(),
+        "leasehold {args:?} failed ({}): {stdout}{stderr}",
+        output.status
+    );
     println!("{stderr}leasehold {args:?} took {:.1?}", started.elapsed());
     Ok(stdout.into_owned())
 }
@@ -66,12 +85,31 @@ pub fn migrate<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
     ];
     leasehold(lab, &import)?;
     let network = Some(fs::read_to_string(lab.dir().join("network.toml"))?);
-    let mut cluster = Deployment::start_with(lab, Setup { network, ..Setup::default() })?;
+    let mut cluster = Deployment::start_with(
+        lab,
+        Setup {
+            network,
+            ..Setup::default()
+        },
+    )?;
     // Stop and restart the frontends as described in docs/guides/migration.md.
     for side in [Side::A, Side::B] {
         cluster.stop_node(Node::Frontend(side))?;
     }
-    print!("{}", leasehold(lab, &["admin", "hosts", "import", "hosts.csv", "-c", "leasehold/admin.toml"])?);
+    print!(
+        "{}",
+        leasehold(
+            lab,
+            &[
+                "admin",
+                "hosts",
+                "import",
+                "hosts.csv",
+                "-c",
+                "leasehold/admin.toml"
+            ]
+        )?
+    );
     // This address is outside the pool, so after a rollback Kea renews it only if the host was exported.
     cluster.admin(&[
         "hosts",
@@ -84,7 +122,19 @@ pub fn migrate<'lab>(lab: &'lab Lab, old: &OldServer<'_>) -> Result<(Deployment<
         "--hostname",
         "late",
     ])?;
-    print!("{}", leasehold(lab, &["import", "leases", old.lease_file, "-c", "leasehold/admin.toml"])?);
+    print!(
+        "{}",
+        leasehold(
+            lab,
+            &[
+                "import",
+                "leases",
+                old.lease_file,
+                "-c",
+                "leasehold/admin.toml"
+            ]
+        )?
+    );
     for side in [Side::A, Side::B] {
         cluster.run(Node::Frontend(side))?;
     }
@@ -104,19 +154,36 @@ pub fn round_trip(lab: &Lab, database: Option<&database::Database<'_>>) -> Resul
     let (mut cluster, mut clients) = migrate(lab, &kea)?;
     clients.add_clients(lab, 200)?;
     // A stopping frontend has five seconds to report its leases, which may not be enough after this burst.
-    wait_until("the store to have all leases", Duration::from_secs(120), || {
-        let status = cluster.admin(&["status"])?;
-        let active: u64 =
-            [&status["leases"]["ACTIVE"], &status["fixed_leases"]].iter().filter_map(|n| n.as_u64()).sum();
-        let all_reported = active >= 2 * (client_count() as u64 + 200);
-        Ok(all_reported.then_some(()))
-    })?;
+    wait_until(
+        "the store to have all leases",
+        Duration::from_secs(120),
+        || {
+            let status = cluster.admin(&["status"])?;
+            let active: u64 = [&status["leases"]["ACTIVE"], &status["fixed_leases"]]
+                .iter()
+                .filter_map(|n| n.as_u64())
+                .sum();
+            let all_reported = active >= 2 * (client_count() as u64 + 200);
+            Ok(all_reported.then_some(()))
+        },
+    )?;
     for side in [Side::A, Side::B] {
         cluster.stop_node(Node::Frontend(side))?;
     }
     print!(
         "{}",
-        leasehold(lab, &["export", "kea", kea.file, "--out", "back", "-c", "leasehold/admin.toml"])?
+        leasehold(
+            lab,
+            &[
+                "export",
+                "kea",
+                kea.file,
+                "--out",
+                "back",
+                "-c",
+                "leasehold/admin.toml"
+            ]
+        )?
     );
     // Kea would reassign a free address to a renewing client, hiding a missing lease.
     let leases = fs::read_to_string(lab.dir().join("back/kea-leases6.csv"))?;
@@ -125,11 +192,17 @@ pub fn round_trip(lab: &Lab, database: Option<&database::Database<'_>>) -> Resul
         "the fixed lease or the names are missing"
     );
     let exported = leases.lines().count() - 1;
-    ensure!(exported >= 2 * (client_count() + 200), "only {exported} leases are exported");
+    ensure!(
+        exported >= 2 * (client_count() + 200),
+        "only {exported} leases are exported"
+    );
     for name in ["kea-leases6.csv", "kea-dhcp6-serverid"] {
         fs::copy(lab.dir().join("back").join(name), lab.dir().join(name))?;
     }
-    fs::copy(lab.dir().join("back/kea-dhcp6-with-hosts.conf"), lab.dir().join(kea.file))?;
+    fs::copy(
+        lab.dir().join("back/kea-dhcp6-with-hosts.conf"),
+        lab.dir().join(kea.file),
+    )?;
     if let Some(database) = database {
         let started = Instant::now();
         database.run(&fs::read_to_string(lab.dir().join("back/kea-leases6.sql"))?)?;

@@ -54,7 +54,8 @@ impl<'lab> OldServer<'lab> {
     /// When the program is not available, or the file cannot be written.
     pub fn kea(lab: &'lab Lab, database: Option<&Database<'_>>) -> Result<Self> {
         let dir = lab.dir();
-        let memfile = json!({ "type": "memfile", "name": dir.join("kea-leases6.csv"), "lfc-interval": 0 });
+        let memfile =
+            json!({ "type": "memfile", "name": dir.join("kea-leases6.csv"), "lfc-interval": 0 });
         let mut text = json!({ "Dhcp6": {
             "interfaces-config": { "interfaces": ["eth0", format!("eth0/{}", lab.near_address(Side::A))] },
             "data-directory": dir,
@@ -76,9 +77,15 @@ impl<'lab> OldServer<'lab> {
         if let Some(database) = database {
             text["Dhcp6"]["hosts-database"] = database.kea_config();
         }
-        fs::write(dir.join("kea-dhcp6.conf"), serde_json::to_string_pretty(&text)?)?;
-        let settings =
-            [("KEA_PIDFILE_DIR", dir), ("KEA_LOCKFILE_DIR", dir), ("MYSQL_UNIX_PORT", &mysql_socket(lab))];
+        fs::write(
+            dir.join("kea-dhcp6.conf"),
+            serde_json::to_string_pretty(&text)?,
+        )?;
+        let settings = [
+            ("KEA_PIDFILE_DIR", dir),
+            ("KEA_LOCKFILE_DIR", dir),
+            ("MYSQL_UNIX_PORT", &mysql_socket(lab)),
+        ];
         let mut argv = vec!["env".into()];
         argv.extend(settings.map(|(name, path)| format!("{name}={}", path.display()).into()));
         argv.extend(debian::program("kea-dhcp6")?.argv());
@@ -106,7 +113,11 @@ impl<'lab> OldServer<'lab> {
         fs::write(lab.dir().join(lease_file), "")?;
         let mut argv = debian::program("dhcpd")?.argv();
         argv.extend(["-6", "-d", "--no-pid", "eth0", "-cf"].map(Into::into));
-        argv.extend([lab.dir().join(file).into(), "-lf".into(), lab.dir().join(lease_file).into()]);
+        argv.extend([
+            lab.dir().join(file).into(),
+            "-lf".into(),
+            lab.dir().join(lease_file).into(),
+        ]);
         Ok(Self {
             lab,
             kind: "dhcpd",
@@ -125,7 +136,9 @@ impl<'lab> OldServer<'lab> {
     /// When it does not in time.
     pub fn start(&self) -> Result<Proc> {
         let node = Node::Frontend(Side::A);
-        wait_until("a link-local address", TIMEOUT, || Ok(self.lab.link_local_of(node).ok()))?;
+        wait_until("a link-local address", TIMEOUT, || {
+            Ok(self.lab.link_local_of(node).ok())
+        })?;
         let mut running = self.lab.spawn(node, &self.argv)?;
         running.wait_output(self.ready, TIMEOUT)?;
         Ok(running)

@@ -70,7 +70,10 @@ impl Lab {
             .name("capture".to_owned())
             .spawn(move || read(&socket, &stop_flag, &mut on_datagram))
             .context("no thread for the capture")?;
-        Ok(Capture { stopping, thread: Some(thread) })
+        Ok(Capture {
+            stopping,
+            thread: Some(thread),
+        })
     }
 }
 
@@ -82,7 +85,9 @@ impl Capture {
     pub fn stop(mut self) -> Result<u32> {
         self.stopping.store(true, Ordering::Relaxed);
         let thread = self.thread.take().context("a capture is stopped once")?;
-        thread.join().map_err(|_| anyhow!("the capture's thread panicked"))?
+        thread
+            .join()
+            .map_err(|_| anyhow!("the capture's thread panicked"))?
     }
 }
 
@@ -97,19 +102,30 @@ impl Drop for Capture {
 }
 
 /// Opens a packet socket on one interface of this thread's namespace. Packets begin with their IPv6 header.
-#[expect(unsafe_code, reason = "neither std nor nix can open and bind a packet socket")]
+#[expect(
+    unsafe_code,
+    reason = "neither std nor nix can open and bind a packet socket"
+)]
 fn open(interface: &str) -> Result<OwnedFd> {
     let index = nix::net::if_::if_nametoindex(interface)?;
     let ethertype = u16::try_from(libc::ETH_P_IPV6)?.to_be();
     // With protocol 0 the socket receives nothing until bound, so it never sees other interfaces.
     // SAFETY: no pointers are passed, and the returned descriptor is new and exclusively owned.
     let socket = unsafe {
-        let number = Errno::result(libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, 0))?;
+        let number = Errno::result(libc::socket(
+            libc::AF_PACKET,
+            libc::SOCK_DGRAM | libc::SOCK_CLOEXEC,
+            0,
+        ))?;
         OwnedFd::from_raw_fd(number)
     };
     setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_LEN)?;
     setsockopt(&socket, sockopt::ReceiveTimestampns, &true)?;
-    setsockopt(&socket, sockopt::ReceiveTimeout, &TimeVal::milliseconds(READ_TIMEOUT_MS))?;
+    setsockopt(
+        &socket,
+        sockopt::ReceiveTimeout,
+        &TimeVal::milliseconds(READ_TIMEOUT_MS),
+    )?;
     let address = libc::sockaddr_ll {
         sll_family: u16::try_from(libc::AF_PACKET)?,
         sll_protocol: ethertype,
@@ -128,7 +144,10 @@ fn open(interface: &str) -> Result<OwnedFd> {
 /// How many frames the kernel has dropped on a packet socket since the last call.
 #[expect(unsafe_code, reason = "nix does not know PACKET_STATISTICS")]
 fn dropped(socket: &OwnedFd) -> Result<u32> {
-    let mut statistics = libc::tpacket_stats { tp_packets: 0, tp_drops: 0 };
+    let mut statistics = libc::tpacket_stats {
+        tp_packets: 0,
+        tp_drops: 0,
+    };
     let mut length = libc::socklen_t::try_from(size_of::<libc::tpacket_stats>())?;
     // SAFETY: both pointers are to live values, and the length is that of the first.
     Errno::result(unsafe {
@@ -144,20 +163,29 @@ fn dropped(socket: &OwnedFd) -> Result<u32> {
 }
 
 /// Reads until `stopping` is set and the socket is drained. Returns the number of dropped frames.
-fn read(socket: &OwnedFd, stopping: &AtomicBool, on_datagram: &mut dyn FnMut(&Datagram<'_>)) -> Result<u32> {
+fn read(
+    socket: &OwnedFd,
+    stopping: &AtomicBool,
+    on_datagram: &mut dyn FnMut(&Datagram<'_>),
+) -> Result<u32> {
     let mut buffer = vec![0; PACKET_LEN_MAX];
     let mut control = nix::cmsg_space!(TimeSpec);
     loop {
         // Check this before reading, so that every frame from before the end is read.
         let last = stopping.load(Ordering::Relaxed);
         let mut slices = [IoSliceMut::new(&mut buffer)];
-        let flags = if last { MsgFlags::MSG_DONTWAIT } else { MsgFlags::empty() };
-        let (length, at) = match recvmsg::<()>(socket.as_raw_fd(), &mut slices, Some(&mut control), flags) {
-            Ok(message) => (message.bytes, timestamp(message.cmsgs()?)),
-            Err(Errno::EAGAIN) if last => return dropped(socket),
-            Err(Errno::EAGAIN | Errno::EINTR) => continue,
-            Err(errno) => return Err(errno).context("cannot read the capture's socket"),
+        let flags = if last {
+            MsgFlags::MSG_DONTWAIT
+        } else {
+            MsgFlags::empty()
         };
+        let (length, at) =
+            match recvmsg::<()>(socket.as_raw_fd(), &mut slices, Some(&mut control), flags) {
+                Ok(message) => (message.bytes, timestamp(message.cmsgs()?)),
+                Err(Errno::EAGAIN) if last => return dropped(socket),
+                Err(Errno::EAGAIN | Errno::EINTR) => continue,
+                Err(errno) => return Err(errno).context("cannot read the capture's socket"),
+            };
         ensure!(at.is_some(), "a frame has no timestamp");
         if let (Some(at), Some(packet)) = (at, buffer.get(..length))
             && let Some(datagram) = datagram(at, packet)
@@ -188,7 +216,12 @@ fn datagram(at: Duration, packet: &[u8]) -> Option<Datagram<'_>> {
     let number = |at: usize| u16::from_be_bytes([udp[at], udp[at + 1]]);
     // Frames may be padded, so use the length from the UDP header.
     let payload = body.get(..usize::from(number(4)).checked_sub(UDP_HEADER_LEN)?)?;
-    Some(Datagram { at, source: (address(8)?, number(0)), destination: (address(24)?, number(2)), payload })
+    Some(Datagram {
+        at,
+        source: (address(8)?, number(0)),
+        destination: (address(24)?, number(2)),
+        payload,
+    })
 }
 
 #[cfg(test)]
@@ -234,8 +267,17 @@ mod tests {
         packet[IPV6_HEADER_LEN + 3] = 99;
         packet[IPV6_HEADER_LEN + 5] = 10;
         let seen = datagram(Duration::ZERO, &packet).unwrap();
-        assert_eq!((seen.destination.1, seen.payload.len()), (99, 2), "padding is excluded");
-        for (at, byte) in [(0, 0x40), (6, 58), (IPV6_HEADER_LEN + 5, 7), (IPV6_HEADER_LEN + 5, 12)] {
+        assert_eq!(
+            (seen.destination.1, seen.payload.len()),
+            (99, 2),
+            "padding is excluded"
+        );
+        for (at, byte) in [
+            (0, 0x40),
+            (6, 58),
+            (IPV6_HEADER_LEN + 5, 7),
+            (IPV6_HEADER_LEN + 5, 12),
+        ] {
             let mut other = packet.clone();
             other[at] = byte;
             assert_eq!(datagram(Duration::ZERO, &other), None);

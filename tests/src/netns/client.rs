@@ -163,16 +163,27 @@ pub trait ScriptedClient: DhcpClient {
     /// On timeout. The error includes the events.
     fn wait_for(&self, since: usize, reason: &Reason, timeout: Duration) -> Result<Outcome> {
         let what = format!("{reason:?} in {}", self.program());
-        let outcome = wait_until(&what, timeout, || Ok(outcome(self.events()?.get(since..), reason)));
+        let outcome = wait_until(&what, timeout, || {
+            Ok(outcome(self.events()?.get(since..), reason))
+        });
         outcome.with_context(|| {
-            format!("events since then: {:#?}", self.events().unwrap_or_default().get(since..))
+            format!(
+                "events since then: {:#?}",
+                self.events().unwrap_or_default().get(since..)
+            )
         })
     }
 }
 
 /// The address and the prefix last reported by events with `reason`, once both are known.
 fn outcome(events: Option<&[ClientEvent]>, reason: &Reason) -> Option<Outcome> {
-    let matching = || events.unwrap_or_default().iter().rev().filter(|event| event.reason == *reason);
+    let matching = || {
+        events
+            .unwrap_or_default()
+            .iter()
+            .rev()
+            .filter(|event| event.reason == *reason)
+    };
     let with_address = matching().find(|event| event.address.is_some())?;
     let with_prefix = matching().find(|event| event.prefix.is_some())?;
     Some(Outcome {

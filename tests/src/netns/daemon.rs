@@ -56,19 +56,28 @@ impl<'lab> Daemon<'lab> {
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let launcher = dir.join("launch");
         let script = format!("#!/bin/sh\nset -e\nfolder=$1\nshift\n{prelude}exec \"$@\"\n");
-        fs::write(&launcher, script).with_context(|| format!("cannot write {}", launcher.display()))?;
+        fs::write(&launcher, script)
+            .with_context(|| format!("cannot write {}", launcher.display()))?;
         fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755))
             .context("cannot make a script executable")?;
         let mut argv: Vec<OsString> = vec![launcher.into(), dir.clone().into()];
         argv.extend(program);
-        Ok(Self { lab, node, name, dir, argv, running: None })
+        Ok(Self {
+            lab,
+            node,
+            name,
+            dir,
+            argv,
+            running: None,
+        })
     }
 
     /// Writes a file in the program's directory, creating parent directories.
     pub(super) fn write(&self, name: &str, text: &str) -> Result<()> {
         let path = self.dir.join(name);
         let parent = path.parent().unwrap_or(&self.dir);
-        fs::create_dir_all(parent).with_context(|| format!("cannot create {}", parent.display()))?;
+        fs::create_dir_all(parent)
+            .with_context(|| format!("cannot create {}", parent.display()))?;
         fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
     }
 
@@ -93,7 +102,10 @@ impl<'lab> Daemon<'lab> {
 
     /// Waits until the output contains `text`.
     pub(super) fn wait_output(&mut self, text: &str, timeout: Duration) -> Result<()> {
-        let process = self.running.as_mut().with_context(|| format!("{} is not running", self.name))?;
+        let process = self
+            .running
+            .as_mut()
+            .with_context(|| format!("{} is not running", self.name))?;
         process.wait_output(text, timeout)
     }
 
@@ -109,7 +121,9 @@ impl<'lab> Daemon<'lab> {
 
     /// Whether the program has exited on its own. If so, it can be started again.
     pub(super) fn has_exited(&mut self) -> Result<bool> {
-        let Some(process) = &mut self.running else { return Ok(false) };
+        let Some(process) = &mut self.running else {
+            return Ok(false);
+        };
         let exited = process.status()?.is_some();
         if exited {
             self.running = None;
@@ -125,9 +139,16 @@ impl<'lab> Daemon<'lab> {
     }
 
     fn take_running(&mut self) -> Result<Proc> {
-        let mut process = self.running.take().with_context(|| format!("{} is not running", self.name))?;
+        let mut process = self
+            .running
+            .take()
+            .with_context(|| format!("{} is not running", self.name))?;
         if let Some(status) = process.status()? {
-            bail!("{} exited unexpectedly ({status}): {}", self.name, process.output());
+            bail!(
+                "{} exited unexpectedly ({status}): {}",
+                self.name,
+                process.output()
+            );
         }
         Ok(process)
     }

@@ -72,7 +72,15 @@ impl<'lab> Dhclient<'lab> {
         let program = debian::program("dhclient")?;
         let dir = lab.dir().join(format!("dhclient-{node}"));
         fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
-        let client = Self { lab, node, program, mode, dir, running: None, past_output: String::new() };
+        let client = Self {
+            lab,
+            node,
+            program,
+            mode,
+            dir,
+            running: None,
+            past_output: String::new(),
+        };
         // The IAID is derived from a random hardware address. As text it may contain a quotation mark, which dhclient
         // writes to its lease file but cannot parse.
         client.write(
@@ -80,7 +88,10 @@ impl<'lab> Dhclient<'lab> {
             "lease-id-format hex;\nalso request dhcp6.name-servers, dhcp6.domain-search;\n",
         )?;
         let events = client.dir.join("events");
-        client.write("script", &format!("#!/bin/sh\nevents={}\n{RECORD}{APPLY}", events.display()))?;
+        client.write(
+            "script",
+            &format!("#!/bin/sh\nevents={}\n{RECORD}{APPLY}", events.display()),
+        )?;
         let script = client.dir.join("script");
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755))
             .context("cannot make a script executable")?;
@@ -103,7 +114,12 @@ impl<'lab> Dhclient<'lab> {
         };
         argv.extend(mode_args.iter().map(OsString::from));
         argv.extend(extra_args.iter().map(OsString::from));
-        for (option, name) in [("-cf", "config"), ("-lf", "leases"), ("-pf", "pid"), ("-sf", "script")] {
+        for (option, name) in [
+            ("-cf", "config"),
+            ("-lf", "leases"),
+            ("-pf", "pid"),
+            ("-sf", "script"),
+        ] {
             argv.extend([option.into(), self.dir.join(name).into_os_string()]);
         }
         argv.push("eth0".into());
@@ -142,7 +158,10 @@ impl DhcpClient for Dhclient<'_> {
     fn crash(&mut self) -> Result<()> {
         let mut process = self.running.take().context("dhclient is not running")?;
         if let Some(status) = process.status()? {
-            anyhow::bail!("dhclient exited unexpectedly ({status}): {}", process.output());
+            anyhow::bail!(
+                "dhclient exited unexpectedly ({status}): {}",
+                process.output()
+            );
         }
         process.kill()?;
         self.past_output += &process.output();
@@ -150,7 +169,9 @@ impl DhcpClient for Dhclient<'_> {
     }
 
     fn has_exited(&mut self) -> Result<bool> {
-        let Some(process) = &mut self.running else { return Ok(false) };
+        let Some(process) = &mut self.running else {
+            return Ok(false);
+        };
         let exited = process.status()?.is_some();
         if exited {
             self.past_output += &process.output();
@@ -170,12 +191,17 @@ impl DhcpClient for Dhclient<'_> {
         // The killed process left this file behind. With it, -r would signal whatever process has that id now.
         let pid_file = self.dir.join("pid");
         if pid_file.exists() {
-            fs::remove_file(&pid_file).with_context(|| format!("cannot remove {}", pid_file.display()))?;
+            fs::remove_file(&pid_file)
+                .with_context(|| format!("cannot remove {}", pid_file.display()))?;
         }
         let mut process = self.spawn(&["-r"])?;
         let status = process.wait_exit(RELEASE_TIMEOUT)?;
         self.past_output += &process.output();
-        ensure!(status.success(), "dhclient -r failed ({status}): {}", process.output());
+        ensure!(
+            status.success(),
+            "dhclient -r failed ({status}): {}",
+            process.output()
+        );
         Ok(())
     }
 }
@@ -199,6 +225,9 @@ impl ScriptedClient for Dhclient<'_> {
 
     fn events(&self) -> Result<Vec<ClientEvent>> {
         let path = self.dir.join("events");
-        parse_events(&fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?)
+        parse_events(
+            &fs::read_to_string(&path)
+                .with_context(|| format!("cannot read {}", path.display()))?,
+        )
     }
 }

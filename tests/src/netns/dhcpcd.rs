@@ -74,7 +74,8 @@ impl<'lab> Dhcpcd<'lab> {
     pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
         let program = debian::program("dhcpcd")?;
         let dir = lab.dir().join(format!("dhcpcd-{node}"));
-        fs::create_dir_all(dir.join("lib")).with_context(|| format!("cannot create {}", dir.display()))?;
+        fs::create_dir_all(dir.join("lib"))
+            .with_context(|| format!("cannot create {}", dir.display()))?;
         let copy = dir.join("dhcpcd");
         fs::copy(program.path(), &copy)
             .with_context(|| format!("cannot copy {}", program.path().display()))?;
@@ -87,7 +88,11 @@ impl<'lab> Dhcpcd<'lab> {
             ClientMode::Information => "inform6\n",
         };
         let config = format!("{CONFIG}{mode_config}");
-        for (name, text) in [("config", config.as_str()), ("launch", LAUNCH), ("script", &script)] {
+        for (name, text) in [
+            ("config", config.as_str()),
+            ("launch", LAUNCH),
+            ("script", &script),
+        ] {
             let path = dir.join(name);
             fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
             fs::set_permissions(&path, fs::Permissions::from_mode(0o755))
@@ -96,8 +101,20 @@ impl<'lab> Dhcpcd<'lab> {
         let mut argv: Vec<OsString> = vec![dir.join("launch").into(), dir.clone().into()];
         argv.push(copy.into());
         argv.extend(["-6", "-B", "-d", "-f"].map(OsString::from));
-        argv.extend([dir.join("config").into(), "-c".into(), dir.join("script").into(), "eth0".into()]);
-        Ok(Self { lab, node, argv, dir, running: None, past_output: String::new() })
+        argv.extend([
+            dir.join("config").into(),
+            "-c".into(),
+            dir.join("script").into(),
+            "eth0".into(),
+        ]);
+        Ok(Self {
+            lab,
+            node,
+            argv,
+            dir,
+            running: None,
+            past_output: String::new(),
+        })
     }
 }
 
@@ -115,11 +132,15 @@ impl DhcpClient for Dhcpcd<'_> {
 
     fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
-            Ability::Decline => Some("version 9.4.1 ignores the result of duplicate address detection"),
-            Ability::ReconfigureOtherTypes => {
-                Some("version 9.4.1 ignores one for Rebind, and for Information-request while bound")
+            Ability::Decline => {
+                Some("version 9.4.1 ignores the result of duplicate address detection")
             }
-            Ability::Confirm | Ability::Release | Ability::Reconfigure | Ability::RefuseReplay => None,
+            Ability::ReconfigureOtherTypes => Some(
+                "version 9.4.1 ignores one for Rebind, and for Information-request while bound",
+            ),
+            Ability::Confirm | Ability::Release | Ability::Reconfigure | Ability::RefuseReplay => {
+                None
+            }
         }
     }
 
@@ -139,7 +160,8 @@ impl DhcpClient for Dhcpcd<'_> {
         ensure!(self.running.is_none(), "dhcpcd is running already");
         let lease = self.dir.join("lib/eth0.lease6");
         if lease.exists() {
-            fs::remove_file(&lease).with_context(|| format!("cannot remove {}", lease.display()))?;
+            fs::remove_file(&lease)
+                .with_context(|| format!("cannot remove {}", lease.display()))?;
         }
         fs::write(self.dir.join("events"), "").context("cannot write the event file")?;
         self.past_output.clear();
@@ -150,7 +172,10 @@ impl DhcpClient for Dhcpcd<'_> {
     fn crash(&mut self) -> Result<()> {
         let mut process = self.running.take().context("dhcpcd is not running")?;
         if let Some(status) = process.status()? {
-            anyhow::bail!("dhcpcd exited unexpectedly ({status}): {}", process.output());
+            anyhow::bail!(
+                "dhcpcd exited unexpectedly ({status}): {}",
+                process.output()
+            );
         }
         process.kill()?;
         self.past_output += &process.output();
@@ -158,7 +183,9 @@ impl DhcpClient for Dhcpcd<'_> {
     }
 
     fn has_exited(&mut self) -> Result<bool> {
-        let Some(process) = &mut self.running else { return Ok(false) };
+        let Some(process) = &mut self.running else {
+            return Ok(false);
+        };
         let exited = process.status()?.is_some();
         if exited {
             self.past_output += &process.output();
@@ -178,14 +205,21 @@ impl DhcpClient for Dhcpcd<'_> {
         process.signal(Signal::SIGALRM)?;
         process.wait_exit(RELEASE_TIMEOUT)?;
         self.past_output += &process.output();
-        ensure!(self.sent(Message::Release) > 0, "dhcpcd sent no Release:\n{}", process.output());
+        ensure!(
+            self.sent(Message::Release) > 0,
+            "dhcpcd sent no Release:\n{}",
+            process.output()
+        );
         Ok(())
     }
 }
 
 impl ScriptedClient for Dhcpcd<'_> {
     fn rebind_now(&mut self) -> Result<()> {
-        self.running.as_mut().context("dhcpcd is not running")?.signal(Signal::SIGHUP)
+        self.running
+            .as_mut()
+            .context("dhcpcd is not running")?
+            .signal(Signal::SIGHUP)
     }
 
     fn sent(&self, message: Message) -> usize {
@@ -200,6 +234,9 @@ impl ScriptedClient for Dhcpcd<'_> {
 
     fn events(&self) -> Result<Vec<ClientEvent>> {
         let path = self.dir.join("events");
-        parse_events(&fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?)
+        parse_events(
+            &fs::read_to_string(&path)
+                .with_context(|| format!("cannot read {}", path.display()))?,
+        )
     }
 }

@@ -61,7 +61,9 @@ impl DhcpClient for Dibbler<'_> {
 
     fn unsupported_reason(&self, ability: Ability) -> Option<&'static str> {
         match ability {
-            Ability::ReconfigureOtherTypes => Some("version 1.0.1 sends a Renew, whatever it is asked for"),
+            Ability::ReconfigureOtherTypes => {
+                Some("version 1.0.1 sends a Renew, whatever it is asked for")
+            }
             Ability::RefuseReplay => Some("version 1.0.1 compares no replay values"),
             Ability::Confirm | Ability::Decline | Ability::Release | Ability::Reconfigure => None,
         }
@@ -70,12 +72,24 @@ impl DhcpClient for Dibbler<'_> {
     fn verdicts(&self) -> Verdicts {
         let output = self.0.output();
         let digests = |label: &str| -> Vec<String> {
-            output.lines().filter_map(|line| Some(line.split_once(label)?.1.trim().to_owned())).collect()
+            output
+                .lines()
+                .filter_map(|line| Some(line.split_once(label)?.1.trim().to_owned()))
+                .collect()
         };
-        let (received, expected) = (digests("Auth:received digest:"), digests("Auth:  proper digest:"));
-        let accepted =
-            received.iter().zip(&expected).filter(|(received, expected)| received == expected).count();
-        Verdicts { accepted, refused: received.len().min(expected.len()) - accepted }
+        let (received, expected) = (
+            digests("Auth:received digest:"),
+            digests("Auth:  proper digest:"),
+        );
+        let accepted = received
+            .iter()
+            .zip(&expected)
+            .filter(|(received, expected)| received == expected)
+            .count();
+        Verdicts {
+            accepted,
+            refused: received.len().min(expected.len()) - accepted,
+        }
     }
 
     fn start(&mut self) -> Result<()> {

@@ -30,13 +30,19 @@ pub struct Prefix {
 impl Prefix {
     /// A single address.
     pub fn host(address: Ipv6Addr) -> Self {
-        Self { address, length: 128 }
+        Self {
+            address,
+            length: 128,
+        }
     }
 
     /// Whether `other` lies within this prefix.
     pub fn contains(self, other: Self) -> bool {
-        let mask = u128::MAX.checked_shl(128 - u32::from(self.length)).unwrap_or(0);
-        other.length >= self.length && self.address.to_bits() & mask == other.address.to_bits() & mask
+        let mask = u128::MAX
+            .checked_shl(128 - u32::from(self.length))
+            .unwrap_or(0);
+        other.length >= self.length
+            && self.address.to_bits() & mask == other.address.to_bits() & mask
     }
 }
 
@@ -52,8 +58,12 @@ impl FromStr for Prefix {
     fn from_str(text: &str) -> Result<Self> {
         let (address, length) = text.split_once('/').context("a prefix needs a length")?;
         let prefix = Self {
-            address: address.parse().with_context(|| format!("{address:?} is not an address"))?,
-            length: length.parse().with_context(|| format!("{length:?} is not a length"))?,
+            address: address
+                .parse()
+                .with_context(|| format!("{address:?} is not an address"))?,
+            length: length
+                .parse()
+                .with_context(|| format!("{length:?} is not a length"))?,
         };
         ensure!(prefix.length <= 128, "{length} is longer than 128 bits");
         Ok(prefix)
@@ -115,17 +125,25 @@ pub struct ClientEvent {
 pub(super) fn parse_events(text: &str) -> Result<Vec<ClientEvent>> {
     // A last line without a line end is still being written.
     let complete = text.rfind('\n').map_or("", |end| &text[..end]);
-    complete.lines().map(|line| parse_event(line).with_context(|| format!("in the event {line:?}"))).collect()
+    complete
+        .lines()
+        .map(|line| parse_event(line).with_context(|| format!("in the event {line:?}")))
+        .collect()
 }
 
 /// Reads `/proc/uptime`'s first number, seconds with two decimals.
 pub(super) fn parse_uptime(text: &str) -> Result<Duration> {
-    let seconds: f64 = text.parse().with_context(|| format!("{text:?} is not a number"))?;
+    let seconds: f64 = text
+        .parse()
+        .with_context(|| format!("{text:?} is not a number"))?;
     Duration::try_from_secs_f64(seconds).context("a time since boot is not negative")
 }
 
 fn parse_event(line: &str) -> Result<ClientEvent> {
-    let values: BTreeMap<&str, &str> = line.split('|').filter_map(|field| field.split_once('=')).collect();
+    let values: BTreeMap<&str, &str> = line
+        .split('|')
+        .filter_map(|field| field.split_once('='))
+        .collect();
     let find = |names: &[&str]| names.iter().find_map(|name| values.get(name).copied());
     let seconds = |names: &[&str]| find(names).map(str::parse::<u32>).transpose();
 
@@ -135,7 +153,9 @@ fn parse_event(line: &str) -> Result<ClientEvent> {
         "old_ip6_address",
         "old_dhcp6_ia_na1_ia_addr1",
     ]);
-    let mut prefix = find(&["new_ip6_prefix", "old_ip6_prefix"]).map(str::parse).transpose()?;
+    let mut prefix = find(&["new_ip6_prefix", "old_ip6_prefix"])
+        .map(str::parse)
+        .transpose()?;
     for age in ["new", "old"] {
         let first = values.get(format!("{age}_dhcp6_ia_pd1_prefix1").as_str());
         let length = values.get(format!("{age}_dhcp6_ia_pd1_prefix1_length").as_str());
@@ -163,23 +183,35 @@ fn parse_event(line: &str) -> Result<ClientEvent> {
             "new_dhcp6_ia_na1_ia_addr1_pltime",
             "new_dhcp6_ia_pd1_prefix1_pltime",
         ])?,
-        server_id: parse_duid(find(&["new_dhcp6_server_id", "old_dhcp6_server_id"]).unwrap_or_default())?,
-        dns_servers: dns.split_whitespace().map(str::parse).collect::<Result<_, _>>()?,
-        dns_search: search.split_whitespace().map(|name| name.trim_end_matches('.').to_owned()).collect(),
+        server_id: parse_duid(
+            find(&["new_dhcp6_server_id", "old_dhcp6_server_id"]).unwrap_or_default(),
+        )?,
+        dns_servers: dns
+            .split_whitespace()
+            .map(str::parse)
+            .collect::<Result<_, _>>()?,
+        dns_search: search
+            .split_whitespace()
+            .map(|name| name.trim_end_matches('.').to_owned())
+            .collect(),
     })
 }
 
 /// Reads a DUID in either client's notation.
 fn parse_duid(text: &str) -> Result<Vec<u8>> {
-    let byte =
-        |digits: &str| u8::from_str_radix(digits, 16).with_context(|| format!("{text:?} is not a DUID"));
+    let byte = |digits: &str| {
+        u8::from_str_radix(digits, 16).with_context(|| format!("{text:?} is not a DUID"))
+    };
     if text.contains(':') {
         return text.split(':').map(byte).collect();
     }
     if !text.is_ascii() || !text.len().is_multiple_of(2) {
         bail!("{text:?} is not a DUID");
     }
-    (0..text.len()).step_by(2).map(|start| byte(&text[start..start + 2])).collect()
+    (0..text.len())
+        .step_by(2)
+        .map(|start| byte(&text[start..start + 2]))
+        .collect()
 }
 
 #[cfg(test)]
@@ -197,7 +229,10 @@ mod tests {
         assert_eq!(events[0].at, Duration::from_millis(12_500));
         assert_eq!(events[0].reason, Reason::Bound);
         assert_eq!(events[0].address, Some("2001:db8:1::7".parse().unwrap()));
-        assert_eq!((events[0].valid_secs, events[0].preferred_secs), (Some(40), Some(20)));
+        assert_eq!(
+            (events[0].valid_secs, events[0].preferred_secs),
+            (Some(40), Some(20))
+        );
         assert_eq!(events[0].server_id, [0, 2, 0, 0, 9, 0xbf]);
         assert_eq!(events[0].dns_servers.len(), 2);
         assert_eq!(events[0].dns_search, ["a.example", "b.example"]);
@@ -213,7 +248,10 @@ mod tests {
         let events = parse_events(text).unwrap();
         assert_eq!(events[0].reason, Reason::Renewed);
         assert_eq!(events[0].address, Some("2001:db8:1::1001".parse().unwrap()));
-        assert_eq!(events[0].prefix, Some("2001:db8:100:100::/56".parse().unwrap()));
+        assert_eq!(
+            events[0].prefix,
+            Some("2001:db8:100:100::/56".parse().unwrap())
+        );
         assert_eq!(events[0].valid_secs, Some(40));
         assert_eq!(events[0].server_id, [0, 2, 0, 0, 9, 0xbf]);
     }

@@ -40,7 +40,10 @@ impl Lab {
     /// If the interface does not exist.
     pub fn set_carrier(&self, node: Node, device: &str, present: bool) -> Result<()> {
         let state = if present { "up" } else { "down" };
-        self.ip(Node::Core, &["link", "set", &format!("{node}-{device}"), state])
+        self.ip(
+            Node::Core,
+            &["link", "set", &format!("{node}-{device}"), state],
+        )
     }
 
     /// Drops everything that a node receives and sends on an interface. The interface keeps its carrier.

@@ -14,7 +14,10 @@ impl Lab {
     /// # Errors
     /// When it exists already or the kernel refuses.
     pub fn add_bridge(&self, name: &str) -> Result<()> {
-        self.ip(Node::Core, &["link", "add", name, "type", "bridge", "mcast_snooping", "0"])?;
+        self.ip(
+            Node::Core,
+            &["link", "add", name, "type", "bridge", "mcast_snooping", "0"],
+        )?;
         self.ip(Node::Core, &["link", "set", name, "up"])
     }
 
@@ -24,7 +27,10 @@ impl Lab {
     /// When there is none.
     pub fn link_local_of(&self, client: Node) -> Result<Ipv6Addr> {
         let found = self.addresses_of(client, "link")?;
-        found.first().copied().with_context(|| format!("{client} has no link-local address"))
+        found
+            .first()
+            .copied()
+            .with_context(|| format!("{client} has no link-local address"))
     }
 
     /// The global addresses of a client's `eth0` that are in use: neither tentative nor found to be duplicates.
@@ -36,8 +42,23 @@ impl Lab {
     }
 
     fn addresses_of(&self, client: Node, scope: &str) -> Result<Vec<Ipv6Addr>> {
-        let argv = ["ip", "-6", "-o", "addr", "show", "dev", "eth0", "scope", scope, "-tentative"];
-        let output = self.command(client, argv[0]).args(&argv[1..]).output().context("cannot run ip")?;
+        let argv = [
+            "ip",
+            "-6",
+            "-o",
+            "addr",
+            "show",
+            "dev",
+            "eth0",
+            "scope",
+            scope,
+            "-tentative",
+        ];
+        let output = self
+            .command(client, argv[0])
+            .args(&argv[1..])
+            .output()
+            .context("cannot run ip")?;
         let text = String::from_utf8_lossy(&output.stdout);
         let address = |line: &str| {
             let (_, rest) = line.split_once("inet6 ")?;
@@ -51,7 +72,10 @@ impl Lab {
     /// # Errors
     /// When the kernel refuses.
     pub fn flush_addresses(&self, client: Node) -> Result<()> {
-        self.ip(client, &["-6", "addr", "flush", "dev", "eth0", "scope", "global"])
+        self.ip(
+            client,
+            &["-6", "addr", "flush", "dev", "eth0", "scope", "global"],
+        )
     }
 
     /// Adds a static address, so that other hosts' duplicate address detection fails for it.
@@ -60,7 +84,17 @@ impl Lab {
     ///
     /// If `ip` fails.
     pub fn add_address(&self, client: Node, address: Ipv6Addr) -> Result<()> {
-        self.ip(client, &["addr", "add", &format!("{address}/128"), "dev", "eth0", "nodad"])
+        self.ip(
+            client,
+            &[
+                "addr",
+                "add",
+                &format!("{address}/128"),
+                "dev",
+                "eth0",
+                "nodad",
+            ],
+        )
     }
 
     /// Turns on duplicate address detection for addresses that a client's `eth0` gets from now on.
@@ -78,6 +112,9 @@ impl Lab {
     /// When the kernel refuses.
     pub fn move_client(&self, client: Node, place: Place) -> Result<()> {
         let port = format!("{client}-eth0");
-        self.ip(Node::Core, &["link", "set", &port, "master", place.bridge()])
+        self.ip(
+            Node::Core,
+            &["link", "set", &port, "master", place.bridge()],
+        )
     }
 }

@@ -22,14 +22,17 @@ impl Lab {
     /// When the namespace cannot be entered, or `work` panicked.
     pub fn inside<T: Send>(&self, node: Node, work: impl FnOnce() -> T + Send) -> Result<T> {
         let path = Path::new(NAMESPACES).join(self.namespace(node));
-        let namespace = File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
+        let namespace =
+            File::open(&path).with_context(|| format!("cannot open {}", path.display()))?;
         std::thread::scope(|scope| {
             let thread = scope.spawn(move || {
                 setns(&namespace, CloneFlags::CLONE_NEWNET)
                     .with_context(|| format!("cannot enter the namespace of {node}"))?;
                 Ok(work())
             });
-            thread.join().map_err(|_| anyhow!("the thread in the namespace of {node} panicked"))?
+            thread
+                .join()
+                .map_err(|_| anyhow!("the thread in the namespace of {node} panicked"))?
         })
     }
 }

@@ -58,13 +58,23 @@ impl Lab {
         static LABS: AtomicU32 = AtomicU32::new(0);
         let ip = debian::tool("ip")?;
         sweep(&ip)?;
-        let tag = format!("lh{}x{}", std::process::id(), LABS.fetch_add(1, Ordering::Relaxed));
+        let tag = format!(
+            "lh{}x{}",
+            std::process::id(),
+            LABS.fetch_add(1, Ordering::Relaxed)
+        );
         let prefix = format!("{DIR_PREFIX}{}-", std::process::id());
         let dir = tempfile::Builder::new()
             .prefix(&prefix)
             .tempdir()
             .context("cannot create a temporary directory")?;
-        let lab = Self { tag, ip, dir, nodes: RefCell::default(), logs: Cell::new(0) };
+        let lab = Self {
+            tag,
+            ip,
+            dir,
+            nodes: RefCell::default(),
+            logs: Cell::new(0),
+        };
 
         lab.add_node(Node::Core)?;
         for bridge in ["near", "far", "store"] {
@@ -82,7 +92,10 @@ impl Lab {
             lab.plug(node, "eth1", "store")?;
         }
         // Admin commands run here, so they stay connected whichever node is partitioned.
-        lab.ip(Node::Core, &["addr", "add", "fd00:5::c/64", "dev", "store", "nodad"])?;
+        lab.ip(
+            Node::Core,
+            &["addr", "add", "fd00:5::c/64", "dev", "store", "nodad"],
+        )?;
         lab.add_node(Node::Relay)?;
         lab.plug(Node::Relay, "up0", "near")?;
         lab.plug(Node::Relay, "down0", "far")?;
@@ -102,7 +115,12 @@ impl Lab {
     /// # Errors
     /// As [`Lab::add_client`], and when there is no such bridge.
     pub fn add_client_on(&self, bridge: &str) -> Result<Node> {
-        let present = self.nodes.borrow().iter().filter(|node| matches!(node, Node::Client(_))).count();
+        let present = self
+            .nodes
+            .borrow()
+            .iter()
+            .filter(|node| matches!(node, Node::Client(_)))
+            .count();
         let node = Node::Client(u8::try_from(present + 1).context("too many clients in one lab")?);
         self.add_node(node)?;
         self.plug(node, "eth0", bridge)?;
@@ -114,12 +132,27 @@ impl Lab {
     /// # Errors
     /// When the kernel refuses.
     pub fn add_hop(&self, up: (&str, Ipv6Addr), down: (&str, Ipv6Addr)) -> Result<Node> {
-        let present = self.nodes.borrow().iter().filter(|node| matches!(node, Node::Hop(_))).count();
+        let present = self
+            .nodes
+            .borrow()
+            .iter()
+            .filter(|node| matches!(node, Node::Hop(_)))
+            .count();
         let node = Node::Hop(u8::try_from(present + 1).context("too many relays in one lab")?);
         self.add_node(node)?;
         for (device, (bridge, address)) in [("up0", up), ("down0", down)] {
             self.plug(node, device, bridge)?;
-            self.ip(node, &["addr", "add", &format!("{address}/64"), "dev", device, "nodad"])?;
+            self.ip(
+                node,
+                &[
+                    "addr",
+                    "add",
+                    &format!("{address}/64"),
+                    "dev",
+                    device,
+                    "nodad",
+                ],
+            )?;
         }
         Ok(node)
     }
@@ -162,7 +195,10 @@ impl Lab {
     /// A command that runs `program` in the namespace of `node`, with a private mount namespace.
     pub fn command(&self, node: Node, program: impl AsRef<OsStr>) -> Command {
         let mut command = self.ip.command();
-        command.args(["netns", "exec"]).arg(self.namespace(node)).arg(program);
+        command
+            .args(["netns", "exec"])
+            .arg(self.namespace(node))
+            .arg(program);
         command
     }
 
@@ -172,13 +208,21 @@ impl Lab {
     ///
     /// If the program cannot be started.
     pub fn spawn<W: AsRef<OsStr>>(&self, node: Node, argv: &[W]) -> Result<Proc> {
-        let Some((program, rest)) = argv.split_first() else { bail!("nothing to run") };
+        let Some((program, rest)) = argv.split_first() else {
+            bail!("nothing to run")
+        };
         let mut command = self.command(node, program);
         command.args(rest);
         let path = Path::new(program);
-        let short = path.file_name().unwrap_or(path.as_os_str()).to_string_lossy().into_owned();
+        let short = path
+            .file_name()
+            .unwrap_or(path.as_os_str())
+            .to_string_lossy()
+            .into_owned();
         self.logs.set(self.logs.get() + 1);
-        let log = self.dir().join(format!("{:03}-{node}-{short}.log", self.logs.get()));
+        let log = self
+            .dir()
+            .join(format!("{:03}-{node}-{short}.log", self.logs.get()));
         Proc::start(&format!("{short} in {node}"), &mut command, &log)
     }
 
@@ -191,13 +235,18 @@ impl Lab {
         let mut process = self.spawn(node, argv)?;
         let status = process.wait_exit(COMMAND_TIMEOUT)?;
         let output = process.output();
-        ensure!(status.success(), "{argv:?} in {node} failed ({status}): {output}");
+        ensure!(
+            status.success(),
+            "{argv:?} in {node} failed ({status}): {output}"
+        );
         Ok(output)
     }
 
     /// The last `lines` lines of every log that is not empty, oldest first.
     pub fn log_tails(&self, lines: usize) -> String {
-        let Ok(entries) = fs::read_dir(self.dir()) else { return String::new() };
+        let Ok(entries) = fs::read_dir(self.dir()) else {
+            return String::new();
+        };
         let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         paths.retain(|path| path.extension() == Some(OsStr::new("log")));
         paths.sort();
@@ -242,7 +291,10 @@ impl Lab {
         let settings = "for which in all default; do for key in accept_dad accept_ra; do \
                         echo 0 > /proc/sys/net/ipv6/conf/$which/$key; done; done";
         let mut shell = self.command(node, "sh");
-        let output = shell.args(["-c", settings]).output().context("cannot run sh")?;
+        let output = shell
+            .args(["-c", settings])
+            .output()
+            .context("cannot run sh")?;
         ensure!(
             output.status.success(),
             "cannot set {node}'s sysctls: {}",
@@ -258,7 +310,9 @@ impl Lab {
     pub fn plug(&self, node: Node, device: &str, bridge: &str) -> Result<()> {
         let port = format!("{node}-{device}");
         let namespace = self.namespace(node);
-        let ends = ["link", "add", &port, "type", "veth", "peer", "name", device, "netns", &namespace];
+        let ends = [
+            "link", "add", &port, "type", "veth", "peer", "name", device, "netns", &namespace,
+        ];
         self.ip(Node::Core, &ends)?;
         self.ip(Node::Core, &["link", "set", &port, "master", bridge, "up"])?;
         if !self.addresses(node, device).is_empty() {
@@ -278,11 +332,20 @@ impl Lab {
             let (node, server) = (Node::Frontend(side), self.near_address(side).to_string());
             self.ip(node, &["link", "del", "eth0"])?;
             let far_end = ["peer", "name", "eth0", "netns", &self.namespace(node)];
-            self.ip(Node::Relay, &[&["link", "add", device, "up", "type", "veth"], &far_end[..]].concat())?;
+            self.ip(
+                Node::Relay,
+                &[&["link", "add", device, "up", "type", "veth"], &far_end[..]].concat(),
+            )?;
             self.bring_up(node, "eth0")?;
-            self.ip(Node::Relay, &["addr", "add", "2001:db8:1::9/128", "dev", device, "nodad"])?;
+            self.ip(
+                Node::Relay,
+                &["addr", "add", "2001:db8:1::9/128", "dev", device, "nodad"],
+            )?;
             self.ip(Node::Relay, &["route", "add", &server, "dev", device])?;
-            self.ip(node, &["route", "add", "2001:db8:2::/64", "via", "2001:db8:1::9"])?;
+            self.ip(
+                node,
+                &["route", "add", "2001:db8:2::/64", "via", "2001:db8:1::9"],
+            )?;
         }
         Ok(())
     }
@@ -291,7 +354,17 @@ impl Lab {
     pub(super) fn bring_up(&self, node: Node, device: &str) -> Result<()> {
         self.ip(node, &["link", "set", device, "up"])?;
         for address in self.addresses(node, device) {
-            self.ip(node, &["addr", "replace", &format!("{address}/64"), "dev", device, "nodad"])?;
+            self.ip(
+                node,
+                &[
+                    "addr",
+                    "replace",
+                    &format!("{address}/64"),
+                    "dev",
+                    device,
+                    "nodad",
+                ],
+            )?;
         }
         Ok(())
     }
@@ -307,7 +380,10 @@ impl Lab {
                 ]
             }
             (Node::Relay, "down0") => {
-                vec![Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1), self.relay_link_address()]
+                vec![
+                    Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 1),
+                    self.relay_link_address(),
+                ]
             }
             _ => self.store_address(node).into_iter().collect(),
         }
@@ -331,7 +407,12 @@ fn ip(tool: &Program, args: &[&str]) -> Result<String> {
     let output = tool.command().args(args).output();
     let output = output.with_context(|| format!("cannot run {}", tool.path().display()))?;
     let stderr = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "`ip {}` failed: {}", args.join(" "), stderr.trim());
+    ensure!(
+        output.status.success(),
+        "`ip {}` failed: {}",
+        args.join(" "),
+        stderr.trim()
+    );
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -351,15 +432,22 @@ fn sweep(tool: &Program) -> Result<()> {
     // Another test process may be doing the same, so failed removals do not matter.
     for line in ip(tool, &["netns", "list"])?.lines() {
         let name = line.split(' ').next().unwrap_or_default();
-        let owner = name.strip_prefix("lh").and_then(|rest| rest.split_once('x'));
+        let owner = name
+            .strip_prefix("lh")
+            .and_then(|rest| rest.split_once('x'));
         if owner.is_some_and(|(pid, _)| is_dead(pid)) {
             let _ = remove_namespace(tool, name);
         }
     }
     let dir = std::env::temp_dir();
-    for entry in fs::read_dir(&dir).with_context(|| format!("cannot read {}", dir.display()))?.flatten() {
+    for entry in fs::read_dir(&dir)
+        .with_context(|| format!("cannot read {}", dir.display()))?
+        .flatten()
+    {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let owner = name.strip_prefix(DIR_PREFIX).and_then(|rest| rest.split_once('-'));
+        let owner = name
+            .strip_prefix(DIR_PREFIX)
+            .and_then(|rest| rest.split_once('-'));
         if owner.is_some_and(|(pid, _)| is_dead(pid)) {
             let _ = fs::remove_dir_all(entry.path());
         }
@@ -383,8 +471,14 @@ mod tests {
         let mut traces = None;
         in_lab("lab_starts_with_usable_addresses_and_cleans_up", |lab| {
             let client = lab.add_client(Place::Direct)?;
-            for node in [Node::Frontend(Side::A), Node::Frontend(Side::B), Node::Relay, client] {
-                let addresses = lab.run(node, &["ip", "-6", "-o", "addr", "show", "scope", "link"])?;
+            for node in [
+                Node::Frontend(Side::A),
+                Node::Frontend(Side::B),
+                Node::Relay,
+                client,
+            ] {
+                let addresses =
+                    lab.run(node, &["ip", "-6", "-o", "addr", "show", "scope", "link"])?;
                 ensure!(
                     addresses.contains("fe80::") && !addresses.contains("tentative"),
                     "{node}: {addresses}"

@@ -62,7 +62,12 @@ pub fn in_lab(test: &str, body: impl FnOnce(&Lab) -> Result<()>) -> Result<()> {
     }
     let lab = Lab::build()?;
     // Put the cause first, since long output is often truncated.
-    body(&lab).map_err(|error| anyhow!("{test} failed: {error:#}\nThe logs end with:\n{}", lab.log_tails(60)))
+    body(&lab).map_err(|error| {
+        anyhow!(
+            "{test} failed: {error:#}\nThe logs end with:\n{}",
+            lab.log_tails(60)
+        )
+    })
 }
 
 /// Why network namespaces cannot be used here; `None` if they can.
@@ -72,7 +77,10 @@ fn unsupported_reason() -> Option<&'static str> {
     }
     // The root user of a container may lack the capability.
     let mut probe = Command::new("unshare");
-    probe.args(["--net", "--mount", "true"]).stdout(Stdio::null()).stderr(Stdio::null());
+    probe
+        .args(["--net", "--mount", "true"])
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     match probe.status() {
         Ok(status) if status.success() => None,
         _ => Some("needs root with CAP_SYS_ADMIN (unshare --net --mount fails here)"),

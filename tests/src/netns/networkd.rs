@@ -53,7 +53,11 @@ impl<'lab> Networkd<'lab> {
         program.extend(["SYSTEMD_LOG_LEVEL=debug", "SYSTEMD_LOG_TARGET=console"].map(Into::into));
         program.extend(debian::program("systemd-networkd")?.argv());
         let daemon = Daemon::new(lab, node, "systemd-networkd", LAUNCH, program)?;
-        let first_message = if mode == ClientMode::Information { "information-request" } else { "solicit" };
+        let first_message = if mode == ClientMode::Information {
+            "information-request"
+        } else {
+            "solicit"
+        };
         let yes_no = |yes: bool| if yes { "yes" } else { "no" };
         let (address, prefix) = (yes_no(mode.has_address()), yes_no(mode.has_prefix()));
         let config = format!(
@@ -61,8 +65,12 @@ impl<'lab> Networkd<'lab> {
              [DHCPv6]\nWithoutRA={first_message}\nUseAddress={address}\nUseDelegatedPrefix={prefix}\n"
         );
         daemon.write("eth0.network", &config)?;
-        let random = fs::read_to_string("/proc/sys/kernel/random/uuid").context("no random UUID")?;
-        daemon.write("etc/machine-id", &format!("{}\n", random.trim().replace('-', "")))?;
+        let random =
+            fs::read_to_string("/proc/sys/kernel/random/uuid").context("no random UUID")?;
+        daemon.write(
+            "etc/machine-id",
+            &format!("{}\n", random.trim().replace('-', "")),
+        )?;
         Ok(Self(daemon))
     }
 }

@@ -32,8 +32,14 @@ impl Proc {
         let output = opened.with_context(|| format!("cannot open the log {}", log.display()))?;
         let errors = output.try_clone().context("cannot share the log")?;
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        let child = command.spawn().with_context(|| format!("cannot start {name}: {command:?}"))?;
-        Ok(Self { name: name.to_owned(), child, log: log.to_path_buf() })
+        let child = command
+            .spawn()
+            .with_context(|| format!("cannot start {name}: {command:?}"))?;
+        Ok(Self {
+            name: name.to_owned(),
+            child,
+            log: log.to_path_buf(),
+        })
     }
 
     /// The process id. Wrappers (`ip netns exec`, `env`, `sh … exec`) replace themselves, so it is the program's own.
@@ -43,7 +49,9 @@ impl Proc {
 
     /// Everything that the process has printed so far; bytes that are not UTF-8 are replaced.
     pub fn output(&self) -> String {
-        fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        fs::read(&self.log)
+            .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+            .unwrap_or_default()
     }
 
     /// Sends a signal.
@@ -52,10 +60,14 @@ impl Proc {
     /// When the process has ended.
     pub fn signal(&mut self, signal: Signal) -> Result<()> {
         if let Some(status) = self.status()? {
-            bail!("{} has already ended ({status}), it cannot be sent {signal}", self.name);
+            bail!(
+                "{} has already ended ({status}), it cannot be sent {signal}",
+                self.name
+            );
         }
         let pid = i32::try_from(self.child.id()).context("the process id does not fit")?;
-        kill(Pid::from_raw(pid), signal).with_context(|| format!("cannot send {signal} to {}", self.name))
+        kill(Pid::from_raw(pid), signal)
+            .with_context(|| format!("cannot send {signal} to {}", self.name))
     }
 
     /// Kills the process at once (SIGKILL) and reaps it; does nothing if it has ended.
@@ -63,8 +75,12 @@ impl Proc {
     /// # Errors
     /// When the kernel refuses.
     pub fn kill(&mut self) -> Result<()> {
-        self.child.kill().with_context(|| format!("cannot kill {}", self.name))?;
-        self.child.wait().with_context(|| format!("cannot reap {}", self.name))?;
+        self.child
+            .kill()
+            .with_context(|| format!("cannot kill {}", self.name))?;
+        self.child
+            .wait()
+            .with_context(|| format!("cannot reap {}", self.name))?;
         Ok(())
     }
 
@@ -73,7 +89,9 @@ impl Proc {
     /// # Errors
     /// When the kernel reports an error.
     pub fn status(&mut self) -> Result<Option<ExitStatus>> {
-        self.child.try_wait().with_context(|| format!("cannot ask for the status of {}", self.name))
+        self.child
+            .try_wait()
+            .with_context(|| format!("cannot ask for the status of {}", self.name))
     }
 
     /// Waits for the process to exit.
@@ -114,17 +132,27 @@ impl Proc {
     /// If the process exits first, or on timeout.
     pub fn wait_udp_port(&self, port: u16, timeout: Duration) -> Result<()> {
         let suffix = format!(":{port:04X}");
-        wait_until(&format!("UDP port {port} of {}", self.name), timeout, || {
-            for table in ["udp", "udp6"] {
-                for socket in fs::read_to_string(format!("/proc/{}/net/{table}", self.pid()))?.lines() {
-                    // The second column is the local address.
-                    if socket.split_whitespace().nth(1).is_some_and(|local| local.ends_with(&suffix)) {
-                        return Ok(Some(()));
+        wait_until(
+            &format!("UDP port {port} of {}", self.name),
+            timeout,
+            || {
+                for table in ["udp", "udp6"] {
+                    for socket in
+                        fs::read_to_string(format!("/proc/{}/net/{table}", self.pid()))?.lines()
+                    {
+                        // The second column is the local address.
+                        if socket
+                            .split_whitespace()
+                            .nth(1)
+                            .is_some_and(|local| local.ends_with(&suffix))
+                        {
+                            return Ok(Some(()));
+                        }
                     }
                 }
-            }
-            Ok(None)
-        })
+                Ok(None)
+            },
+        )
     }
 }
 

@@ -37,7 +37,10 @@ impl Upstream {
         match self {
             Self::Servers => vec!["up0".to_owned()],
             Self::RelayAgentsAndServers => vec!["ff02::1:2%up0".to_owned()],
-            Self::Unicast(servers) => servers.iter().map(|server| format!("{server}%up0")).collect(),
+            Self::Unicast(servers) => servers
+                .iter()
+                .map(|server| format!("{server}%up0"))
+                .collect(),
         }
     }
 }

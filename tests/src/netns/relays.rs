@@ -51,12 +51,36 @@ pub struct Arrangement {
 
 /// Every arrangement that is tried.
 pub const ARRANGEMENTS: [Arrangement; 6] = [
-    Arrangement { program: RelayProgram::Dhcrelay, levels: 1, unicast: true },
-    Arrangement { program: RelayProgram::Dhcrelay, levels: 1, unicast: false },
-    Arrangement { program: RelayProgram::Dhcrelay, levels: 2, unicast: true },
-    Arrangement { program: RelayProgram::Dhcrelay, levels: 2, unicast: false },
-    Arrangement { program: RelayProgram::Dibbler, levels: 1, unicast: false },
-    Arrangement { program: RelayProgram::Wide, levels: 1, unicast: false },
+    Arrangement {
+        program: RelayProgram::Dhcrelay,
+        levels: 1,
+        unicast: true,
+    },
+    Arrangement {
+        program: RelayProgram::Dhcrelay,
+        levels: 1,
+        unicast: false,
+    },
+    Arrangement {
+        program: RelayProgram::Dhcrelay,
+        levels: 2,
+        unicast: true,
+    },
+    Arrangement {
+        program: RelayProgram::Dhcrelay,
+        levels: 2,
+        unicast: false,
+    },
+    Arrangement {
+        program: RelayProgram::Dibbler,
+        levels: 1,
+        unicast: false,
+    },
+    Arrangement {
+        program: RelayProgram::Wide,
+        levels: 1,
+        unicast: false,
+    },
 ];
 
 impl Arrangement {
@@ -83,7 +107,11 @@ pub struct Relays<'lab> {
 /// # Errors
 ///
 /// If a program is unavailable or fails to start, or the links cannot be created.
-pub fn arrange<'lab>(lab: &'lab Lab, number: u8, arrangement: &Arrangement) -> Result<Relays<'lab>> {
+pub fn arrange<'lab>(
+    lab: &'lab Lab,
+    number: u8,
+    arrangement: &Arrangement,
+) -> Result<Relays<'lab>> {
     let number = u16::from(number);
     let near = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 1, number);
     let low = Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 0, 0, 1, number);
@@ -91,7 +119,11 @@ pub fn arrange<'lab>(lab: &'lab Lab, number: u8, arrangement: &Arrangement) -> R
     let bridge = format!("low{number}");
     lab.add_bridge(&bridge)?;
     let servers = if arrangement.unicast {
-        Upstream::Unicast([Side::A, Side::B].map(|side| lab.near_address(side)).to_vec())
+        Upstream::Unicast(
+            [Side::A, Side::B]
+                .map(|side| lab.near_address(side))
+                .to_vec(),
+        )
     } else {
         Upstream::Servers
     };
@@ -112,7 +144,10 @@ pub fn arrange<'lab>(lab: &'lab Lab, number: u8, arrangement: &Arrangement) -> R
         };
         running.push(start_relay(lab, lower, arrangement.program, &above)?);
     }
-    Ok(Relays { bridge, _running: running })
+    Ok(Relays {
+        bridge,
+        _running: running,
+    })
 }
 
 fn start_relay<'lab>(
@@ -128,7 +163,10 @@ fn start_relay<'lab>(
             for target in upstream.targets() {
                 argv.extend(["-u".into(), target.into()]);
             }
-            (Daemon::new(lab, node, "dhcrelay", "", argv)?, "Sending on   Socket/down0")
+            (
+                Daemon::new(lab, node, "dhcrelay", "", argv)?,
+                "Sending on   Socket/down0",
+            )
         }
         RelayProgram::Dibbler => {
             let mut argv = debian::program("dibbler-relay")?.argv();
@@ -142,8 +180,22 @@ fn start_relay<'lab>(
         }
         RelayProgram::Wide => {
             let mut argv = debian::program("dhcp6relay")?.argv();
-            argv.extend(["-f", "-D", "-p", "/run/dhcp6relay.pid", "-r", "up0", "down0"].map(OsString::from));
-            (Daemon::new(lab, node, "dhcp6relay", PRIVATE_MOUNTS, argv)?, "")
+            argv.extend(
+                [
+                    "-f",
+                    "-D",
+                    "-p",
+                    "/run/dhcp6relay.pid",
+                    "-r",
+                    "up0",
+                    "down0",
+                ]
+                .map(OsString::from),
+            );
+            (
+                Daemon::new(lab, node, "dhcp6relay", PRIVATE_MOUNTS, argv)?,
+                "",
+            )
         }
     };
     let mut daemon = daemon;

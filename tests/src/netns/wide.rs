@@ -28,20 +28,33 @@ impl<'lab> Wide<'lab> {
     /// When the program is not available or files cannot be written.
     pub fn new(lab: &'lab Lab, node: Node, mode: ClientMode) -> Result<Self> {
         let mut program = debian::program("dhcp6c")?.argv();
-        program
-            .extend(["-D", "-f", "-c", "/etc/dhcp6c.conf", "-p", "/run/dhcp6c.pid", "eth0"].map(Into::into));
+        program.extend(
+            [
+                "-D",
+                "-f",
+                "-c",
+                "/etc/dhcp6c.conf",
+                "-p",
+                "/run/dhcp6c.pid",
+                "eth0",
+            ]
+            .map(Into::into),
+        );
         let daemon = Daemon::new(lab, node, "dhcp6c", PRIVATE_MOUNTS, program)?;
         let (sends, associations) = match mode {
             ClientMode::Address => ("send ia-na 1;\n", "id-assoc na 1 { };\n"),
             ClientMode::Prefix => ("send ia-pd 2;\n", "id-assoc pd 2 { };\n"),
-            ClientMode::Both => {
-                ("send ia-na 1;\nsend ia-pd 2;\n", "id-assoc na 1 { };\nid-assoc pd 2 { };\n")
-            }
+            ClientMode::Both => (
+                "send ia-na 1;\nsend ia-pd 2;\n",
+                "id-assoc na 1 { };\nid-assoc pd 2 { };\n",
+            ),
             ClientMode::Information => ("information-only;\n", ""),
         };
         let requests = "request domain-name-servers;\nrequest domain-name;\n";
-        daemon
-            .write("etc/dhcp6c.conf", &format!("interface eth0 {{\n{sends}{requests}}};\n{associations}"))?;
+        daemon.write(
+            "etc/dhcp6c.conf",
+            &format!("interface eth0 {{\n{sends}{requests}}};\n{associations}"),
+        )?;
         std::fs::create_dir_all(daemon.dir().join("lib/dhcpv6"))?;
         Ok(Self(daemon))
     }

@@ -22,7 +22,12 @@ pub(crate) const PREFIX_LINK: u16 = 9;
 
 fn behaviour(link: u16) -> Behaviour {
     let prefixes = link == PREFIX_LINK;
-    Behaviour { addresses: !prefixes, prefixes, rapid_commit: false, renew_after: None }
+    Behaviour {
+        addresses: !prefixes,
+        prefixes,
+        rapid_commit: false,
+        renew_after: None,
+    }
 }
 
 /// Clients by number.
@@ -41,7 +46,13 @@ impl Clients {
     pub(crate) fn new(servers: Vec<SocketAddrV6>) -> Self {
         let relay = Relay::on_loopback(&servers).unwrap();
         let (all, oracle, duplicates) = Default::default();
-        Self { relay, started: Instant::now(), all, oracle, duplicates }
+        Self {
+            relay,
+            started: Instant::now(),
+            all,
+            oracle,
+            duplicates,
+        }
     }
 
     fn now(&self) -> LocalTime {
@@ -53,7 +64,8 @@ impl Clients {
         let group = self.all.len()..self.all.len() + count;
         for number in group.clone() {
             let duid = ClientDuid::new(RUN, number.try_into().unwrap());
-            self.all.push((Client::new(duid, 1, &behaviour(link), number as u64), link));
+            self.all
+                .push((Client::new(duid, 1, &behaviour(link), number as u64), link));
         }
         self.each(&group, Client::start);
         group
@@ -68,7 +80,9 @@ impl Clients {
 
     /// The DUID of a group's first client, in hexadecimal.
     pub(crate) fn duid(&self, group: &Group) -> String {
-        leasehold_proto::types::Duid::new(self.all[group.start].0.duid().as_bytes()).unwrap().to_string()
+        leasehold_proto::types::Duid::new(self.all[group.start].0.duid().as_bytes())
+            .unwrap()
+            .to_string()
     }
 
     pub(crate) fn everyone(&self) -> Group {
@@ -88,7 +102,12 @@ impl Clients {
 
     /// Runs until every client has its response.
     pub(crate) fn expect_served(&mut self) {
-        let is_served = |clients: &Self| clients.all.iter().all(|(client, _)| !client.phase().is_waiting());
+        let is_served = |clients: &Self| {
+            clients
+                .all
+                .iter()
+                .all(|(client, _)| !client.phase().is_waiting())
+        };
         assert!(
             self.run_until(TIMEOUT, is_served),
             "unserved clients: {:?}",
@@ -97,7 +116,11 @@ impl Clients {
     }
 
     /// Returns false on timeout.
-    pub(crate) fn run_until(&mut self, timeout: Duration, mut is_done: impl FnMut(&Self) -> bool) -> bool {
+    pub(crate) fn run_until(
+        &mut self,
+        timeout: Duration,
+        mut is_done: impl FnMut(&Self) -> bool,
+    ) -> bool {
         let deadline = Instant::now() + timeout;
         while !is_done(self) {
             if Instant::now() > deadline {
@@ -113,7 +136,11 @@ impl Clients {
         let (now, mut inner) = (self.now(), Vec::new());
         for (number, (client, link)) in (0..).zip(&mut self.all) {
             if client
-                .poll(now, &behaviour(*link), &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))
+                .poll(
+                    now,
+                    &behaviour(*link),
+                    &mut Writer::new(&mut inner, MESSAGE_LEN_MAX),
+                )
                 .unwrap()
                 .sent
                 .is_none()
@@ -126,24 +153,39 @@ impl Clients {
                 }
             }
             let link_address = Ipv6Addr::new(0x2001, 0xdb8, *link, 0, 0, 0, 0, 1);
-            self.relay.forward(&Level::new(link_address, number + 1), &Message::from_bytes(&inner)).unwrap();
+            self.relay
+                .forward(
+                    &Level::new(link_address, number + 1),
+                    &Message::from_bytes(&inner),
+                )
+                .unwrap();
         }
     }
 
     /// Returns false if nothing arrived.
     fn receive(&mut self) -> bool {
-        let Some(response) = self.relay.receive(Duration::from_millis(20)).unwrap() else { return false };
+        let Some(response) = self.relay.receive(Duration::from_millis(20)).unwrap() else {
+            return false;
+        };
         let message = ServerMessage::decode(&response.bytes).unwrap();
-        let (now, number) = (self.now(), ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap());
+        let (now, number) = (
+            self.now(),
+            ClientDuid::client_of(RUN, message.client_id.unwrap()).unwrap(),
+        );
         let (client, link) = &mut self.all[number as usize];
         let mut leases = Vec::new();
         client.handle(now, &behaviour(*link), &message, &mut leases);
         // A client never uses a second lease from the partner, which the store therefore releases.
         leases.retain(|lease| {
-            lease.valid.to_wire() == 0 || client.leases().any(|(_, held)| held.prefix == lease.prefix)
+            lease.valid.to_wire() == 0
+                || client.leases().any(|(_, held)| held.prefix == lease.prefix)
         });
         for lease in leases {
-            if self.oracle.record_promise(now, number, lease.prefix, lease.valid).is_some() {
+            if self
+                .oracle
+                .record_promise(now, number, lease.prefix, lease.valid)
+                .is_some()
+            {
                 self.duplicates.push(lease.prefix);
             }
         }

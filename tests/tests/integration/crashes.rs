@@ -49,7 +49,10 @@ impl Site {
         for (n, pool) in [
             (SMALL, "addresses = '2001:db8:1::100/120'"),
             (LARGE, "addresses = '2001:db8:2::/64'"),
-            (PREFIX_LINK, "prefixes = '2001:db8:f00::/40', delegated_length = 48"),
+            (
+                PREFIX_LINK,
+                "prefixes = '2001:db8:f00::/40', delegated_length = 48",
+            ),
         ] {
             network += &format!(
                 "[[link]]\nname = 'l{n}'\nprefixes = ['2001:db8:{n}::/64']\npool = [{{ {pool} }}]\n"
@@ -58,7 +61,14 @@ impl Site {
         let file = dir.path().join("network.toml");
         fs::write(&file, network).unwrap();
         let clients = Clients::new(servers(&cluster));
-        let mut site = Self { disks: None, cluster, frontends, clients, router: 0..0, _dir: dir };
+        let mut site = Self {
+            disks: None,
+            cluster,
+            frontends,
+            clients,
+            router: 0..0,
+            _dir: dir,
+        };
         if has_disks {
             site.mount_disks();
         }
@@ -76,15 +86,25 @@ impl Site {
 
     /// The store's directory, and one for the frontends' files.
     fn disk_dirs(&self) -> [PathBuf; 2] {
-        [self.cluster.layout().data_dir(STORE), self.cluster.layout().dir().join("state")]
+        [
+            self.cluster.layout().data_dir(STORE),
+            self.cluster.layout().dir().join("state"),
+        ]
     }
 
     fn mount_disks(&mut self) {
         let disks = Disks::mount(&self.disk_dirs()).unwrap();
         let script = self.cluster.layout().dir().join("on-disks");
         let enter = disks.enter().join(" ".as_ref());
-        fs::write(&script, format!("#!/bin/sh\nexec {} '{}' \"$@\"\n", enter.display(), binary().display()))
-            .unwrap();
+        fs::write(
+            &script,
+            format!(
+                "#!/bin/sh\nexec {} '{}' \"$@\"\n",
+                enter.display(),
+                binary().display()
+            ),
+        )
+        .unwrap();
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
         self.cluster.set_program(STORE, &script).unwrap();
         for name in self.frontends {
@@ -106,13 +126,20 @@ impl Site {
     fn uncommitted(&mut self) -> usize {
         let committed = active_leases(&mut self.cluster);
         let held = self.clients.addresses(&self.clients.everyone());
-        held.iter().flatten().filter(|lease| !committed.contains_key(lease)).count()
+        held.iter()
+            .flatten()
+            .filter(|lease| !committed.contains_key(lease))
+            .count()
     }
 
     fn wait_until_committed(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while self.uncommitted() > 0 {
-            assert!(Instant::now() < deadline, "{} leases are not committed", self.uncommitted());
+            assert!(
+                Instant::now() < deadline,
+                "{} leases are not committed",
+                self.uncommitted()
+            );
             std::thread::sleep(Duration::from_millis(100));
         }
     }
@@ -124,19 +151,34 @@ impl Site {
     }
 
     fn cut_power(&self) {
-        self.disks.as_ref().unwrap().cut_power(&self.disk_dirs()).unwrap();
+        self.disks
+            .as_ref()
+            .unwrap()
+            .cut_power(&self.disk_dirs())
+            .unwrap();
     }
 
     /// Starts whatever is not running, and waits until the frontends have new sessions.
     fn restart(&mut self) {
         let welcomes = |site: &Self| {
-            site.frontends.iter().map(|name| site.log(name).matches("leases_loaded").count()).collect()
+            site.frontends
+                .iter()
+                .map(|name| site.log(name).matches("leases_loaded").count())
+                .collect()
         };
         let before: Vec<usize> = welcomes(self);
         self.cluster.start_all().unwrap();
         let deadline = Instant::now() + TIMEOUT;
-        while welcomes(self).iter().zip(&before).any(|(now, before)| now == before) {
-            assert!(Instant::now() < deadline, "no new session: {}", self.log(LONE[0]));
+        while welcomes(self)
+            .iter()
+            .zip(&before)
+            .any(|(now, before)| now == before)
+        {
+            assert!(
+                Instant::now() < deadline,
+                "no new session: {}",
+                self.log(LONE[0])
+            );
             std::thread::sleep(Duration::from_millis(20));
         }
         self.cluster.wait_serving(self.frontends).unwrap();
@@ -151,13 +193,21 @@ impl Site {
     fn fill_small_pools(&mut self, enough: &mut Option<Instant>) -> [usize; 2] {
         let mut groups: [Vec<Group>; 2] = Default::default();
         let count = |clients: &Clients, groups: &Vec<Group>| {
-            groups.iter().flat_map(|group| clients.addresses(group)).flatten().count()
+            groups
+                .iter()
+                .flat_map(|group| clients.addresses(group))
+                .flatten()
+                .count()
         };
         let mut served = [0; 2];
         for arrived in (WAVE..=FREE).step_by(WAVE) {
             groups[0].push(self.clients.arrive(SMALL, WAVE));
             groups[1].push(self.clients.arrive(PREFIX_LINK, WAVE));
-            let is_served = |clients: &Clients| groups.iter().all(|groups| count(clients, groups) == arrived);
+            let is_served = |clients: &Clients| {
+                groups
+                    .iter()
+                    .all(|groups| count(clients, groups) == arrived)
+            };
             self.clients.run_until(PATIENCE, is_served);
             served = groups.each_ref().map(|groups| count(&self.clients, groups));
             if served.iter().all(|served| *served >= MOST) {
@@ -176,7 +226,10 @@ impl Site {
         let lost = self.uncommitted();
         let mut enough = None;
         let [addresses, prefixes] = self.fill_small_pools(&mut enough);
-        assert!(addresses.min(prefixes) >= usable, "{addresses} addresses and {prefixes} prefixes of {FREE}");
+        assert!(
+            addresses.min(prefixes) >= usable,
+            "{addresses} addresses and {prefixes} prefixes of {FREE}"
+        );
         assert_eq!(lost, 0);
         let mostly_assigned = enough.unwrap() - started;
 
@@ -192,15 +245,33 @@ impl Site {
     fn reserve(&mut self) -> Duration {
         let (host, started) = (self.clients.arrive(LARGE, 1), Instant::now());
         let duid = self.clients.duid(&host);
-        admin_json(&self.cluster, &["hosts", "add", "ftp", "--duid", &duid, "--address", "2001:db8:2::21"]);
+        admin_json(
+            &self.cluster,
+            &[
+                "hosts",
+                "add",
+                "ftp",
+                "--duid",
+                &duid,
+                "--address",
+                "2001:db8:2::21",
+            ],
+        );
         let reserved = Some(Prefix::address(0x2001_0db8_0002_u128 << 80 | 0x21));
         while self.clients.addresses(&host) != [reserved] {
-            assert!(started.elapsed() < TIMEOUT, "the host has {:?}", self.clients.addresses(&host));
+            assert!(
+                started.elapsed() < TIMEOUT,
+                "the host has {:?}",
+                self.clients.addresses(&host)
+            );
             if self.clients.addresses(&host) != [None] {
-                self.clients.each(&host, |client, now| client.extend(now, false));
+                self.clients
+                    .each(&host, |client, now| client.extend(now, false));
             }
             self.clients
-                .run_until(Duration::from_millis(200), |clients| clients.addresses(&host) == [reserved]);
+                .run_until(Duration::from_millis(200), |clients| {
+                    clients.addresses(&host) == [reserved]
+                });
         }
         started.elapsed()
     }
@@ -212,11 +283,18 @@ impl Site {
         let prefix = self.clients.addresses(&self.router)[0].unwrap();
         let (duid, started) = (self.clients.duid(&self.router), Instant::now());
         self.clients.each(&self.router, Client::release);
-        self.clients.run_until(Duration::from_millis(200), |_| false);
+        self.clients
+            .run_until(Duration::from_millis(200), |_| false);
         until(&mut self.cluster, "the prefix to be free", |cluster| {
             let leases = admin_json(cluster, &["leases", "--duid", &duid]).to_string();
-            let is_held = ["active", "released"].iter().any(|state| leases.to_lowercase().contains(state));
-            if is_held { Err(format!("{prefix}: {leases}")) } else { Ok(()) }
+            let is_held = ["active", "released"]
+                .iter()
+                .any(|state| leases.to_lowercase().contains(state));
+            if is_held {
+                Err(format!("{prefix}: {leases}"))
+            } else {
+                Ok(())
+            }
         });
         started.elapsed()
     }
@@ -230,21 +308,34 @@ fn crash_during_store_outage(frontends: &'static [&'static str]) {
     }
     let has_reserves = |cluster: &mut LocalCluster| {
         let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-        let reserves = sessions.iter().filter(|s| s.current).filter_map(|s| s.activity.as_ref());
-        Ok((reserves.filter(|activity| activity.reserve >= 20).count() == frontends.len()).then_some(()))
+        let reserves = sessions
+            .iter()
+            .filter(|s| s.current)
+            .filter_map(|s| s.activity.as_ref());
+        Ok(
+            (reserves.filter(|activity| activity.reserve >= 20).count() == frontends.len())
+                .then_some(()),
+        )
     };
-    site.cluster.wait_until("the reserves", TIMEOUT, has_reserves).unwrap();
+    site.cluster
+        .wait_until("the reserves", TIMEOUT, has_reserves)
+        .unwrap();
     site.cluster.kill(STORE).unwrap();
     site.add_clients(10);
     site.kill_frontends();
     // A process that never reaches the store must leave the journal for the next one.
     let starts = |cluster: &LocalCluster| {
-        fs::read_to_string(cluster.layout().log_file(LONE[0])).unwrap().matches("frontend_up").count()
+        fs::read_to_string(cluster.layout().log_file(LONE[0]))
+            .unwrap()
+            .matches("frontend_up")
+            .count()
     };
     let before = starts(&site.cluster);
     site.cluster.start(LONE[0]).unwrap();
     site.cluster
-        .wait_until("its start", TIMEOUT, |cluster| Ok((starts(cluster) > before).then_some(())))
+        .wait_until("its start", TIMEOUT, |cluster| {
+            Ok((starts(cluster) > before).then_some(()))
+        })
         .unwrap();
     site.cluster.kill(LONE[0]).unwrap();
     site.measure("crashes, the last in a store outage", FREE);
@@ -304,7 +395,10 @@ fn expect_no_duplicate(mut site: Site) {
     site.restart();
     assert!(site.uncommitted() > 0, "no lease was lost");
     let served = site.fill_small_pools(&mut None);
-    assert!(served.iter().all(|served| *served > FREE * 3 / 4), "unused ranges stayed closed: {served:?}");
+    assert!(
+        served.iter().all(|served| *served > FREE * 3 / 4),
+        "unused ranges stayed closed: {served:?}"
+    );
     // The store believes that more addresses are free.
     for link in [SMALL, PREFIX_LINK] {
         site.clients.arrive(link, WAVE);
@@ -354,10 +448,18 @@ fn r12_earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
 fn r12_full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
-    site.disks.as_ref().unwrap().fill(&site.disk_dirs()[1]).unwrap();
+    site.disks
+        .as_ref()
+        .unwrap()
+        .fill(&site.disk_dirs()[1])
+        .unwrap();
     site.clients.arrive(LARGE, 100);
     site.add_clients(10);
-    assert!(site.log(LONE[0]).contains("journal_failed"), "{}", site.log(LONE[0]));
+    assert!(
+        site.log(LONE[0]).contains("journal_failed"),
+        "{}",
+        site.log(LONE[0])
+    );
     site.kill_frontends();
     expect_no_duplicate(site);
 }

@@ -27,10 +27,20 @@ fn detect_and_override(is_rollback: bool) {
     cluster.leader().unwrap();
     apply(&cluster);
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    let (data, copy) = (cluster.layout().data_dir("store-1"), dir.path().join("copy"));
+    let (data, copy) = (
+        cluster.layout().data_dir("store-1"),
+        dir.path().join("copy"),
+    );
     if is_rollback {
         cluster.kill("store-1").unwrap();
-        assert!(std::process::Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
+        assert!(
+            std::process::Command::new("cp")
+                .arg("-a")
+                .args([&data, &copy])
+                .status()
+                .unwrap()
+                .success()
+        );
         cluster.start("store-1").unwrap();
         cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     }
@@ -44,7 +54,13 @@ fn detect_and_override(is_rollback: bool) {
     for name in ["fe-a", "fe-b"] {
         until(&mut cluster, "the evidence", |cluster| {
             let findings = output(cluster, &["status", "--check"]);
-            check_contains(findings.lines().filter(|line| line.contains(ADVICE)).collect(), name)
+            check_contains(
+                findings
+                    .lines()
+                    .filter(|line| line.contains(ADVICE))
+                    .collect(),
+                name,
+            )
         });
     }
 
@@ -54,17 +70,31 @@ fn detect_and_override(is_rollback: bool) {
         cluster.start(name).unwrap();
     }
     until(&mut cluster, "the metric", |_| {
-        check_contains(http_get(metrics, "/metrics").1, "leasehold_store_data_lost 1")
+        check_contains(
+            http_get(metrics, "/metrics").1,
+            "leasehold_store_data_lost 1",
+        )
     });
     check_contains(apply(&cluster), ADVICE).unwrap();
     let status = output(&cluster, &["status"]);
-    assert!(status.contains(ADVICE) && !status.contains("never") && !status.contains("restart"), "{status}");
+    assert!(
+        status.contains(ADVICE) && !status.contains("never") && !status.contains("restart"),
+        "{status}"
+    );
     let records = cluster.status().unwrap().data_loss;
-    assert_eq!(records.iter().map(|record| record.rolled_back).collect::<Vec<_>>(), [is_rollback; 2]);
+    assert_eq!(
+        records
+            .iter()
+            .map(|record| record.rolled_back)
+            .collect::<Vec<_>>(),
+        [is_rollback; 2]
+    );
 
     cluster
         .query("the override", async |access| {
-            access.call(async |mut store| store.skip_recovery(v1::SkipRecoveryRequest {}).await).await
+            access
+                .call(async |mut store| store.skip_recovery(v1::SkipRecoveryRequest {}).await)
+                .await
         })
         .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();

@@ -6,8 +6,10 @@ use leasehold_tests::cluster::binary;
 
 #[test]
 fn demo_passes() {
-    let out =
-        Command::new(binary()).args(["demo", "--clients", "500", "--newcomers", "50"]).output().unwrap();
+    let out = Command::new(binary())
+        .args(["demo", "--clients", "500", "--newcomers", "50"])
+        .output()
+        .unwrap();
     let stdout = String::from_utf8_lossy(&out.stdout);
     println!("{stdout}{}", String::from_utf8_lossy(&out.stderr));
     assert!(out.status.success());

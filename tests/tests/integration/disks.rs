@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use leasehold_load::Run;
 use leasehold_load::local::{LocalCluster, Options};
 use leasehold_tests::cluster::{
-    binary, build_preload, configure, expect_all_committed, lay_out, new_client_plan, wait_for_elapsed,
+    binary, build_preload, configure, expect_all_committed, lay_out, new_client_plan,
+    wait_for_elapsed,
 };
 use leasehold_tests::disks::Disks;
 
@@ -29,7 +30,14 @@ fn lay_out_wrapped(dir: &Path, frontends: &[&str]) -> (LocalCluster, PathBuf) {
 }
 
 fn write_script(path: &Path, wrapper: &str) {
-    fs::write(path, format!("#!/bin/sh\nexec {wrapper} '{}' \"$@\"\n", binary().display())).unwrap();
+    fs::write(
+        path,
+        format!(
+            "#!/bin/sh\nexec {wrapper} '{}' \"$@\"\n",
+            binary().display()
+        ),
+    )
+    .unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
@@ -40,7 +48,10 @@ fn log_of(cluster: &LocalCluster, name: &str) -> String {
 #[test]
 #[ignore = "needs root"]
 fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
-    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
+    let dir = tempfile::Builder::new()
+        .prefix("leasehold-test-")
+        .tempdir()
+        .unwrap();
     let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.
     let disks = Disks::mount(&STORES.map(|name| cluster.layout().data_dir(name))).unwrap();
@@ -60,7 +71,10 @@ fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
     let served = cluster.wait_serving(&["fe-a", "fe-b"]);
     wait_for_elapsed(&run, 14_000);
     disks.thaw(&cluster.layout().data_dir(&hung)).unwrap();
-    println!("{hung} hung, {replaced:?} led after {} ms", after.as_millis());
+    println!(
+        "{hung} hung, {replaced:?} led after {} ms",
+        after.as_millis()
+    );
     let leader = replaced.unwrap();
     served.unwrap();
     let outcome = run.join().unwrap();
@@ -68,16 +82,32 @@ fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
     // The other nodes commit the leases assigned in the meantime.
     expect_all_committed(&mut cluster, &[&outcome]);
     cluster
-        .wait_until("the disk's recovery to be logged", Duration::from_secs(10), |cluster| {
-            Ok(log_of(cluster, &hung).contains("disk is responding again").then_some(()))
-        })
+        .wait_until(
+            "the disk's recovery to be logged",
+            Duration::from_secs(10),
+            |cluster| {
+                Ok(log_of(cluster, &hung)
+                    .contains("disk is responding again")
+                    .then_some(()))
+            },
+        )
         .unwrap();
-    assert_eq!(cluster.leader().unwrap(), leader, "the recovered node is a follower");
+    assert_eq!(
+        cluster.leader().unwrap(),
+        leader,
+        "the recovered node is a follower"
+    );
     // The node has recovered if the store keeps its quorum without the third node.
-    let third = STORES.into_iter().find(|name| *name != hung && *name != leader).unwrap();
+    let third = STORES
+        .into_iter()
+        .find(|name| *name != hung && *name != leader)
+        .unwrap();
     cluster.kill(third).unwrap();
     configure(&mut cluster);
-    assert!(after < Duration::from_secs(10), "another leader took {after:?}");
+    assert!(
+        after < Duration::from_secs(10),
+        "another leader took {after:?}"
+    );
 }
 
 /// A preload library that adds 400 ms to each `fdatasync` of a log file.
@@ -98,26 +128,43 @@ int fdatasync(int fd) {
 
 #[test]
 fn fo_913_store_on_slow_disks_elects_serves_and_warns() {
-    let dir = tempfile::Builder::new().prefix("leasehold-test-").tempdir().unwrap();
+    let dir = tempfile::Builder::new()
+        .prefix("leasehold-test-")
+        .tempdir()
+        .unwrap();
     let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
-    write_script(&script, &format!("env '{}'", build_preload(&dir.path().join("slow.so"), SLOW).unwrap()));
+    write_script(
+        &script,
+        &format!(
+            "env '{}'",
+            build_preload(&dir.path().join("slow.so"), SLOW).unwrap()
+        ),
+    );
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let leader = cluster.leader().unwrap();
     let log = log_of(&cluster, &leader);
-    assert!(log.contains("is slow") && log.contains(" ms instead of 600 ms"), "{log}");
+    assert!(
+        log.contains("is slow") && log.contains(" ms instead of 600 ms"),
+        "{log}"
+    );
     // Frontends stay connected, since heartbeats do not wait for the disk.
     let run = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(8))).unwrap();
     wait_for_elapsed(&run, 7000);
     assert_eq!(cluster.leader().unwrap(), leader);
     let outcome = run.join().unwrap();
     assert!(outcome.report.passed, "{}", outcome.report);
-    let step_downs = log_of(&cluster, &leader).matches("this node is now a follower").count();
+    let step_downs = log_of(&cluster, &leader)
+        .matches("this node is now a follower")
+        .count();
     assert_eq!(step_downs, 0, "the leader stepped down");
     cluster.kill(&leader).unwrap();
     let started = Instant::now();
     let next = cluster.leader().unwrap();
-    println!("{next} led {} ms after {leader} was killed", started.elapsed().as_millis());
+    println!(
+        "{next} led {} ms after {leader} was killed",
+        started.elapsed().as_millis()
+    );
     assert_ne!(next, leader);
     expect_all_committed(&mut cluster, &[&outcome]);
 }
@@ -134,7 +181,10 @@ fn start_while_occupied(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, expec
     assert_eq!(cluster.leader().unwrap(), "store-1");
     waiting.join().unwrap();
     let log = log_of(&cluster, "store-1");
-    assert!(log.contains(expected) && log.contains("waiting up to 10 s"), "{log}");
+    assert!(
+        log.contains(expected) && log.contains("waiting up to 10 s"),
+        "{log}"
+    );
 }
 
 #[test]

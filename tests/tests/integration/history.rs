@@ -31,7 +31,14 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
         .arg(file("admin-admin.pem"))
         .arg("--key")
         .arg(file("admin-admin.key"));
-    String::from_utf8(command.args(["history", "--from", "1h"]).output().unwrap().stdout).unwrap()
+    String::from_utf8(
+        command
+            .args(["history", "--from", "1h"])
+            .output()
+            .unwrap()
+            .stdout,
+    )
+    .unwrap()
 }
 
 #[test]
@@ -39,7 +46,11 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     // On a starved machine two partners may both assign a lease to one client, which would change the count below.
     let (mut cluster, dir) = lay_out(3, &["fe-a"]);
     for name in STORES {
-        append_config(&cluster, name, &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\""));
+        append_config(
+            &cluster,
+            name,
+            &format!("[history]\nkeep = \"1d\"\nfile = \"{name}.lines\""),
+        );
     }
     cluster.start_all().unwrap();
     let network = dir.path().join("network.toml");
@@ -48,8 +59,13 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     cluster.wait_serving(&["fe-a"]).unwrap();
     let first = obtain_leases(&mut cluster, 2500, 1);
     let held = &first.held[0];
-    let (address, duid) =
-        (held.prefix.to_string(), held.duid.iter().map(|o| format!("{o:02x}")).collect::<String>());
+    let (address, duid) = (
+        held.prefix.to_string(),
+        held.duid
+            .iter()
+            .map(|o| format!("{o:02x}"))
+            .collect::<String>(),
+    );
     admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
     for name in STORES {
         cluster.kill(name).unwrap();
@@ -58,18 +74,38 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
     cluster.wait_serving(&["fe-a"]).unwrap();
 
     let response = admin_json(&cluster, &["history", &address]);
-    let [assignment] = &response["holdings"].as_array().unwrap()[..] else { panic!("{response}") };
-    let fields = ["duid", "end", "link", "pool", "relay"].map(|field| assignment[field].as_str().unwrap());
+    let [assignment] = &response["holdings"].as_array().unwrap()[..] else {
+        panic!("{response}")
+    };
+    let fields =
+        ["duid", "end", "link", "pool", "relay"].map(|field| assignment[field].as_str().unwrap());
     assert_eq!(fields, [&duid, "ended", "lan", "addresses", "::1"]);
     assert_eq!(response["missing"], Value::Array(Vec::new()));
-    assert_eq!(admin_json(&cluster, &["history", "--duid", &duid])["holdings"], response["holdings"]);
+    assert_eq!(
+        admin_json(&cluster, &["history", "--duid", &duid])["holdings"],
+        response["holdings"]
+    );
     let found = admin_json(&cluster, &["find", &duid.to_uppercase()]);
     assert_eq!(found["history"], response["holdings"]);
     let lease = &found["leases"][0];
-    assert_eq!(["matched_by", "relay"].map(|field| lease[field].as_str().unwrap()), ["duid", "::1"]);
-    assert!(lease["valid_until"].as_str() > assignment["from"].as_str(), "{lease}");
     assert_eq!(
-        admin_json(&cluster, &["history", &address, "--at", assignment["from"].as_str().unwrap()])["holdings"],
+        ["matched_by", "relay"].map(|field| lease[field].as_str().unwrap()),
+        ["duid", "::1"]
+    );
+    assert!(
+        lease["valid_until"].as_str() > assignment["from"].as_str(),
+        "{lease}"
+    );
+    assert_eq!(
+        admin_json(
+            &cluster,
+            &[
+                "history",
+                &address,
+                "--at",
+                assignment["from"].as_str().unwrap()
+            ]
+        )["holdings"],
         response["holdings"]
     );
     assert_eq!(
@@ -77,24 +113,42 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
         Value::Array(Vec::new())
     );
     assert_eq!(
-        admin_json(&cluster, &["history", &first.held[1].prefix.to_string(), "--at", "now"])["holdings"][0]["end"],
+        admin_json(
+            &cluster,
+            &["history", &first.held[1].prefix.to_string(), "--at", "now"]
+        )["holdings"][0]["end"],
         "held"
     );
 
     // The node keeps its state, so replaying the log will not rebuild the history.
-    assert!(cluster.stop("store-3", crate::site::TIMEOUT).unwrap().success());
+    assert!(
+        cluster
+            .stop("store-3", crate::site::TIMEOUT)
+            .unwrap()
+            .success()
+    );
     std::fs::remove_dir_all(cluster.layout().data_dir("store-3").join("history")).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
     obtain_leases(&mut cluster, 10, 2);
     cluster.start("store-3").unwrap();
-    until(&mut cluster, "the same history on all nodes, and in a file", |cluster| {
-        let [one, two, three] = [0, 1, 2].map(|node| changes_of(cluster, node));
-        let file = std::fs::read_to_string(dir.path().join("store-1.lines")).unwrap_or_default();
-        // After a crash a line may be there twice.
-        let counts = [&one, &two, &three, &file].map(|text| text.lines().collect::<BTreeSet<_>>().len());
-        let is_same = one == two && one == three && counts == [2511; 4];
-        if is_same { Ok(()) } else { Err(format!("{counts:?} changes")) }
-    });
+    until(
+        &mut cluster,
+        "the same history on all nodes, and in a file",
+        |cluster| {
+            let [one, two, three] = [0, 1, 2].map(|node| changes_of(cluster, node));
+            let file =
+                std::fs::read_to_string(dir.path().join("store-1.lines")).unwrap_or_default();
+            // After a crash a line may be there twice.
+            let counts =
+                [&one, &two, &three, &file].map(|text| text.lines().collect::<BTreeSet<_>>().len());
+            let is_same = one == two && one == three && counts == [2511; 4];
+            if is_same {
+                Ok(())
+            } else {
+                Err(format!("{counts:?} changes"))
+            }
+        },
+    );
 }
 
 #[test]
@@ -109,14 +163,23 @@ fn sec_08_history_query_warns_about_gaps() {
     let stderr_of = |cluster: &LocalCluster, args: &[&str]| {
         String::from_utf8_lossy(&admin(cluster, args).stderr).into_owned()
     };
-    check_contains(stderr_of(&cluster, &["history", "2001:db8::/32"]), "the first address of the prefix")
-        .unwrap();
+    check_contains(
+        stderr_of(&cluster, &["history", "2001:db8::/32"]),
+        "the first address of the prefix",
+    )
+    .unwrap();
     check_contains(stderr_of(&cluster, &["history", &address]), "starts at 20").unwrap();
 
     let mut misspelt = Command::new(binary());
-    let misspelt = misspelt.env("TZ", "Europe/Berln").args(["admin", "history", "--at", "2026-03-01"]);
-    check_contains(String::from_utf8(misspelt.output().unwrap().stderr).unwrap(), "unknown time zone")
-        .unwrap();
+    let misspelt =
+        misspelt
+            .env("TZ", "Europe/Berln")
+            .args(["admin", "history", "--at", "2026-03-01"]);
+    check_contains(
+        String::from_utf8(misspelt.output().unwrap().stderr).unwrap(),
+        "unknown time zone",
+    )
+    .unwrap();
 
     cluster.kill("store-2").unwrap();
     cluster.kill("store-3").unwrap();
@@ -126,7 +189,10 @@ fn sec_08_history_query_warns_about_gaps() {
     check_contains(stale, "store-1 has no lease history from").unwrap();
     // The whole gap is reported, since the lease may have ended within it.
     let [always, now] = [&[][..], &["--at", "now"]].map(|when| {
-        admin_json(&cluster, &[&["--stale", "history", &address], when].concat())["missing"][0]["from"]
+        admin_json(
+            &cluster,
+            &[&["--stale", "history", &address], when].concat(),
+        )["missing"][0]["from"]
             .clone()
     });
     assert!(always.is_string() && always == now, "{always} {now}");
@@ -134,7 +200,10 @@ fn sec_08_history_query_warns_about_gaps() {
     cluster.kill("store-1").unwrap();
     cluster.start_all().unwrap();
     until(&mut cluster, "a warning of the outage", |cluster| {
-        check_contains(stderr_of(cluster, &["history", &address]), "the store was unavailable from")
+        check_contains(
+            stderr_of(cluster, &["history", &address]),
+            "the store was unavailable from",
+        )
     });
 }
 
@@ -146,27 +215,49 @@ fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
     }
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let address = obtain_leases(&mut cluster, 20, 1).held[0].prefix.to_string();
+    let address = obtain_leases(&mut cluster, 20, 1).held[0]
+        .prefix
+        .to_string();
     admin_json(&cluster, &["lease", "free", &address, "--i-made-sure"]);
     let saved = String::from_utf8(admin(&cluster, &["history", "--from", "1h"]).stdout).unwrap();
-    let written = cluster.leasehold(&["admin", "backup", "--history", "daily"]).unwrap();
-    assert!(written["history"]["changes"].as_u64() > Some(20), "{written}");
-    assert_eq!(cluster.leasehold(&["admin", "backup", "--check", "daily"]).unwrap(), written);
+    let written = cluster
+        .leasehold(&["admin", "backup", "--history", "daily"])
+        .unwrap();
+    assert!(
+        written["history"]["changes"].as_u64() > Some(20),
+        "{written}"
+    );
+    assert_eq!(
+        cluster
+            .leasehold(&["admin", "backup", "--check", "daily"])
+            .unwrap(),
+        written
+    );
     let bytes = std::fs::read(dir.path().join("daily")).unwrap();
     std::fs::write(dir.path().join("cut"), &bytes[..bytes.len() - 5]).unwrap();
-    cluster.leasehold(&["admin", "backup", "--check", "cut"]).unwrap_err();
+    cluster
+        .leasehold(&["admin", "backup", "--check", "cut"])
+        .unwrap_err();
     obtain_leases(&mut cluster, 1, 2);
     cluster.leasehold(&["admin", "backup", "hourly"]).unwrap();
-    cluster.leasehold(&["admin", "backup", "--check", "--history", "hourly"]).unwrap_err();
+    cluster
+        .leasehold(&["admin", "backup", "--check", "--history", "hourly"])
+        .unwrap_err();
 
     let is_restored = |cluster: &LocalCluster| {
         (0..3).try_for_each(|node| check_contains(changes_of(cluster, node), &saved))?;
-        let found = cluster.leasehold(&["admin", "history", &address]).map_err(|error| error.to_string())?;
+        let found = cluster
+            .leasehold(&["admin", "history", &address])
+            .map_err(|error| error.to_string())?;
         let has_gap = found["missing"][0]["from"] == written["history"]["until"];
-        (has_gap && found["holdings"][0]["end"] == "ended").then_some(()).ok_or(found.to_string())
+        (has_gap && found["holdings"][0]["end"] == "ended")
+            .then_some(())
+            .ok_or(found.to_string())
     };
     Disaster::AllLost.strike(&mut cluster).unwrap();
-    cluster.leasehold(&["recover", "--yes", "daily", "hourly"]).unwrap();
+    cluster
+        .leasehold(&["recover", "--yes", "daily", "hourly"])
+        .unwrap();
     until(&mut cluster, "the history after `recover`", is_restored);
     Disaster::AllLost.damage(&mut cluster).unwrap();
     for name in STORES {

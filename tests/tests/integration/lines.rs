@@ -7,7 +7,9 @@ use std::time::Duration;
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run, Target};
 use leasehold_proto::types::Prefix;
-use leasehold_tests::cluster::{LINK_ADDRESS, NETWORK, binary, expect_all_committed, lay_out, servers};
+use leasehold_tests::cluster::{
+    LINK_ADDRESS, NETWORK, binary, expect_all_committed, lay_out, servers,
+};
 use serde_json::Value;
 
 use crate::site::{admin, admin_json, append_config, check_contains, until};
@@ -27,21 +29,36 @@ fn start() -> (LocalCluster, tempfile::TempDir) {
 
 fn identify_by_line(cluster: &LocalCluster) -> Output {
     let file = cluster.layout().dir().join("network.toml");
-    std::fs::write(&file, NETWORK.replace("rapid_commit = true", "identify_by = \"interface_id\"")).unwrap();
+    std::fs::write(
+        &file,
+        NETWORK.replace("rapid_commit = true", "identify_by = \"interface_id\""),
+    )
+    .unwrap();
     admin(cluster, &["network", "apply", file.to_str().unwrap()])
 }
 
 /// Connects a router to `port-1`, and returns its prefix. Each seed has its own DUID.
 fn connect(cluster: &mut LocalCluster, seed: u64) -> Prefix {
-    let target = Target::Relay { servers: servers(cluster), link_address: LINK_ADDRESS, has_lines: true };
+    let target = Target::Relay {
+        servers: servers(cluster),
+        link_address: LINK_ADDRESS,
+        has_lines: true,
+    };
     let duration = Duration::from_millis(200);
-    let mut plan = Plan { target, duration, seed, ..Plan::relayed(Vec::new(), LINK_ADDRESS, 1) };
+    let mut plan = Plan {
+        target,
+        duration,
+        seed,
+        ..Plan::relayed(Vec::new(), LINK_ADDRESS, 1)
+    };
     (plan.behaviour.addresses, plan.behaviour.prefixes) = (false, true);
     let attempt = |_: &mut LocalCluster| {
         let outcome = Run::start(plan.clone()).unwrap().join().unwrap();
         Ok::<_, String>((!outcome.held.is_empty()).then_some(outcome))
     };
-    let outcome = cluster.wait_until("a prefix", crate::site::TIMEOUT, attempt).unwrap();
+    let outcome = cluster
+        .wait_until("a prefix", crate::site::TIMEOUT, attempt)
+        .unwrap();
     expect_all_committed(cluster, &[&outcome]);
     outcome.held[0].prefix
 }
@@ -56,14 +73,27 @@ fn the_setting_is_refused_while_a_line_has_two_active_clients() {
     let (mut cluster, _dir) = start();
     let prefixes = [connect(&mut cluster, 1), connect(&mut cluster, 2)];
     assert_ne!(prefixes[0], prefixes[1]);
-    assert_refused(&identify_by_line(&cluster), "line `port-1` has 2 active clients");
-    let host = ["--interface-id", "port-1", "--identify-by", "interface_id", "--prefix", RESERVED];
+    assert_refused(
+        &identify_by_line(&cluster),
+        "line `port-1` has 2 active clients",
+    );
+    let host = [
+        "--interface-id",
+        "port-1",
+        "--identify-by",
+        "interface_id",
+        "--prefix",
+        RESERVED,
+    ];
     assert_refused(
         &admin(&cluster, &[&["hosts", "add", "flat-1"], &host[..]].concat()),
         "has 2 active clients",
     );
 
-    admin_json(&cluster, &["lease", "free", &prefixes[0].to_string(), "--i-made-sure"]);
+    admin_json(
+        &cluster,
+        &["lease", "free", &prefixes[0].to_string(), "--i-made-sure"],
+    );
     assert!(identify_by_line(&cluster).status.success());
     cluster.wait_serving(&["fe-a"]).unwrap();
     assert_eq!(connect(&mut cluster, 3), prefixes[1]);
@@ -81,9 +111,17 @@ fn the_history_shows_each_router_of_a_line_and_kea_gets_the_line_back() {
     until(&mut cluster, "both routers in the history", |cluster| {
         let history = admin_json(cluster, &["history", &prefix.to_string()]);
         let duids = BTreeSet::from_iter(
-            history["holdings"].as_array().unwrap().iter().map(|one| one["duid"].as_str()),
+            history["holdings"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|one| one["duid"].as_str()),
         );
-        if duids.len() == 2 { Ok(()) } else { Err(history.to_string()) }
+        if duids.len() == 2 {
+            Ok(())
+        } else {
+            Err(history.to_string())
+        }
     });
 
     let kea = r#"{ "Dhcp6": { "hooks-libraries": [{ "library": "libdhcp_flex_id.so",
@@ -92,8 +130,13 @@ fn the_history_shows_each_router_of_a_line_and_kea_gets_the_line_back() {
             "pd-pools": [{ "prefix": "2001:db8:f000::", "prefix-len": 36, "delegated-len": 56 }] }] } }"#;
     std::fs::write(dir.path().join("kea.conf"), kea).unwrap();
     let mut export = Command::new(binary());
-    export.current_dir(&dir).args(["export", "kea", "kea.conf", "--out", "kea", "-c"]);
-    let output = export.arg(cluster.layout().profile_file()).output().unwrap();
+    export
+        .current_dir(&dir)
+        .args(["export", "kea", "kea.conf", "--out", "kea", "-c"]);
+    let output = export
+        .arg(cluster.layout().profile_file())
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{output:?}");
     let leases = std::fs::read_to_string(dir.path().join("kea/kea-leases6.csv")).unwrap();
     check_contains(leases, &format!("{},00:00:70:6f:72:74:2d:31,", prefix.ip())).unwrap();
@@ -102,37 +145,89 @@ fn the_history_shows_each_router_of_a_line_and_kea_gets_the_line_back() {
 #[test]
 fn ending_a_fixed_lease_names_the_command_that_frees_it() {
     let (mut cluster, _dir) = start();
-    admin_json(&cluster, &["hosts", "add", "flat-1", "--interface-id", "port-1", "--prefix", RESERVED]);
-    let has_it = |cluster: &mut LocalCluster| Ok((connect(cluster, 1).to_string() == RESERVED).then_some(()));
-    cluster.wait_until("the reservation", crate::site::TIMEOUT, has_it).unwrap();
+    admin_json(
+        &cluster,
+        &[
+            "hosts",
+            "add",
+            "flat-1",
+            "--interface-id",
+            "port-1",
+            "--prefix",
+            RESERVED,
+        ],
+    );
+    let has_it = |cluster: &mut LocalCluster| {
+        Ok((connect(cluster, 1).to_string() == RESERVED).then_some(()))
+    };
+    cluster
+        .wait_until("the reservation", crate::site::TIMEOUT, has_it)
+        .unwrap();
     let advice = ["lease", "free", RESERVED, "--i-made-sure"];
-    assert_refused(&admin(&cluster, &["lease", "end", RESERVED]), &advice.join(" "));
+    assert_refused(
+        &admin(&cluster, &["lease", "end", RESERVED]),
+        &advice.join(" "),
+    );
     admin_json(&cluster, &advice);
-    let has_it = |cluster: &mut LocalCluster| Ok((connect(cluster, 2).to_string() == RESERVED).then_some(()));
-    cluster.wait_until("the new router to get it", crate::site::TIMEOUT, has_it).unwrap();
+    let has_it = |cluster: &mut LocalCluster| {
+        Ok((connect(cluster, 2).to_string() == RESERVED).then_some(()))
+    };
+    cluster
+        .wait_until("the new router to get it", crate::site::TIMEOUT, has_it)
+        .unwrap();
 }
 
 #[test]
 fn a_description_stays_text_in_csv_and_on_the_terminal() {
     let (cluster, dir) = start();
-    let texts = ["=1+1", "order 7, \"urgent\"", "'quoted'", "none", "-", "Müller \u{1b}[2J"];
+    let texts = [
+        "=1+1",
+        "order 7, \"urgent\"",
+        "'quoted'",
+        "none",
+        "-",
+        "Müller \u{1b}[2J",
+    ];
     for (number, text) in texts.iter().enumerate() {
         let (name, duid) = (format!("host-{number}"), format!("00:03:00:01:0{number}"));
-        admin_json(&cluster, &["hosts", "add", &name, "--duid", &duid, &format!("--description={text}")]);
+        admin_json(
+            &cluster,
+            &[
+                "hosts",
+                "add",
+                &name,
+                "--duid",
+                &duid,
+                &format!("--description={text}"),
+            ],
+        );
     }
     let printed = |args: &[&str]| {
         let mut command = Command::new(binary());
-        command.args(["admin", "-c"]).arg(cluster.layout().profile_file()).args(args);
+        command
+            .args(["admin", "-c"])
+            .arg(cluster.layout().profile_file())
+            .args(args);
         String::from_utf8(command.output().unwrap().stdout).unwrap()
     };
     let table = printed(&["hosts"]);
-    assert!(table.contains("Müller") && !table.contains('\u{1b}'), "{table}");
+    assert!(
+        table.contains("Müller") && !table.contains('\u{1b}'),
+        "{table}"
+    );
     let (csv, file) = (printed(&["hosts", "export"]), dir.path().join("hosts.csv"));
     assert!(csv.contains(",'=1+1"), "{csv}");
     std::fs::write(&file, csv).unwrap();
-    assert_eq!(admin_json(&cluster, &["hosts", "import", file.to_str().unwrap()])["unchanged"], texts.len());
+    assert_eq!(
+        admin_json(&cluster, &["hosts", "import", file.to_str().unwrap()])["unchanged"],
+        texts.len()
+    );
     let hosts = admin_json(&cluster, &["hosts"]);
-    let stored: Vec<&Value> =
-        hosts["hosts"].as_array().unwrap().iter().map(|host| &host["description"]).collect();
+    let stored: Vec<&Value> = hosts["hosts"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|host| &host["description"])
+        .collect();
     assert_eq!(stored, texts);
 }

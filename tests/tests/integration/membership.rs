@@ -75,7 +75,14 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         site.expect_refusal(&replace, 5, "cannot replace store-3 while it is running");
         site.write_profile(&["store-1", "store-2"]);
         site.kill("store-3");
-        let with_voter = ["nodes", "replace", "store-3", &site.address("store-2"), "--with", "store-2"];
+        let with_voter = [
+            "nodes",
+            "replace",
+            "store-3",
+            &site.address("store-2"),
+            "--with",
+            "store-2",
+        ];
         site.expect_refusal(&with_voter, 5, "store-2 is already a voter");
         assert_eq!(site.admin_json(&replace)["changed"], true);
         assert_eq!(site.admin_json(&replace)["changed"], false);
@@ -87,13 +94,20 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
         let address = site.write_store("store-2", &["store-1"]);
         site.start("store-2", &[]);
         site.wait_logged("store-2", "the store node is up");
-        assert_eq!(site.admin_json(&["nodes", "move", "store-2", &address])["changed"], true);
+        assert_eq!(
+            site.admin_json(&["nodes", "move", "store-2", &address])["changed"],
+            true
+        );
         site.expect_event("store-2", &format!("moved to {address}"));
         site.restart("store-4");
         site.admin_json(&["nodes", "lead", "store-4"]);
         assert_eq!(site.list(&["nodes"])[1]["address"], address.as_str());
 
-        assert_eq!(site.wait_exit("store-3"), Some(1), "the replaced node must exit");
+        assert_eq!(
+            site.wait_exit("store-3"),
+            Some(1),
+            "the replaced node must exit"
+        );
         site.wait_logged("store-3", REMOVED);
         site.expect_members(&["store-1", "store-2", "store-4"]);
     });
@@ -102,18 +116,41 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
 #[test]
 fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
     let mut site = Site::single();
-    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
-    site.expect_refusal(&["nodes", "remove", "store-9"], 1, "unknown store node `store-9`");
-    site.expect_refusal(&["nodes", "add", "Store 2", &site.address("store-1")], 5, "node name");
+    site.expect_refusal(
+        &["nodes", "remove", "store-1"],
+        5,
+        "store-1 is the only voter",
+    );
+    site.expect_refusal(
+        &["nodes", "remove", "store-9"],
+        1,
+        "unknown store node `store-9`",
+    );
+    site.expect_refusal(
+        &["nodes", "add", "Store 2", &site.address("store-1")],
+        5,
+        "node name",
+    );
     let alone = site.write_store("alone", &[]);
     site.start("alone", &[]);
     let second = site.start_new("store-2", &["store-1"]);
     let silent = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).unwrap();
-    for wrong in [&silent.local_addr().unwrap().to_string(), &site.address("store-1")] {
-        site.expect_refusal(&["nodes", "add", "store-2", wrong], 5, "store-1 cannot reach store-2");
+    for wrong in [
+        &silent.local_addr().unwrap().to_string(),
+        &site.address("store-1"),
+    ] {
+        site.expect_refusal(
+            &["nodes", "add", "store-2", wrong],
+            5,
+            "store-1 cannot reach store-2",
+        );
     }
     site.wait_logged("alone", "cluster bootstrapped");
-    site.expect_refusal(&["nodes", "add", "alone", &alone], 5, "belongs to another cluster");
+    site.expect_refusal(
+        &["nodes", "add", "alone", &alone],
+        5,
+        "belongs to another cluster",
+    );
     site.expect_members(&["store-1"]);
 
     // A single node has no peer to recover its data from.
@@ -129,27 +166,47 @@ fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
     assert_eq!(site.admin_json(&add_learner)["changed"], false);
     site.wait_logged("store-2", "remains a learner until");
     site.expect_members(&["store-1", "store-2?"]);
-    site.expect_refusal(&["nodes", "remove", "store-1"], 5, "store-1 is the only voter");
+    site.expect_refusal(
+        &["nodes", "remove", "store-1"],
+        5,
+        "store-1 is the only voter",
+    );
     site.expect_refusal(&["nodes", "lead", "store-2"], 5, "is a learner");
-    assert!(site.admin_json(&["nodes", "promote", "store-2"])["warnings"].to_string().contains("two voters"));
+    assert!(
+        site.admin_json(&["nodes", "promote", "store-2"])["warnings"]
+            .to_string()
+            .contains("two voters")
+    );
 
     // store-3 lists store-2 and is the leader. That must not readmit store-2 after its removal.
     let third = site.start_new("store-3", &["store-1", "store-2"]);
     site.admin_json(&["nodes", "add", "store-3", &third]);
     site.admin_json(&["nodes", "lead", "store-3"]);
     let prompt = site.decline(&["nodes", "remove", "store-3"]);
-    assert!(prompt.contains("store-3 will transfer leadership") && prompt.contains("[y/N]"), "{prompt}");
+    assert!(
+        prompt.contains("store-3 will transfer leadership") && prompt.contains("[y/N]"),
+        "{prompt}"
+    );
     site.kill("store-2");
     site.expect_refusal(&["nodes", "remove", "store-1"], 5, "would lose quorum");
-    assert_eq!(site.admin_json(&["nodes", "remove", "store-2"])["changed"], true);
-    assert_eq!(site.admin_json(&["nodes", "remove", "store-2"])["changed"], false);
+    assert_eq!(
+        site.admin_json(&["nodes", "remove", "store-2"])["changed"],
+        true
+    );
+    assert_eq!(
+        site.admin_json(&["nodes", "remove", "store-2"])["changed"],
+        false
+    );
     for _ in ["it learns of it", "it remembers"] {
         site.start("store-2", &[]);
         assert_eq!(site.wait_exit("store-2"), Some(1));
         site.wait_logged("store-2", REMOVED);
     }
     site.start("store-2", &["--rejoin"]);
-    site.wait_logged("store-2", "was removed from the store; to add it, run `leasehold nodes add");
+    site.wait_logged(
+        "store-2",
+        "was removed from the store; to add it, run `leasehold nodes add",
+    );
     site.expect_members(&["store-1", "store-3"]);
     site.admin_json(&["nodes", "add", "store-2", &second]);
     site.expect_members(&["store-1", "store-2", "store-3"]);
@@ -160,9 +217,19 @@ fn a_frontend_is_added_and_the_first_one_retired() {
     Site::single().under_load("adding and retiring a frontend", |site| {
         let retire = ["frontend", "retire", "fe-a"];
         site.expect_refusal(&retire, 5, "fe-a is the only frontend of relationship main");
-        site.expect_refusal(&["frontend", "retire", "fe-x"], 5, "there is no frontend `fe-x`");
-        assert_eq!(site.admin_json(&["frontend", "add", "fe-b"])["done"], "added");
-        assert_eq!(site.admin_json(&["frontend", "add", "fe-b"])["done"], "was added already");
+        site.expect_refusal(
+            &["frontend", "retire", "fe-x"],
+            5,
+            "there is no frontend `fe-x`",
+        );
+        assert_eq!(
+            site.admin_json(&["frontend", "add", "fe-b"])["done"],
+            "added"
+        );
+        assert_eq!(
+            site.admin_json(&["frontend", "add", "fe-b"])["done"],
+            "was added already"
+        );
         site.expect_refusal(
             &["frontend", "add", "fe-c", "--relationship", "main"],
             5,
@@ -177,8 +244,14 @@ fn a_frontend_is_added_and_the_first_one_retired() {
         assert_eq!(site.admin_json(&retire)["done"], "retired");
         assert_eq!(site.admin_json(&retire)["done"], "was retired already");
         let first = &site.list(&["frontends"])[0];
-        assert!(first["ranges_granted"] == 0 && first["ranges_closed"] == 0, "{first}");
+        assert!(
+            first["ranges_granted"] == 0 && first["ranges_closed"] == 0,
+            "{first}"
+        );
         site.kill("fe-a");
-        assert_eq!(site.admin_json(&["status"])["relationships"][0]["primary"], "fe-b");
+        assert_eq!(
+            site.admin_json(&["status"])["relationships"][0]["primary"],
+            "fe-b"
+        );
     });
 }

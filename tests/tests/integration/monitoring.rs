@@ -14,13 +14,16 @@ use crate::hooks::delivery::Endpoint;
 use crate::reference::{expect_current, metrics};
 use crate::released::released_files;
 use crate::site::{
-    STORES, TIMEOUT, add_metrics, admin, admin_json, append_config, check_contains, http_get, obtain_leases,
-    until,
+    STORES, TIMEOUT, add_metrics, admin, admin_json, append_config, check_contains, http_get,
+    obtain_leases, until,
 };
 
 fn wait_for_sample(cluster: &mut LocalCluster, address: SocketAddr, sample: &str) {
     until(cluster, sample, |_| {
-        check_contains(http_get(address, "/metrics").1, &format!("\nleasehold_{sample}\n"))
+        check_contains(
+            http_get(address, "/metrics").1,
+            &format!("\nleasehold_{sample}\n"),
+        )
     });
 }
 
@@ -28,14 +31,26 @@ fn wait_for_sample(cluster: &mut LocalCluster, address: SocketAddr, sample: &str
 fn expect_released_metrics(process: &str, page: &str) {
     for file in released_files("metrics.tsv") {
         let table = std::fs::read_to_string(file).unwrap();
-        let rows: Vec<_> = table.lines().filter(|row| row.starts_with(process)).collect();
+        let rows: Vec<_> = table
+            .lines()
+            .filter(|row| row.starts_with(process))
+            .collect();
         assert!(!rows.is_empty(), "no metrics of {process}");
         for row in rows {
-            let [_, name, kind, labels] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
-            assert!(page.contains(&format!("# TYPE {name} {kind}\n")), "missing: {row}");
+            let [_, name, kind, labels] = row.split('\t').collect::<Vec<_>>()[..] else {
+                panic!("{row}")
+            };
+            assert!(
+                page.contains(&format!("# TYPE {name} {kind}\n")),
+                "missing: {row}"
+            );
             for label in labels.split_terminator(',') {
-                let has_label = |line: &str| line.starts_with(name) && line.contains(&format!("{label}=\""));
-                assert!(page.lines().any(has_label), "{name} lacks the label {label}");
+                let has_label =
+                    |line: &str| line.starts_with(name) && line.contains(&format!("{label}=\""));
+                assert!(
+                    page.lines().any(has_label),
+                    "{name} lacks the label {label}"
+                );
             }
         }
     }
@@ -43,7 +58,11 @@ fn expect_released_metrics(process: &str, page: &str) {
 
 fn findings(cluster: &LocalCluster) -> String {
     let checked = admin(cluster, &["status", "--check"]);
-    format!("{:?} {}", checked.status.code(), String::from_utf8_lossy(&checked.stdout))
+    format!(
+        "{:?} {}",
+        checked.status.code(),
+        String::from_utf8_lossy(&checked.stdout)
+    )
 }
 
 #[test]
@@ -51,7 +70,11 @@ fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
     let (mut cluster, dir) = start_serving();
     obtain_leases(&mut cluster, 8, 1);
     let file = dir.path().join("limited.toml");
-    let limited = NETWORK.replacen("[[link]]\n", "[[link]]\nlimits = { leases_per_link = 8 }\n", 1);
+    let limited = NETWORK.replacen(
+        "[[link]]\n",
+        "[[link]]\nlimits = { leases_per_link = 8 }\n",
+        1,
+    );
     std::fs::write(&file, limited).unwrap();
     cluster.apply_network(&file).unwrap();
     until(&mut cluster, "a finding", |cluster| {
@@ -59,7 +82,9 @@ fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
     });
     assert!(!findings(&cluster).starts_with("Some(0)"));
     configure(&mut cluster);
-    until(&mut cluster, "no finding", |cluster| check_contains(findings(cluster), "Some(0)"));
+    until(&mut cluster, "no finding", |cluster| {
+        check_contains(findings(cluster), "Some(0)")
+    });
 }
 
 #[test]
@@ -72,18 +97,30 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
         append_config(&cluster, name, &tables);
     }
     cluster.start_all().unwrap();
-    until(&mut cluster, "liveness", |_| check_contains(http_get(a, "/livez").1, "ok"));
+    until(&mut cluster, "liveness", |_| {
+        check_contains(http_get(a, "/livez").1, "ok")
+    });
     assert_eq!(http_get(a, "/readyz").0, 503, "it has no network");
-    until(&mut cluster, "a finding", |cluster| check_contains(findings(cluster), "there is no network"));
+    until(&mut cluster, "a finding", |cluster| {
+        check_contains(findings(cluster), "there is no network")
+    });
     configure(&mut cluster);
     for address in stores.into_iter().chain([a, b]) {
-        until(&mut cluster, "readiness", |_| check_contains(http_get(address, "/readyz").1, "ok"));
+        until(&mut cluster, "readiness", |_| {
+            check_contains(http_get(address, "/readyz").1, "ok")
+        });
     }
-    until(&mut cluster, "no finding", |cluster| check_contains(findings(cluster), "Some(0)"));
+    until(&mut cluster, "no finding", |cluster| {
+        check_contains(findings(cluster), "Some(0)")
+    });
     for list in ["nodes", "frontends"] {
         let listed = admin_json(&cluster, &[list]);
         assert!(
-            listed.as_array().unwrap().iter().all(|one| one["version"] == env!("CARGO_PKG_VERSION")),
+            listed
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|one| one["version"] == env!("CARGO_PKG_VERSION")),
             "{listed}"
         );
     }
@@ -93,10 +130,22 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let leader = stores[STORES.iter().position(|store| *store == name).unwrap()];
     // Idle connections must not block other scrapers.
     let _idle: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(a).unwrap()).collect();
-    wait_for_sample(&mut cluster, a, "frontend_messages_sent_total{type=\"reply\"} 50");
-    wait_for_sample(&mut cluster, leader, "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0");
+    wait_for_sample(
+        &mut cluster,
+        a,
+        "frontend_messages_sent_total{type=\"reply\"} 50",
+    );
+    wait_for_sample(
+        &mut cluster,
+        leader,
+        "pool_leases{pool=\"addresses\",state=\"ACTIVE\"} 50.0",
+    );
     wait_for_sample(&mut cluster, leader, "store_history_changes_total 50");
-    wait_for_sample(&mut cluster, leader, "hook_events_delivered_total{hook=\"billing\"} 50");
+    wait_for_sample(
+        &mut cluster,
+        leader,
+        "hook_events_delivered_total{hook=\"billing\"} 50",
+    );
     wait_for_sample(&mut cluster, leader, "store_quorum_margin 1.0");
     let follower = stores.into_iter().find(|store| *store != leader).unwrap();
     wait_for_sample(&mut cluster, follower, "store_history_changes_total 50");
@@ -110,7 +159,11 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     cluster.kill("fe-a").unwrap();
     wait_for_sample(&mut cluster, b, "frontend_takeovers_total 1");
     wait_for_sample(&mut cluster, leader, "partner_live{frontend=\"fe-a\"} 0.0");
-    wait_for_sample(&mut cluster, leader, "health_findings{code=\"frontend_down\",severity=\"action\"} 1.0");
+    wait_for_sample(
+        &mut cluster,
+        leader,
+        "health_findings{code=\"frontend_down\",severity=\"action\"} 1.0",
+    );
     let found = findings(&cluster);
     assert!(
         found.starts_with("Some(7)")
@@ -138,7 +191,10 @@ fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart(
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     cluster.start_all().unwrap();
     let file = dir.path().join("small.toml");
-    let small = NETWORK.replace("addresses = \"2001:db8:1::/64\"", "addresses = \"2001:db8:1::10/127\"");
+    let small = NETWORK.replace(
+        "addresses = \"2001:db8:1::/64\"",
+        "addresses = \"2001:db8:1::10/127\"",
+    );
     std::fs::write(&file, small).unwrap();
     cluster.apply_network(&file).unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
@@ -175,7 +231,10 @@ fn fo_706_a_full_pool_is_an_event_and_events_outlive_their_leader_and_a_restart(
     });
     let all = stable_fields(admin_json(&cluster, &["events"]));
     assert_eq!(all[..before.len()], before);
-    assert!((1..).zip(&all).all(|(number, event)| event[0] == number), "{all:?}");
+    assert!(
+        (1..).zip(&all).all(|(number, event)| event[0] == number),
+        "{all:?}"
+    );
 }
 
 /// Runs without frontends, so the leader has nothing to commit.
@@ -186,7 +245,9 @@ fn leader_without_quorum_is_not_ready() {
     cluster.start_all().unwrap();
     let name = cluster.leader().unwrap();
     let leader = stores[STORES.iter().position(|store| *store == name).unwrap()];
-    until(&mut cluster, "readiness", |_| check_contains(http_get(leader, "/readyz").1, "ok"));
+    until(&mut cluster, "readiness", |_| {
+        check_contains(http_get(leader, "/readyz").1, "ok")
+    });
     for store in STORES.iter().filter(|store| **store != name) {
         cluster.kill(store).unwrap();
     }
@@ -202,12 +263,24 @@ fn systemd_receives_ready_watchdog_and_stopping() {
         let systemd = UnixDatagram::bind(&path).unwrap();
         systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut process = Command::new(binary());
-        process.args([command, "-c"]).arg(cluster.layout().config_file(name)).env("NOTIFY_SOCKET", &path);
-        let mut process = KillOnDrop(process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap());
+        process
+            .args([command, "-c"])
+            .arg(cluster.layout().config_file(name))
+            .env("NOTIFY_SOCKET", &path);
+        let mut process = KillOnDrop(
+            process
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap(),
+        );
         let expect_notification = |expected: &str| {
             let mut buffer = [0; 4096];
             let mut next = || {
-                systemd.recv(&mut buffer).map(|len| buffer[..len].starts_with(expected.as_bytes())).unwrap()
+                systemd
+                    .recv(&mut buffer)
+                    .map(|len| buffer[..len].starts_with(expected.as_bytes()))
+                    .unwrap()
             };
             assert!((0..60).any(|_| next()), "{name} did not send {expected}");
         };

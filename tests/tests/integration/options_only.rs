@@ -16,7 +16,10 @@ fn inform(servers: &[SocketAddrV6]) -> String {
         .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, 1])
         .oro(&[code::VENDOR_OPTS]);
     let relay = Relay::on_loopback(servers).unwrap();
-    match relay.exchange(&Level::new(LINK_ADDRESS, 1), &request).unwrap() {
+    match relay
+        .exchange(&Level::new(LINK_ADDRESS, 1), &request)
+        .unwrap()
+    {
         Some(response) => String::from_utf8_lossy(&response.bytes).into_owned(),
         None => String::new(),
     }
@@ -31,7 +34,11 @@ fn site_without_pools_serves_options_and_is_healthy() {
     let file = dir.path().join("network.toml");
     let apply = |cluster: &_, link: &str, servers: &str| {
         let options = "options.vendor_options.9 = { 1 = 'image', 3 = 'unwanted' }";
-        std::fs::write(&file, format!("{options}\nlink = [{{ name = 'lan'{link} }}]\n{servers}")).unwrap();
+        std::fs::write(
+            &file,
+            format!("{options}\nlink = [{{ name = 'lan'{link} }}]\n{servers}"),
+        )
+        .unwrap();
         let output = admin(cluster, &["network", "apply", file.to_str().unwrap()]);
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
@@ -40,26 +47,53 @@ fn site_without_pools_serves_options_and_is_healthy() {
     for frontends in ["auto.frontends = ['fe-a', 'fe-b']", pair] {
         let printed = apply(&cluster, PREFIXES, frontends);
         assert!(!printed.contains("warning"), "{printed}");
-        until(&mut cluster, "options", |cluster| check_contains(inform(&servers(cluster)), "image"));
+        until(&mut cluster, "options", |cluster| {
+            check_contains(inform(&servers(cluster)), "image")
+        });
         expect_healthy(&[], || doctor(&[], Some(&cluster.layout().profile_file())));
         until(&mut cluster, "a healthy status", |cluster| {
-            let (status, ready) = (admin(cluster, &["status", "--check"]), http_get(metrics, "/readyz"));
-            (status.status.success() && ready.0 == 200).then_some(()).ok_or(format!("{status:?} {ready:?}"))
+            let (status, ready) = (
+                admin(cluster, &["status", "--check"]),
+                http_get(metrics, "/readyz"),
+            );
+            (status.status.success() && ready.0 == 200)
+                .then_some(())
+                .ok_or(format!("{status:?} {ready:?}"))
         });
     }
 
     let options = "vendor_options.9 = { 2 = 'own', 3 = false }";
-    let added =
-        admin(&cluster, &["hosts", "add", "h", "--duid", "00030001020000000001", "--options", options]);
+    let added = admin(
+        &cluster,
+        &[
+            "hosts",
+            "add",
+            "h",
+            "--duid",
+            "00030001020000000001",
+            "--options",
+            options,
+        ],
+    );
     assert!(added.status.success(), "{added:?}");
     cluster.kill("fe-a").unwrap();
     until(&mut cluster, "merged options from the partner", |cluster| {
         let response = inform(&servers(cluster)[1..]);
-        response.ends_with("image\0\x02\0\x03own").then_some(()).ok_or(response)
+        response
+            .ends_with("image\0\x02\0\x03own")
+            .then_some(())
+            .ok_or(response)
     });
 
-    check_contains(apply(&cluster, "", pair), "host h: vendor options are merged").unwrap();
+    check_contains(
+        apply(&cluster, "", pair),
+        "host h: vendor options are merged",
+    )
+    .unwrap();
     until(&mut cluster, "a warning about the link", |cluster| {
-        check_contains(format!("{:?}", admin(cluster, &["status"])), "no message can select link lan")
+        check_contains(
+            format!("{:?}", admin(cluster, &["status"])),
+            "no message can select link lan",
+        )
     });
 }

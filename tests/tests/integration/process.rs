@@ -19,16 +19,36 @@ use nix::unistd::Pid;
 fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
     let (mut cluster, _dir) = start_serving();
     // Leases that the frontend had not reported yet reach the store when their clients renew (R7).
-    under_load_with(&mut cluster, "serving frontend killed", Some(Duration::from_secs(2)), |cluster, run| {
-        cluster.kill("fe-a").unwrap();
-        wait_for_leases(run, 100);
-        cluster.start("fe-a").unwrap();
-        cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    });
+    under_load_with(
+        &mut cluster,
+        "serving frontend killed",
+        Some(Duration::from_secs(2)),
+        |cluster, run| {
+            cluster.kill("fe-a").unwrap();
+            wait_for_leases(run, 100);
+            cluster.start("fe-a").unwrap();
+            cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+        },
+    );
     // R6: the new session is current. The journal has closed the old one (R12).
-    let sessions: Vec<_> = cluster.frontends().unwrap().into_iter().filter(|f| f.name == "fe-a").collect();
-    assert!(sessions.iter().any(|s| s.current && s.live && s.ranges_granted > 0), "{sessions:?}");
-    assert!(sessions.iter().all(|s| s.current || s.closed && s.ranges_closed == 0), "{sessions:?}");
+    let sessions: Vec<_> = cluster
+        .frontends()
+        .unwrap()
+        .into_iter()
+        .filter(|f| f.name == "fe-a")
+        .collect();
+    assert!(
+        sessions
+            .iter()
+            .any(|s| s.current && s.live && s.ranges_granted > 0),
+        "{sessions:?}"
+    );
+    assert!(
+        sessions
+            .iter()
+            .all(|s| s.current || s.closed && s.ranges_closed == 0),
+        "{sessions:?}"
+    );
 }
 
 #[test]
@@ -62,7 +82,10 @@ fn fo_913_kill_9_of_a_store_follower() {
     let (mut cluster, _dir) = start_serving();
     under_load(&mut cluster, "store follower killed", |cluster, run| {
         let leader = cluster.leader().unwrap();
-        let follower = ["store-1", "store-2", "store-3"].into_iter().find(|n| *n != leader).unwrap();
+        let follower = ["store-1", "store-2", "store-3"]
+            .into_iter()
+            .find(|n| *n != leader)
+            .unwrap();
         cluster.kill(follower).unwrap();
         wait_for_leases(run, 100);
         cluster.start(follower).unwrap();
@@ -74,12 +97,27 @@ fn r4_clean_stop_returns_all_ranges() {
     let (mut cluster, _dir) = start_serving();
     let run = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(8))).unwrap();
     wait_for_elapsed(&run, 3000);
-    assert!(cluster.stop("fe-a", Duration::from_secs(10)).unwrap().success());
+    assert!(
+        cluster
+            .stop("fe-a", Duration::from_secs(10))
+            .unwrap()
+            .success()
+    );
     let outcome = run.join().unwrap();
     expect_clean("clean stop", &outcome);
-    let stopped: Vec<_> = cluster.frontends().unwrap().into_iter().filter(|f| f.name == "fe-a").collect();
+    let stopped: Vec<_> = cluster
+        .frontends()
+        .unwrap()
+        .into_iter()
+        .filter(|f| f.name == "fe-a")
+        .collect();
     assert!(!stopped.is_empty());
-    assert!(stopped.iter().all(|s| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0), "{stopped:?}");
+    assert!(
+        stopped
+            .iter()
+            .all(|s| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0),
+        "{stopped:?}"
+    );
     expect_all_committed(&mut cluster, &[&outcome]);
 }
 
@@ -89,13 +127,23 @@ fn frontend_logs_missing_store_and_serves_once_it_is_up() {
     cluster.start("fe-a").unwrap();
     let log = cluster.layout().log_file("fe-a");
     cluster
-        .wait_until("the missing store to be logged", Duration::from_secs(10), |_| {
-            Ok(std::fs::read_to_string(&log).unwrap_or_default().contains("store").then_some(()))
-        })
+        .wait_until(
+            "the missing store to be logged",
+            Duration::from_secs(10),
+            |_| {
+                Ok(std::fs::read_to_string(&log)
+                    .unwrap_or_default()
+                    .contains("store")
+                    .then_some(()))
+            },
+        )
         .unwrap();
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2)))
+        .unwrap()
+        .join()
+        .unwrap();
     expect_clean("after the store came", &outcome);
 }
 
@@ -131,18 +179,27 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
             && second.contains("a previous process of this frontend did not stop cleanly");
         Ok(both.then_some(()))
     });
-    kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+    kill(
+        Pid::from_raw(child.id().try_into().unwrap()),
+        Signal::SIGTERM,
+    )
+    .unwrap();
     let ended = child.wait().unwrap();
     logged.unwrap();
     assert!(ended.success());
     cluster
         .wait_until("the recovery to be logged", Duration::from_secs(30), |_| {
             let first = std::fs::read_to_string(&first_log).unwrap_or_default();
-            Ok(first.contains("the other process named fe-a has stopped serving").then_some(()))
+            Ok(first
+                .contains("the other process named fe-a has stopped serving")
+                .then_some(()))
         })
         .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
-    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2)))
+        .unwrap()
+        .join()
+        .unwrap();
     expect_clean("after its return", &outcome);
 }
 
@@ -163,14 +220,19 @@ fn run_until_exit(arguments: &[&str]) -> (Option<i32>, String) {
     }
     let _ = child.kill();
     let _ = child.wait();
-    panic!("the process did not exit: {}", std::fs::read_to_string(out.path()).unwrap());
+    panic!(
+        "the process did not exit: {}",
+        std::fs::read_to_string(out.path()).unwrap()
+    );
 }
 
 #[test]
 fn sec_a_certificate_of_the_wrong_role_is_refused_with_the_reason() {
     let (cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
-    for (name, kind, other) in [("store-1", "store", "frontend-fe-a"), ("fe-a", "frontend", "store-store-1")]
-    {
+    for (name, kind, other) in [
+        ("store-1", "store", "frontend-fe-a"),
+        ("fe-a", "frontend", "store-store-1"),
+    ] {
         let text = std::fs::read_to_string(cluster.layout().config_file(name)).unwrap();
         let wrong = text.replace(&format!("certs/{kind}-{name}"), &format!("certs/{other}"));
         assert_ne!(text, wrong);
@@ -214,19 +276,32 @@ fn sec_08_logs_contain_no_client_or_lease_at_any_level() {
     }
     cluster.start_all().unwrap();
     configure(&mut cluster);
-    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(2)))
+        .unwrap()
+        .join()
+        .unwrap();
     expect_clean("with all that can be logged", &outcome);
     expect_all_committed(&mut cluster, &[&outcome]);
     let logs = names.map(|name| std::fs::read_to_string(cluster.layout().log_file(name)).unwrap());
-    assert!(logs.iter().any(|log| log.contains("DEBUG")), "the level took effect");
+    assert!(
+        logs.iter().any(|log| log.contains("DEBUG")),
+        "the level took effect"
+    );
     let hex = |bytes: &[u8], separator: &str| {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(separator)
+        bytes
+            .iter()
+            .map(|byte| format!("{byte:02x}"))
+            .collect::<Vec<_>>()
+            .join(separator)
     };
     assert!(!outcome.held.is_empty());
     for held in &outcome.held {
         let (address, duid) = (held.prefix.ip().to_string(), &held.duid);
         for identifier in [address, hex(duid, ""), hex(duid, ":"), format!("{duid:?}")] {
-            assert!(logs.iter().all(|log| !log.contains(&identifier)), "a log contains {identifier}");
+            assert!(
+                logs.iter().all(|log| !log.contains(&identifier)),
+                "a log contains {identifier}"
+            );
         }
     }
 }
@@ -242,5 +317,8 @@ fn configuration_errors_name_file_line_and_field() {
     .unwrap();
     let (code, output) = run_until_exit(&["store", "-c", &file.display().to_string()]);
     assert_eq!(code, Some(3), "{output}");
-    assert!(output.contains("bad.toml:5") && output.contains("listen"), "{output}");
+    assert!(
+        output.contains("bad.toml:5") && output.contains("listen"),
+        "{output}"
+    );
 }

@@ -13,7 +13,9 @@ use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
 
 use crate::hooks::delivery::Endpoint;
-use crate::site::{STORES, admin, admin_json, append_config, check_contains, start_restoring, until};
+use crate::site::{
+    STORES, admin, admin_json, append_config, check_contains, start_restoring, until,
+};
 
 /// The directories of all released versions.
 fn released() -> Vec<PathBuf> {
@@ -24,28 +26,46 @@ fn released() -> Vec<PathBuf> {
         .filter(|path| path.join("expected").is_dir())
         .collect();
     found.sort();
-    assert!(!found.is_empty(), "no files of released versions in {}", root.display());
+    assert!(
+        !found.is_empty(),
+        "no files of released versions in {}",
+        root.display()
+    );
     found
 }
 
 fn run(command: &mut Command) -> Vec<u8> {
-    let output = command.stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+    let output = command
+        .stdin(Stdio::null())
+        .output()
+        .unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{command:?}: {}\n{errors}", output.status);
+    assert!(
+        output.status.success(),
+        "{command:?}: {}\n{errors}",
+        output.status
+    );
     output.stdout
 }
 
 /// This file from every release that has it. At least one must.
 pub(crate) fn released_files(name: &str) -> Vec<PathBuf> {
-    let found: Vec<_> =
-        released().iter().map(|version| version.join(name)).filter(|file| file.exists()).collect();
+    let found: Vec<_> = released()
+        .iter()
+        .map(|version| version.join(name))
+        .filter(|file| file.exists())
+        .collect();
     assert!(!found.is_empty(), "no release has {name}");
     found
 }
 
 /// Parses one JSON document, or JSON lines as an array.
 fn parse(printed: &[u8]) -> Value {
-    let lines = || serde_json::Deserializer::from_slice(printed).into_iter::<Value>().map(Result::unwrap);
+    let lines = || {
+        serde_json::Deserializer::from_slice(printed)
+            .into_iter::<Value>()
+            .map(Result::unwrap)
+    };
     serde_json::from_slice(printed).unwrap_or_else(|_| lines().collect())
 }
 
@@ -63,7 +83,12 @@ fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             for (key, value) in old {
-                compare(&format!("{path}.{key}"), value, new.get(key).unwrap_or(&Value::Null), lost);
+                compare(
+                    &format!("{path}.{key}"),
+                    value,
+                    new.get(key).unwrap_or(&Value::Null),
+                    lost,
+                );
             }
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
@@ -78,13 +103,22 @@ fn compare(path: &str, old: &Value, new: &Value, lost: &mut Vec<String>) {
 
 fn assert_preserved(path: &str, old: &Value, new: &Value) {
     let mut lost = Vec::new();
-    compare(path, &strip_volatile(old.clone()), &strip_volatile(new.clone()), &mut lost);
+    compare(
+        path,
+        &strip_volatile(old.clone()),
+        &strip_volatile(new.clone()),
+        &mut lost,
+    );
     lost.truncate(20);
     assert!(lost.is_empty(), "{}", lost.join("\n"));
 }
 
 fn unpack(archive: &Path, dir: &Path) {
-    run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(dir));
+    run(Command::new("tar")
+        .arg("-xzf")
+        .arg(archive)
+        .arg("-C")
+        .arg(dir));
 }
 
 /// Starts three store nodes on a release's data.
@@ -93,11 +127,18 @@ fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
 }
 
 /// `tables` returns more text for the node files.
-fn open_with(version: &Path, tables: impl Fn(&LocalCluster) -> String) -> (LocalCluster, tempfile::TempDir) {
+fn open_with(
+    version: &Path,
+    tables: impl Fn(&LocalCluster) -> String,
+) -> (LocalCluster, tempfile::TempDir) {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     unpack(&version.join("store-after-kill.tar.gz"), dir.path());
     for name in STORES {
-        append_config(&cluster, name, &format!("[history]\nkeep = \"36500d\"\n{}", tables(&cluster)));
+        append_config(
+            &cluster,
+            name,
+            &format!("[history]\nkeep = \"36500d\"\n{}", tables(&cluster)),
+        );
         cluster.start(name).unwrap();
     }
 
@@ -108,7 +149,11 @@ fn open_with(version: &Path, tables: impl Fn(&LocalCluster) -> String) -> (Local
 /// The ID of the cluster that an export is from.
 fn id_in(cluster: &LocalCluster, file: &Path) -> String {
     let checked = admin_json(cluster, &["backup", "--check", file.to_str().unwrap()]);
-    checked["cluster_id"].as_str().filter(|id| id.contains(|digit| digit != '0')).unwrap().to_owned()
+    checked["cluster_id"]
+        .as_str()
+        .filter(|id| id.contains(|digit| digit != '0'))
+        .unwrap()
+        .to_owned()
 }
 
 /// Selects the persistent fields of a command's output, omitting those about running processes.
@@ -123,33 +168,52 @@ fn persistent_fields(command: &str, printed: &Value) -> Value {
             "/name /address /duid /ttl_secs /removing /forward/zone /forward/state /reverse/zone /reverse/state"
         }
         // The end of a current lease is in cluster time, which did not advance while the nodes were down.
-        "find" => "/leases /registrations /hosts /more /history/0/lease /history/0/duid /history/0/from",
-        "hooks" => "/name /events /links /pools /pending /delivered /dropped /queue_bytes /queue_limit_bytes",
+        "find" => {
+            "/leases /registrations /hosts /more /history/0/lease /history/0/duid /history/0/from"
+        }
+        "hooks" => {
+            "/name /events /links /pools /pending /delivered /dropped /queue_bytes /queue_limit_bytes"
+        }
         "links" => "/name /prefixes /pools /in_use /usage_percent",
         "lookups" => "/name /links /answers",
         "history-address" | "history-client" => "/holdings /more /missing /recorded_from",
         _ => return printed.clone(),
     };
-    let pick =
-        |item: &Value| pointers.split(' ').map(|at| (at, item.pointer(at).cloned())).collect::<Value>();
-    printed.as_array().map_or_else(|| pick(printed), |items| items.iter().map(pick).collect())
+    let pick = |item: &Value| {
+        pointers
+            .split(' ')
+            .map(|at| (at, item.pointer(at).cloned()))
+            .collect::<Value>()
+    };
+    printed
+        .as_array()
+        .map_or_else(|| pick(printed), |items| items.iter().map(pick).collect())
 }
 
 #[test]
 fn data_dirs_of_released_versions_open_without_loss() {
     for version in released() {
         let (mut cluster, _dir) = open(&version);
-        for line in std::fs::read_to_string(version.join("expected/commands.tsv")).unwrap().lines() {
+        for line in std::fs::read_to_string(version.join("expected/commands.tsv"))
+            .unwrap()
+            .lines()
+        {
             let (name, command) = line.split_once(".json.gz\t").unwrap();
             let output = admin(&cluster, &command.split(' ').collect::<Vec<_>>());
             assert!(output.status.success(), "{command}: {output:?}");
             let (old, mut new) = (expected(&version, name), parse(&output.stdout));
             if ["events", "audit", "samples"].contains(&name) {
                 // These have grown since.
-                new.as_array_mut().unwrap().truncate(old.as_array().unwrap().len());
+                new.as_array_mut()
+                    .unwrap()
+                    .truncate(old.as_array().unwrap().len());
             }
             let path = format!("{}: {name}", version.display());
-            assert_preserved(&path, &persistent_fields(name, &old), &persistent_fields(name, &new));
+            assert_preserved(
+                &path,
+                &persistent_fields(name, &old),
+                &persistent_fields(name, &new),
+            );
             expect_fields(&path, &old, &new);
         }
         assert_eq!(
@@ -194,9 +258,19 @@ fn history_lines_of_releases_keep_their_fields_and_values() {
     for file in released_files("history.log.gz") {
         let (cluster, _dir) = open(file.parent().unwrap());
         let old = parse_gzip(&file);
-        let new = parse(&admin(&cluster, &["history", "--from", "@0", "--until", "2100-01-01"]).stdout);
+        let new = parse(
+            &admin(
+                &cluster,
+                &["history", "--from", "@0", "--until", "2100-01-01"],
+            )
+            .stdout,
+        );
         for line in old.as_array().unwrap() {
-            let found = new.as_array().unwrap().iter().find(|new| new["id"] == line["id"]);
+            let found = new
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|new| new["id"] == line["id"]);
             assert_preserved("history", line, found.unwrap_or(&Value::Null));
         }
     }
@@ -206,17 +280,25 @@ fn history_lines_of_releases_keep_their_fields_and_values() {
 fn hook_events_that_a_release_queued_are_delivered_with_its_payload() {
     for file in released_files("hook-events.json.gz") {
         let (old, endpoint) = (parse_gzip(&file), Endpoint::start());
-        let (mut cluster, _dir) =
-            open_with(file.parent().unwrap(), |cluster| endpoint.hook(cluster, "billing", 200));
+        let (mut cluster, _dir) = open_with(file.parent().unwrap(), |cluster| {
+            endpoint.hook(cluster, "billing", 200)
+        });
         until(&mut cluster, "the delivery", |cluster| {
             let hooks = admin_json(cluster, &["hooks"]);
-            let billing = hooks.as_array().unwrap().iter().find(|hook| hook["name"] == "billing");
+            let billing = hooks
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|hook| hook["name"] == "billing");
             check_contains(billing.unwrap().to_string(), "\"pending\":0,")
         });
         let new = endpoint.accepted.lock().unwrap();
         assert!(!old.as_array().unwrap().is_empty());
         for event in old.as_array().unwrap() {
-            let found = new.iter().find(|new| new["id"] == event["id"]).unwrap_or(&Value::Null);
+            let found = new
+                .iter()
+                .find(|new| new["id"] == event["id"])
+                .unwrap_or(&Value::Null);
             let mut lost = Vec::new();
             compare("event", event, found, &mut lost);
             assert!(lost.is_empty(), "{}: {lost:#?}", event["id"]);
@@ -230,7 +312,9 @@ fn api_token_and_network_source_of_the_third_release_are_kept() {
     let version = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/fe687c18");
     let (cluster, _dir) = open(&version);
     let profile = cluster.layout().profile_file();
-    let source = run(Command::new(binary()).args(["network", "show", "--source", "-c"]).arg(profile));
+    let source = run(Command::new(binary())
+        .args(["network", "show", "--source", "-c"])
+        .arg(profile));
     let applied = std::fs::read_to_string(version.join("network2.toml")).unwrap();
     assert_eq!(String::from_utf8(source).unwrap().trim(), applied.trim());
     // `token list` omits the token once it has expired, but it can be revoked for as long as it is stored.
@@ -248,35 +332,69 @@ fn importing_the_hosts_that_a_release_exported_changes_nothing() {
         let imported = admin_json(&cluster, &["hosts", "import", file.to_str().unwrap()]);
         let rows = std::fs::read_to_string(&file).unwrap().lines().count() - 1;
         assert_eq!(imported["unchanged"], rows, "{imported}");
-        assert_preserved("hosts", &expected(version, "hosts"), &admin_json(&cluster, &["hosts"]));
+        assert_preserved(
+            "hosts",
+            &expected(version, "hosts"),
+            &admin_json(&cluster, &["hosts"]),
+        );
     }
 }
 
 #[test]
 fn exports_and_backups_of_released_versions_are_restored() {
-    for file in ["cluster.export", "cluster.backup"].into_iter().flat_map(released_files) {
+    for file in ["cluster.export", "cluster.backup"]
+        .into_iter()
+        .flat_map(released_files)
+    {
         let version = file.parent().unwrap().to_owned();
         let (mut cluster, _dir) = lay_out(1, &[]);
         start_restoring(&mut cluster, "store-1", &file);
         cluster.leader().unwrap();
         // A node leads shortly before the restore is committed.
-        let incarnation = expected(&version, "status")["incarnation"].as_u64().unwrap() + 1;
+        let incarnation = expected(&version, "status")["incarnation"]
+            .as_u64()
+            .unwrap()
+            + 1;
         until(&mut cluster, "the restore", |cluster| {
             check_contains(
                 admin_json(cluster, &["status"]).to_string(),
                 &format!("\"incarnation\":{incarnation},"),
             )
         });
-        assert_ne!(admin_json(&cluster, &["status"])["cluster_id"], id_in(&cluster, &file));
-        let (old, new) = (expected(&version, "leases"), admin_json(&cluster, &["leases"]));
+        assert_ne!(
+            admin_json(&cluster, &["status"])["cluster_id"],
+            id_in(&cluster, &file)
+        );
+        let (old, new) = (
+            expected(&version, "leases"),
+            admin_json(&cluster, &["leases"]),
+        );
         let held = |leases: &Value| -> Vec<Value> {
-            let leases = leases.as_array().unwrap().iter().filter(|lease| lease["state"] == "ACTIVE");
+            let leases = leases
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|lease| lease["state"] == "ACTIVE");
             // An export has no sessions, so it does not record which frontend assigned a lease.
-            let keys = ["lease", "link", "pool", "duid", "ia", "iaid", "valid_until_ms"];
-            leases.map(|lease| keys.iter().map(|key| lease[*key].clone()).collect()).collect()
+            let keys = [
+                "lease",
+                "link",
+                "pool",
+                "duid",
+                "ia",
+                "iaid",
+                "valid_until_ms",
+            ];
+            leases
+                .map(|lease| keys.iter().map(|key| lease[*key].clone()).collect())
+                .collect()
         };
         assert!(!held(&old).is_empty());
-        assert_preserved("leases", &Value::Array(held(&old)), &Value::Array(held(&new)));
+        assert_preserved(
+            "leases",
+            &Value::Array(held(&old)),
+            &Value::Array(held(&new)),
+        );
         assert_preserved(
             "network",
             &expected(&version, "network-show"),

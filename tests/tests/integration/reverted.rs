@@ -14,11 +14,19 @@ fn r11_frontends_block_the_election_until_the_up_to_date_node_returns() {
 
     let advice = "and start store-1. If that data is lost, run `leasehold recover`";
     until(&mut cluster, "an explanation", |cluster| {
-        check_contains(std::fs::read_to_string(cluster.layout().log_file("store-2")).unwrap(), advice)?;
-        [&["status"][..], &["--stale", "status"]].into_iter().try_for_each(|args| {
-            let output = admin(cluster, args);
-            check_contains(String::from_utf8([output.stdout, output.stderr].concat()).unwrap(), advice)
-        })
+        check_contains(
+            std::fs::read_to_string(cluster.layout().log_file("store-2")).unwrap(),
+            advice,
+        )?;
+        [&["status"][..], &["--stale", "status"]]
+            .into_iter()
+            .try_for_each(|args| {
+                let output = admin(cluster, args);
+                check_contains(
+                    String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+                    advice,
+                )
+            })
     });
 
     cluster.start("store-1").unwrap();

@@ -17,7 +17,10 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Appends a TOML table to a node file.
 pub(crate) fn append_config(cluster: &LocalCluster, name: &str, table: &str) {
-    let mut file = std::fs::File::options().append(true).open(cluster.layout().config_file(name)).unwrap();
+    let mut file = std::fs::File::options()
+        .append(true)
+        .open(cluster.layout().config_file(name))
+        .unwrap();
     writeln!(file, "\n{table}").unwrap();
 }
 
@@ -55,21 +58,36 @@ pub(crate) fn until(
     what: &str,
     check: impl Fn(&LocalCluster) -> Result<(), String>,
 ) {
-    cluster.wait_until(what, TIMEOUT, |cluster| check(cluster).map(Some)).unwrap();
+    cluster
+        .wait_until(what, TIMEOUT, |cluster| check(cluster).map(Some))
+        .unwrap();
 }
 
 /// `Ok` if `text` contains `expected`; otherwise returns the text as the error.
 pub(crate) fn check_contains(text: String, expected: &str) -> Result<(), String> {
-    if text.contains(expected) { Ok(()) } else { Err(text) }
+    if text.contains(expected) {
+        Ok(())
+    } else {
+        Err(text)
+    }
 }
 
 /// Obtains addresses for new clients and waits until the leases are committed.
 pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64) -> Outcome {
-    let plan = Plan { seed, ..new_client_plan(cluster, clients, Duration::from_secs(1)) };
-    let run = Run::start(Plan { duration: TIMEOUT, ..plan }).unwrap();
-    until(cluster, "their leases", |_| match run.snapshot().leases_given {
-        assigned if assigned >= u64::from(clients) => Ok(()),
-        assigned => Err(format!("{assigned} assigned")),
+    let plan = Plan {
+        seed,
+        ..new_client_plan(cluster, clients, Duration::from_secs(1))
+    };
+    let run = Run::start(Plan {
+        duration: TIMEOUT,
+        ..plan
+    })
+    .unwrap();
+    until(cluster, "their leases", |_| {
+        match run.snapshot().leases_given {
+            assigned if assigned >= u64::from(clients) => Ok(()),
+            assigned => Err(format!("{assigned} assigned")),
+        }
     });
     run.finish_early();
     let outcome = run.join().unwrap();
@@ -81,5 +99,7 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
 /// Starts a store node with `--restore`.
 pub(crate) fn start_restoring(cluster: &mut LocalCluster, name: &str, file: &Path) {
     assert_eq!(cluster.pid(name), None, "{name} is still running");
-    cluster.start_with(name, &["--restore", file.to_str().unwrap()]).unwrap();
+    cluster
+        .start_with(name, &["--restore", file.to_str().unwrap()])
+        .unwrap();
 }

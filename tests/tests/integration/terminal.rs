@@ -23,10 +23,19 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn run(command: &mut Command, columns: u16, lines: u16) -> Self {
-        let size = Winsize { ws_row: lines, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
+        let size = Winsize {
+            ws_row: lines,
+            ws_col: columns,
+            ws_xpixel: 0,
+            ws_ypixel: 0,
+        };
         let pair = openpty(Some(&size), None).unwrap();
         let device = || pair.slave.try_clone().unwrap();
-        command.env("TERM", "xterm").stdin(device()).stdout(device()).stderr(device());
+        command
+            .env("TERM", "xterm")
+            .stdin(device())
+            .stdout(device())
+            .stderr(device());
         let program = KillOnDrop(command.spawn().unwrap());
         let screen = Arc::new(Mutex::new(vt100::Parser::new(lines, columns, 0)));
         let keyboard = File::from(pair.master);
@@ -37,7 +46,12 @@ impl Terminal {
                 shared_screen.lock().unwrap().process(&bytes[..count]);
             }
         });
-        Self { program, keyboard, device: pair.slave, screen }
+        Self {
+            program,
+            keyboard,
+            device: pair.slave,
+            screen,
+        }
     }
 
     pub(crate) fn press(&self, keys: &str) {
@@ -45,16 +59,29 @@ impl Terminal {
     }
 
     pub(crate) fn resize(&self, columns: u16, lines: u16) {
-        self.screen.lock().unwrap().screen_mut().set_size(lines, columns);
+        self.screen
+            .lock()
+            .unwrap()
+            .screen_mut()
+            .set_size(lines, columns);
         let mut stty = Command::new("stty");
         stty.args(["cols", &columns.to_string(), "rows", &lines.to_string()]);
-        assert!(stty.stdin(self.device.try_clone().unwrap()).status().unwrap().success());
+        assert!(
+            stty.stdin(self.device.try_clone().unwrap())
+                .status()
+                .unwrap()
+                .success()
+        );
     }
 
     /// The screen contents, one line per row.
     pub(crate) fn text(&self) -> String {
         let parser = self.screen.lock().unwrap();
-        parser.screen().rows(0, u16::MAX).map(|line| line + "\n").collect()
+        parser
+            .screen()
+            .rows(0, u16::MAX)
+            .map(|line| line + "\n")
+            .collect()
     }
 
     pub(crate) fn expect(&self, what: &str, test: impl Fn(&str) -> bool) -> String {
@@ -67,14 +94,24 @@ impl Terminal {
     }
 
     pub(crate) fn terminate(&self) {
-        kill(nix::unistd::Pid::from_raw(self.program.0.id().try_into().unwrap()), Signal::SIGTERM).unwrap();
+        kill(
+            nix::unistd::Pid::from_raw(self.program.0.id().try_into().unwrap()),
+            Signal::SIGTERM,
+        )
+        .unwrap();
     }
 
     /// Waits for the program to exit, and asserts that it restored the terminal's state.
     pub(crate) fn wait_exit(&mut self) -> ExitStatus {
         let status = poll_until(|| self.program.0.try_wait().unwrap()).expect("the program ends");
-        assert!(tcgetattr(&self.device).unwrap().local_flags.contains(LocalFlags::ICANON | LocalFlags::ECHO));
-        let is_restored = |screen: &vt100::Screen| !screen.alternate_screen() && !screen.hide_cursor();
+        assert!(
+            tcgetattr(&self.device)
+                .unwrap()
+                .local_flags
+                .contains(LocalFlags::ICANON | LocalFlags::ECHO)
+        );
+        let is_restored =
+            |screen: &vt100::Screen| !screen.alternate_screen() && !screen.hide_cursor();
         poll_until(|| is_restored(self.screen.lock().unwrap().screen()).then_some(()))
             .expect("the main screen with a visible cursor");
         status

@@ -21,8 +21,14 @@ struct Tracer {
 
 impl Tracer {
     fn start(profile: &str, duid: &str) -> Self {
-        let arguments = ["admin", "-c", profile, "trace", "--duid", duid, "--for", "5m", "--output", "json"];
-        let mut child = Command::new(binary()).args(arguments).stdout(Stdio::piped()).spawn().unwrap();
+        let arguments = [
+            "admin", "-c", profile, "trace", "--duid", duid, "--for", "5m", "--output", "json",
+        ];
+        let mut child = Command::new(binary())
+            .args(arguments)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let out = BufReader::new(child.stdout.take().unwrap());
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
@@ -39,10 +45,15 @@ impl Tracer {
     /// Skips to the next matching line, asserting that all events belong to this client.
     fn until(&self, what: &str, duid: &str, predicate: impl Fn(&Value) -> bool) -> Value {
         loop {
-            let line =
-                self.lines.recv_timeout(TIMEOUT).unwrap_or_else(|_| panic!("timed out waiting for {what}"));
+            let line = self
+                .lines
+                .recv_timeout(TIMEOUT)
+                .unwrap_or_else(|_| panic!("timed out waiting for {what}"));
             if line["line"] == "event" {
-                assert_eq!(line["duid"], duid, "nobody else's messages are shown: {line}");
+                assert_eq!(
+                    line["duid"], duid,
+                    "nobody else's messages are shown: {line}"
+                );
             }
             if predicate(&line) {
                 return line;
@@ -62,8 +73,11 @@ impl Drop for Tracer {
 fn trace_follows_client_on_both_frontends_across_leader_failure() {
     let (mut cluster, _dir) = start_serving();
     let plan = renewal_plan(&cluster, 20, Duration::from_secs(300));
-    let duid: String =
-        ClientDuid::new(plan.run_number(), 7).as_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+    let duid: String = ClientDuid::new(plan.run_number(), 7)
+        .as_bytes()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     let profile = cluster.layout().profile_file().display().to_string();
     let tracer = Tracer::start(&profile, &duid);
     let mut listening = Vec::new();
@@ -77,29 +91,44 @@ fn trace_follows_client_on_both_frontends_across_leader_failure() {
     let is_event = |line: &Value, message: &str, frontend: &str| {
         line["message"] == message && line["frontend"] == frontend
     };
-    let offered = tracer.until("the Advertise", &duid, |line| is_event(line, "solicit", "fe-a"));
+    let offered = tracer.until("the Advertise", &duid, |line| {
+        is_event(line, "solicit", "fe-a")
+    });
     assert_eq!(
         (&offered["decision"], &offered["reason"]),
         (&"answered".into(), &"bucket".into()),
         "{offered}"
     );
     assert_eq!(offered["link"], "lan");
-    assert!(offered["wall_ms"].as_u64().unwrap() > 1_500_000_000_000, "{offered}");
+    assert!(
+        offered["wall_ms"].as_u64().unwrap() > 1_500_000_000_000,
+        "{offered}"
+    );
     let assigned = tracer.until("the Reply", &duid, |line| is_event(line, "request", "fe-a"));
     let lease = &assigned["answered"][0]["leases"][0]["answer"];
-    assert_eq!((&lease["what"], &lease["pool"]), (&"new".into(), &"addresses".into()), "{assigned}");
+    assert_eq!(
+        (&lease["what"], &lease["pool"]),
+        (&"new".into(), &"addresses".into()),
+        "{assigned}"
+    );
     tracer.until("the partner's decision", &duid, |line| {
         line["frontend"] == "fe-b" && line["decision"] == "kept" && line["reason"] == "partner"
     });
     tracer.until("a renewal", &duid, |line| {
-        is_event(line, "renew", "fe-a") && line["answered"][0]["leases"][0]["answer"]["what"] == "extended"
+        is_event(line, "renew", "fe-a")
+            && line["answered"][0]["leases"][0]["answer"]["what"] == "extended"
     });
     let leader = cluster.leader().unwrap();
     cluster.kill(&leader).unwrap();
-    tracer.until("the interruption", &duid, |line| line["line"] == "interrupted");
-    tracer
-        .until("the next leader", &duid, |line| line["line"] == "started" && line["node"] != leader.as_str());
-    tracer.until("a renewal after it", &duid, |line| is_event(line, "renew", "fe-a"));
+    tracer.until("the interruption", &duid, |line| {
+        line["line"] == "interrupted"
+    });
+    tracer.until("the next leader", &duid, |line| {
+        line["line"] == "started" && line["node"] != leader.as_str()
+    });
+    tracer.until("a renewal after it", &duid, |line| {
+        is_event(line, "renew", "fe-a")
+    });
     drop(tracer);
     run.finish_early();
     let report = run.join().unwrap().report;

@@ -19,15 +19,31 @@ fn r11_clients_that_solicit_after_a_restore_do_not_get_their_old_addresses() {
     }
     for name in STORES {
         fs::remove_dir_all(cluster.layout().data_dir(name)).unwrap();
-        cluster.start_with(name, &["--restore", file, "--same-network"]).unwrap();
+        cluster
+            .start_with(name, &["--restore", file, "--same-network"])
+            .unwrap();
     }
     cluster.start("fe-a").unwrap();
     cluster.start("fe-b").unwrap();
     until(&mut cluster, "service", |cluster| {
-        check_contains(String::from_utf8_lossy(&admin(cluster, &["status"]).stdout).into(), "NORMAL")
+        check_contains(
+            String::from_utf8_lossy(&admin(cluster, &["status"]).stdout).into(),
+            "NORMAL",
+        )
     });
-    assert_eq!(admin_json(&cluster, &["leases"])[0]["unconfirmed"], "awaiting-renewal");
+    assert_eq!(
+        admin_json(&cluster, &["leases"])[0]["unconfirmed"],
+        "awaiting-renewal"
+    );
     let returned = obtain_leases(&mut cluster, 20, 3);
-    assert!(returned.held.iter().all(|held| !before.contains_key(&held.prefix)));
-    assert_eq!(admin_json(&cluster, &["status"])["unconfirmed_leases"], before.len());
+    assert!(
+        returned
+            .held
+            .iter()
+            .all(|held| !before.contains_key(&held.prefix))
+    );
+    assert_eq!(
+        admin_json(&cluster, &["status"])["unconfirmed_leases"],
+        before.len()
+    );
 }

@@ -8,8 +8,8 @@ use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{
-    LINK_ADDRESS, NETWORK, binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan,
-    renewal_plan, servers, under_load, wait_for_elapsed, wait_for_renewals,
+    LINK_ADDRESS, NETWORK, binary, configure, expect_all_committed, expect_clean, lay_out,
+    new_client_plan, renewal_plan, servers, under_load, wait_for_elapsed, wait_for_renewals,
 };
 use leasehold_tests::disasters::{Disaster, Stores};
 use leasehold_tests::released::{Release, admin, expect_fields, json, program, strip_volatile};
@@ -20,8 +20,15 @@ use crate::site::{admin_json, obtain_leases};
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
 const TIMEOUT: Duration = Duration::from_secs(30);
-const ADD_HOST: [&str; 7] =
-    ["hosts", "add", "printer", "--link-layer", "52:54:00:12:34:56", "--address", "2001:db8:1::9"];
+const ADD_HOST: [&str; 7] = [
+    "hosts",
+    "add",
+    "printer",
+    "--link-layer",
+    "52:54:00:12:34:56",
+    "--address",
+    "2001:db8:1::9",
+];
 
 /// A cluster whose processes all run the released binary.
 fn released_cluster(old: &Path) -> (LocalCluster, tempfile::TempDir) {
@@ -35,7 +42,10 @@ fn released_cluster(old: &Path) -> (LocalCluster, tempfile::TempDir) {
 }
 
 fn stop(cluster: &mut LocalCluster, name: &str) {
-    assert!(cluster.stop(name, TIMEOUT).unwrap().success(), "{name} stops cleanly");
+    assert!(
+        cluster.stop(name, TIMEOUT).unwrap().success(),
+        "{name} stops cleanly"
+    );
 }
 
 fn start(cluster: &mut LocalCluster, name: &str, program: &Path) {
@@ -57,28 +67,42 @@ fn wait_for_store(cluster: &mut LocalCluster, name: &str) {
         .wait_until(&format!("{name} to catch up"), TIMEOUT, |cluster| {
             let nodes = cluster.query("the store nodes", async |access| {
                 let request = v1::ListStoreNodesRequest { stale: false };
-                access.call(async |mut store| store.list_store_nodes(request).await).await
+                access
+                    .call(async |mut store| store.list_store_nodes(request).await)
+                    .await
             });
             let nodes = nodes.map_err(|error| error.to_string())?.nodes;
-            let is_caught_up = |node: &v1::StoreNodeInfo| node.reachable && node.matched_index >= goal;
-            Ok(nodes.iter().any(|node| node.name == name && is_caught_up(node)).then_some(()))
+            let is_caught_up =
+                |node: &v1::StoreNodeInfo| node.reachable && node.matched_index >= goal;
+            Ok(nodes
+                .iter()
+                .any(|node| node.name == name && is_caught_up(node))
+                .then_some(()))
         })
         .unwrap();
 }
 
 /// Waits until a stopped frontend has returned all its ranges.
 fn wait_for_return(cluster: &mut LocalCluster, name: &str) {
-    let has_returned = |s: &v1::FrontendInfo| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0;
+    let has_returned =
+        |s: &v1::FrontendInfo| s.closed && s.ranges_granted == 0 && s.ranges_closed == 0;
     cluster
-        .wait_until(&format!("the return of the ranges of {name}"), TIMEOUT, |cluster| {
-            let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-            let own: Vec<_> = sessions.into_iter().filter(|session| session.name == name).collect();
-            if !own.is_empty() && own.iter().all(has_returned) {
-                Ok(Some(()))
-            } else {
-                Err(format!("{own:?}"))
-            }
-        })
+        .wait_until(
+            &format!("the return of the ranges of {name}"),
+            TIMEOUT,
+            |cluster| {
+                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+                let own: Vec<_> = sessions
+                    .into_iter()
+                    .filter(|session| session.name == name)
+                    .collect();
+                if !own.is_empty() && own.iter().all(has_returned) {
+                    Ok(Some(()))
+                } else {
+                    Err(format!("{own:?}"))
+                }
+            },
+        )
         .unwrap();
 }
 
@@ -92,14 +116,23 @@ fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
         .iter()
         .map(|(name, address)| {
             let file = layout.dir().join(format!("admin-{name}.toml"));
-            std::fs::write(&file, format!("[admin]\nstore = [\"{address}\"]\n\n[tls]{certificates}"))
-                .unwrap();
+            std::fs::write(
+                &file,
+                format!("[admin]\nstore = [\"{address}\"]\n\n[tls]{certificates}"),
+            )
+            .unwrap();
             file
         })
         .collect();
     cluster
         .wait_until("the same state on all store nodes", TIMEOUT, |_| {
-            for args in [&["leases"][..], &["ranges"], &["pools"], &["conflicts"], &["network", "show"]] {
+            for args in [
+                &["leases"][..],
+                &["ranges"],
+                &["pools"],
+                &["conflicts"],
+                &["network", "show"],
+            ] {
                 let args = [&["--stale"], args].concat();
                 let states: Vec<Value> = profiles
                     .iter()
@@ -118,11 +151,25 @@ fn expect_same_state(cluster: &mut LocalCluster, program: &Path) {
 fn compare_output(cluster: &LocalCluster, old: &Path) {
     let new = binary();
     let profile = cluster.layout().profile_file();
-    let reads =
-        ["status", "leases", "frontends", "nodes", "ranges", "pools", "conflicts", "events", "registrations"];
-    for args in reads.iter().map(std::slice::from_ref).chain([&["network", "show"][..]]) {
+    let reads = [
+        "status",
+        "leases",
+        "frontends",
+        "nodes",
+        "ranges",
+        "pools",
+        "conflicts",
+        "events",
+        "registrations",
+    ];
+    for args in reads
+        .iter()
+        .map(std::slice::from_ref)
+        .chain([&["network", "show"][..]])
+    {
         let what = args.join(" ");
-        let [old, new] = [old, new.as_path()].map(|program| json(&what, &admin(program, &profile, args)));
+        let [old, new] =
+            [old, new.as_path()].map(|program| json(&what, &admin(program, &profile, args)));
         expect_fields(&what, &old, &new);
     }
     let [old, new] = [old, new.as_path()].map(|program| {
@@ -138,10 +185,17 @@ fn compare_output(cluster: &LocalCluster, old: &Path) {
             "json",
             "--link-address",
         ]);
-        load.arg(LINK_ADDRESS.to_string()).arg("--server").arg(servers(cluster)[0].to_string());
+        load.arg(LINK_ADDRESS.to_string())
+            .arg("--server")
+            .arg(servers(cluster)[0].to_string());
         let report = json("load", &load.output().unwrap());
         // Only the top level is compared, since the names below it depend on what occurred.
-        report.as_object().unwrap().keys().map(|name| (name.clone(), Value::Null)).collect::<Value>()
+        report
+            .as_object()
+            .unwrap()
+            .keys()
+            .map(|name| (name.clone(), Value::Null))
+            .collect::<Value>()
     });
     expect_fields("load", &old, &new);
 }
@@ -150,11 +204,17 @@ fn compare_output(cluster: &LocalCluster, old: &Path) {
 fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Value {
     let socket = cluster.layout().status_socket(name);
     let mut command = Command::new(program);
-    command.args(["frontend-status", "--json", "--socket"]).arg(socket);
+    command
+        .args(["frontend-status", "--json", "--socket"])
+        .arg(socket);
     cluster
         .wait_until(&format!("the leases known to {name}"), TIMEOUT, |_| {
             let status = json("frontend-status", &command.output().unwrap());
-            let has_counted = status["pools"].as_array().unwrap().iter().all(|pool| !pool["known"].is_null());
+            let has_counted = status["pools"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|pool| !pool["known"].is_null());
             Ok(has_counted.then_some(status))
         })
         .unwrap()
@@ -218,19 +278,33 @@ fn rolling_upgrade(from: Release) {
     });
     expect_same_state(&mut cluster, &binary());
     let status = cluster.status().unwrap();
-    assert!(status.cluster_id != 0 && status.data_loss.is_empty(), "{status:?}");
+    assert!(
+        status.cluster_id != 0 && status.data_loss.is_empty(),
+        "{status:?}"
+    );
     // `t1` of a pool is new since the first release. With it, clients renew after a second.
     let lifetime = "valid_lifetime = \"1h\"";
     let file = cluster.layout().dir().join("new.toml");
-    std::fs::write(&file, NETWORK.replace(lifetime, &format!("{lifetime}\nt1 = 0.001"))).unwrap();
+    std::fs::write(
+        &file,
+        NETWORK.replace(lifetime, &format!("{lifetime}\nt1 = 0.001")),
+    )
+    .unwrap();
     let version = cluster.apply_network(&file).unwrap();
     cluster
         .wait_until("the new configuration to be active", TIMEOUT, |cluster| {
             let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-            Ok(sessions.iter().filter(|s| s.current).all(|s| s.network_version == version).then_some(()))
+            Ok(sessions
+                .iter()
+                .filter(|s| s.current)
+                .all(|s| s.network_version == version)
+                .then_some(()))
         })
         .unwrap();
-    let plan = Plan { renews_when_due: true, ..new_client_plan(&cluster, 50, Duration::from_secs(4)) };
+    let plan = Plan {
+        renews_when_due: true,
+        ..new_client_plan(&cluster, 50, Duration::from_secs(4))
+    };
     let outcome = Run::start(plan).unwrap().join().unwrap();
     expect_clean("after the upgrade", &outcome);
     assert!(outcome.report.renewals_answered > 0, "{}", outcome.report);
@@ -267,7 +341,9 @@ fn recover_released(from: Release, disaster: Disaster) {
     wait_for_renewals(&renewers, 100);
     disaster.prepare(&mut cluster).unwrap();
     if from < Release::Third {
-        cluster.leasehold(&["admin", "backup", "--history", "unsupported"]).unwrap_err();
+        cluster
+            .leasehold(&["admin", "backup", "--history", "unsupported"])
+            .unwrap_err();
     }
     let later = obtain_leases(&mut cluster, 20, 3);
     wait_for_store(&mut cluster, "store-3");
@@ -287,7 +363,10 @@ fn recover_released(from: Release, disaster: Disaster) {
     renewers.finish_early();
     expect_clean("known clients", &renewers.join().unwrap());
     let status = cluster.status().unwrap();
-    assert!(status.cluster_id != 0 && status.incarnation == 2 && status.data_loss.is_empty(), "{status:?}");
+    assert!(
+        status.cluster_id != 0 && status.incarnation == 2 && status.data_loss.is_empty(),
+        "{status:?}"
+    );
 }
 
 /// A released cluster that has served clients while `store-1`, its only upgraded node, was the leader.
@@ -309,7 +388,10 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
         }
     }
     assert_eq!(cluster.leader().unwrap(), "store-1");
-    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(3))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&cluster, 50, Duration::from_secs(3)))
+        .unwrap()
+        .join()
+        .unwrap();
     expect_clean("a new leader of released nodes", &outcome);
     cluster.check_alive().unwrap();
     expect_same_state(&mut cluster, old);
@@ -337,7 +419,15 @@ fn lead_and_downgrade(from: Release) {
     for args in [
         &["network", "apply", longer.to_str().unwrap()][..],
         &ADD_HOST,
-        &["token", "create", "--api", "--name", "inventory", "--role", "viewer"],
+        &[
+            "token",
+            "create",
+            "--api",
+            "--name",
+            "inventory",
+            "--role",
+            "viewer",
+        ],
         &["frontend", "drain", "fe-b"],
     ] {
         admin_json(&cluster, args);
@@ -345,11 +435,21 @@ fn lead_and_downgrade(from: Release) {
     let warnings = admin_json(&cluster, &["status"])["warnings"].to_string();
     // The latest release has the current format, so its nodes hold back no feature.
     let has_older_format = from < Release::Latest;
-    assert_eq!(warnings.contains("store-2, store-3 are not upgraded"), has_older_format, "{warnings}");
+    assert_eq!(
+        warnings.contains("store-2, store-3 are not upgraded"),
+        has_older_format,
+        "{warnings}"
+    );
     replace_binary(&mut cluster, "store-1", &old);
     expect_same_state(&mut cluster, &old);
-    assert_eq!(admin_json(&cluster, &["hosts"])["hosts"][0]["name"], "printer");
-    assert_eq!(admin_json(&cluster, &["token", "list"])[0]["name"], "inventory");
+    assert_eq!(
+        admin_json(&cluster, &["hosts"])["hosts"][0]["name"],
+        "printer"
+    );
+    assert_eq!(
+        admin_json(&cluster, &["token", "list"])[0]["name"],
+        "inventory"
+    );
 }
 
 #[test]
@@ -360,7 +460,10 @@ fn on_demand_nodes_of_the_second_release_get_no_network_or_host_with_unknown_fie
     let file = dir.path().join("network.toml");
     for args in [&["network", "apply", file.to_str().unwrap()][..], &ADD_HOST] {
         let refused = admin(&binary(), &cluster.layout().profile_file(), args);
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("store-2, store-3"), "{refused:?}");
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("store-2, store-3"),
+            "{refused:?}"
+        );
     }
     replace_binary(&mut cluster, "store-1", &old);
     expect_same_state(&mut cluster, &old);
@@ -376,9 +479,15 @@ fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let profile = cluster.layout().profile_file();
     let refused = admin(&binary(), &profile, &apply);
     let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && stderr.contains("store-2, store-3"), "{stderr}");
+    assert!(
+        !refused.status.success() && stderr.contains("store-2, store-3"),
+        "{stderr}"
+    );
     let refused = admin(&binary(), &profile, &["nodes", "remove", "store-3"]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("upgrade or start store-2"), "{refused:?}");
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("upgrade or start store-2"),
+        "{refused:?}"
+    );
     // A released node would halt on an entry in a newer format, and again on every restart.
     for name in ["store-1", "store-2"] {
         let output = admin(&binary(), &profile, &["nodes", "lead", name]);
@@ -391,23 +500,46 @@ fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let history = ["network", "history"];
     let refused = admin(&binary(), &profile, &history);
     let stderr = String::from_utf8_lossy(&refused.stderr);
-    assert!(stderr.contains("runs an older release that does not support this request"), "{stderr}");
+    assert!(
+        stderr.contains("runs an older release that does not support this request"),
+        "{stderr}"
+    );
     let longer = dir.path().join("longer.toml");
-    std::fs::write(&longer, NETWORK.replace("valid_lifetime = \"1h\"", "valid_lifetime = \"2h\"")).unwrap();
-    let dry_run = admin(&binary(), &profile, &["network", "apply", "--dry-run", longer.to_str().unwrap()]);
+    std::fs::write(
+        &longer,
+        NETWORK.replace("valid_lifetime = \"1h\"", "valid_lifetime = \"2h\""),
+    )
+    .unwrap();
+    let dry_run = admin(
+        &binary(),
+        &profile,
+        &["network", "apply", "--dry-run", longer.to_str().unwrap()],
+    );
     let stderr = String::from_utf8_lossy(&dry_run.stderr);
-    assert!(dry_run.status.success() && stderr.contains("leader runs release 0.1.0"), "{stderr}");
+    assert!(
+        dry_run.status.success() && stderr.contains("leader runs release 0.1.0"),
+        "{stderr}"
+    );
     for name in STORES {
         replace_binary(&mut cluster, name, &binary());
     }
     // The leader may not know the last node's release yet.
     let is_applied = |_: &mut LocalCluster| {
-        let output = admin(&binary(), &profile, &["network", "apply", longer.to_str().unwrap()]);
+        let output = admin(
+            &binary(),
+            &profile,
+            &["network", "apply", longer.to_str().unwrap()],
+        );
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() || stderr.contains("not upgraded or not reachable"), "{stderr}");
+        assert!(
+            output.status.success() || stderr.contains("not upgraded or not reachable"),
+            "{stderr}"
+        );
         Ok(output.status.success().then_some(()))
     };
-    cluster.wait_until("the configuration to be applied", TIMEOUT, is_applied).unwrap();
+    cluster
+        .wait_until("the configuration to be applied", TIMEOUT, is_applied)
+        .unwrap();
     // The history includes the previous configuration, although no metadata was recorded for it.
     let versions = json("history", &admin(&binary(), &profile, &history));
     assert!(

@@ -14,14 +14,17 @@ fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Res
     let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();
     let file = dir.path().join("next.toml").display().to_string();
-    let printer =
-        "[[host]]\nname = \"printer\"\nlink_layer = \"52:54:00:12:34:56\"\naddresses = [\"2001:db8:1::9\"]\n";
+    let printer = "[[host]]\nname = \"printer\"\nlink_layer = \"52:54:00:12:34:56\"\naddresses = [\"2001:db8:1::9\"]\n";
     std::fs::write(&file, NETWORK.replace("\"1h\"", "\"2h\"") + printer)?;
     let run = Run::start(new_client_plan(&cluster, 2000, Duration::from_secs(8)))?;
     let steps: [(&[&str], bool, u64); 3] = [
         (&["network", "apply", &file], true, 2),
         (&["network", "rollback", "1"], true, 3),
-        (&["network", "apply", &file, "--expected-version", "1"], false, 3),
+        (
+            &["network", "apply", &file, "--expected-version", "1"],
+            false,
+            3,
+        ),
     ];
     for (step, (args, succeeds, version)) in (1..).zip(steps) {
         wait_for_elapsed(&run, step * 2000);
@@ -29,10 +32,17 @@ fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Res
         let output = admin(&binary(), &profile, args);
         ensure!(output.status.success() == succeeds, "{args:?}: {output:?}");
         for name in ["fe-a", "fe-b"] {
-            cluster.wait_until("the version at a frontend", Duration::from_secs(20), |cluster| {
-                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-                Ok(sessions.iter().any(|s| s.name == name && s.network_version == version).then_some(()))
-            })?;
+            cluster.wait_until(
+                "the version at a frontend",
+                Duration::from_secs(20),
+                |cluster| {
+                    let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+                    Ok(sessions
+                        .iter()
+                        .any(|s| s.name == name && s.network_version == version)
+                        .then_some(()))
+                },
+            )?;
             println!(
                 "{} s, {}: {name} reports version {version} after {:.0?}",
                 2 * step,
@@ -53,19 +63,37 @@ fn r10_a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Re
     let profile = cluster.layout().profile_file();
     let file = dir.path().join("misspelt.toml").display().to_string();
     std::fs::write(&file, NETWORK.replace("fe-a", "fe-aa"))?;
-    let before = cluster.frontends()?.iter().find(|s| s.name == "fe-a").map(|s| s.epoch);
-    for (args, is_live) in [(["network", "apply", &file], false), (["network", "rollback", "1"], true)] {
+    let before = cluster
+        .frontends()?
+        .iter()
+        .find(|s| s.name == "fe-a")
+        .map(|s| s.epoch);
+    for (args, is_live) in [
+        (["network", "apply", &file], false),
+        (["network", "rollback", "1"], true),
+    ] {
         let output = admin(&binary(), &profile, &args);
         ensure!(output.status.success(), "{args:?}: {output:?}");
-        cluster.wait_until("fe-a to follow the network", Duration::from_secs(30), |cluster| {
-            let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-            Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
-        })?;
+        cluster.wait_until(
+            "fe-a to follow the network",
+            Duration::from_secs(30),
+            |cluster| {
+                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+                Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
+            },
+        )?;
     }
     let outcome = Run::start(new_client_plan(&cluster, 100, Duration::from_secs(2)))?.join()?;
     expect_clean("after the rollback", &outcome);
-    let after: Vec<_> =
-        cluster.frontends()?.iter().filter(|s| s.name == "fe-a").map(|s| Some(s.epoch)).collect();
-    ensure!(after == [before], "fe-a had session {before:?}, and has {after:?}");
+    let after: Vec<_> = cluster
+        .frontends()?
+        .iter()
+        .filter(|s| s.name == "fe-a")
+        .map(|s| Some(s.epoch))
+        .collect();
+    ensure!(
+        after == [before],
+        "fe-a had session {before:?}, and has {after:?}"
+    );
     Ok(())
 }

@@ -37,18 +37,30 @@ impl Item {
     pub(super) fn crl(pem: &str) -> Result<Self, String> {
         let der = CertificateRevocationListDer::from_pem_slice(pem.as_bytes())
             .map_err(|error| explain_pem(&error, pem.as_bytes(), "X509 CRL"))?;
-        let (_, parsed) = CertificateRevocationList::from_der(&der).map_err(|error| error.to_string())?;
+        let (_, parsed) =
+            CertificateRevocationList::from_der(&der).map_err(|error| error.to_string())?;
         Ok(Self::new(parsed.issuer(), pem, &der))
     }
 
     fn new(name: &X509Name<'_>, pem: &str, der: &[u8]) -> Self {
-        let cluster = name.iter_organization().next().and_then(|part| part.as_str().ok()).unwrap_or_default();
+        let cluster = name
+            .iter_organization()
+            .next()
+            .and_then(|part| part.as_str().ok())
+            .unwrap_or_default();
         let pem = format!("{}\n", pem.trim());
-        Self { ca_subject: name.to_string(), cluster: cluster.to_owned(), pem, der: der.to_vec() }
+        Self {
+            ca_subject: name.to_string(),
+            cluster: cluster.to_owned(),
+            pem,
+            der: der.to_vec(),
+        }
     }
 
     fn parsed(&self) -> Option<X509Certificate<'_>> {
-        X509Certificate::from_der(&self.der).ok().map(|(_, parsed)| parsed)
+        X509Certificate::from_der(&self.der)
+            .ok()
+            .map(|(_, parsed)| parsed)
     }
 
     pub(super) fn has_same_key(&self, other: &Self) -> bool {
@@ -60,16 +72,20 @@ impl Item {
     /// Verifies the signature as of the certificate's last valid second, so that expired certificates also match.
     pub(super) fn has_signed(&self, file: &Path) -> bool {
         let verify = || {
-            let chain: Vec<_> =
-                CertificateDer::pem_slice_iter(read(file).ok()?.as_bytes()).flatten().collect();
+            let chain: Vec<_> = CertificateDer::pem_slice_iter(read(file).ok()?.as_bytes())
+                .flatten()
+                .collect();
             let (certificate, intermediates) = chain.split_first()?;
             let last = since_epoch(certificate_info(certificate).ok()?.not_after_unix_secs);
             let mut roots = RootCertStore::empty();
             roots.add(CertificateDer::from(&self.der[..])).ok()?;
             let provider = Arc::new(ring::default_provider());
-            let verifier =
-                WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()?;
-            verifier.verify_client_cert(certificate, intermediates, UnixTime::since_unix_epoch(last)).ok()
+            let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider)
+                .build()
+                .ok()?;
+            verifier
+                .verify_client_cert(certificate, intermediates, UnixTime::since_unix_epoch(last))
+                .ok()
         };
         verify().is_some()
     }
@@ -86,7 +102,13 @@ impl Bundle {
     /// Reads `ca.pem` in a CA directory.
     pub(super) fn from_ca_dir(dir: &Path) -> Result<Self, CertsError> {
         let path = dir.join(CA_FILE);
-        if path.exists() { Self::certificates(&path) } else { Err(CertsError::NoCa { dir: dir.to_owned() }) }
+        if path.exists() {
+            Self::certificates(&path)
+        } else {
+            Err(CertsError::NoCa {
+                dir: dir.to_owned(),
+            })
+        }
     }
 
     pub(super) fn certificates(path: &Path) -> Result<Self, CertsError> {
@@ -97,23 +119,45 @@ impl Bundle {
         Self::read(path, "X509 CRL", Item::crl)
     }
 
-    fn read(path: &Path, kind: &str, item: fn(&str) -> Result<Item, String>) -> Result<Self, CertsError> {
-        let unusable = |detail| CertsError::Content { path: path.to_owned(), detail };
+    fn read(
+        path: &Path,
+        kind: &str,
+        item: fn(&str) -> Result<Item, String>,
+    ) -> Result<Self, CertsError> {
+        let unusable = |detail| CertsError::Content {
+            path: path.to_owned(),
+            detail,
+        };
         let (text, end) = (read(path)?, format!("-----END {kind}-----"));
         // A truncated last item is an error, because rewriting the file would drop it.
-        let chunks = text.split_inclusive(end.as_str()).filter(|chunk| chunk.contains("-----BEGIN"));
-        let items = chunks.map(item).collect::<Result<Vec<_>, _>>().map_err(unusable)?;
+        let chunks = text
+            .split_inclusive(end.as_str())
+            .filter(|chunk| chunk.contains("-----BEGIN"));
+        let items = chunks
+            .map(item)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(unusable)?;
         if items.is_empty() {
-            return Err(unusable(explain_pem(&pem::Error::NoItemsFound, text.as_bytes(), kind)));
+            return Err(unusable(explain_pem(
+                &pem::Error::NoItemsFound,
+                text.as_bytes(),
+                kind,
+            )));
         }
-        Ok(Self { path: path.to_owned(), items })
+        Ok(Self {
+            path: path.to_owned(),
+            items,
+        })
     }
 
     /// Finds the CA with this key.
     pub(super) fn find_by_key(&self, key: &KeyPair) -> Option<&Item> {
-        let has_key =
-            |own: X509Certificate<'_>| *own.public_key().subject_public_key.data == *key.public_key_raw();
-        self.items.iter().find(|item| item.parsed().is_some_and(has_key))
+        let has_key = |own: X509Certificate<'_>| {
+            *own.public_key().subject_public_key.data == *key.public_key_raw()
+        };
+        self.items
+            .iter()
+            .find(|item| item.parsed().is_some_and(has_key))
     }
 
     /// Finds the CA that signed a certificate, directly or through an intermediate in its file.
@@ -126,7 +170,13 @@ impl Bundle {
         if items == self.items {
             return Ok(false);
         }
-        replace(&self.path, &items.iter().map(|item| item.pem.as_str()).collect::<String>())?;
+        replace(
+            &self.path,
+            &items
+                .iter()
+                .map(|item| item.pem.as_str())
+                .collect::<String>(),
+        )?;
         self.items = items;
         Ok(true)
     }

@@ -14,7 +14,8 @@ use leasehold_proto_grpc::identity::{Identity, Role, check_name};
 use leasehold_proto_grpc::signer::{SIGNER_FILE, Signer, base_params, holder_params};
 use leasehold_proto_grpc::tls::{CA_NAME, Origin, TlsFiles, explain_pem};
 use rcgen::{
-    BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData,
+    BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PublicKeyData,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -56,7 +57,10 @@ impl CertificateAuthority {
         let key = KeyPair::generate()?;
         let secret = key.serialize_pem();
         let (certificate, list) = self_signed(cluster, key)?;
-        fs::create_dir_all(dir).map_err(|source| CertsError::File { path: dir.to_owned(), source })?;
+        fs::create_dir_all(dir).map_err(|source| CertsError::File {
+            path: dir.to_owned(),
+            source,
+        })?;
         write_set(&[
             (&dir.join(KEY_FILE), &secret, SECRET),
             (&dir.join(CA_FILE), &certificate, PUBLIC),
@@ -76,7 +80,10 @@ impl CertificateAuthority {
         let key = read_key(&key_file)?;
         let Some(own) = cas.find_by_key(&key) else {
             let detail = "the key does not match ca.pem in the same directory".to_owned();
-            return Err(CertsError::Content { path: key_file, detail });
+            return Err(CertsError::Content {
+                path: key_file,
+                detail,
+            });
         };
         check_name("cluster name", &own.cluster)?;
         let issuer = Issuer::from_ca_cert_der(&CertificateDer::from(&own.der[..]), key)?;
@@ -146,18 +153,29 @@ impl CertificateAuthority {
     ) -> Result<IssuedCert, CertsError> {
         let identity = Identity::new(self.cluster.as_str(), role, name)?;
         let key = KeyPair::generate()?;
-        let origin = renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
+        let origin =
+            renews.then(|| Origin::of_key(&key.subject_public_key_info(), now_unix_secs()));
         let certificate = self.sign(&identity, hosts, validity, &key, origin.as_ref())?;
-        fs::create_dir_all(out).map_err(|source| CertsError::File { path: out.to_owned(), source })?;
+        fs::create_dir_all(out).map_err(|source| CertsError::File {
+            path: out.to_owned(),
+            source,
+        })?;
         let files = TlsFiles {
             ca: self.ca_file(),
             cert: out.join(format!("{role}-{name}.pem")),
             key: out.join(format!("{role}-{name}.key")),
             crl: Some(self.crl_file()),
         };
-        write_set(&[(&files.key, &key.serialize_pem(), SECRET), (&files.cert, &certificate.pem(), PUBLIC)])?;
+        write_set(&[
+            (&files.key, &key.serialize_pem(), SECRET),
+            (&files.cert, &certificate.pem(), PUBLIC),
+        ])?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
-        Ok(IssuedCert { identity, files, copy_error })
+        Ok(IssuedCert {
+            identity,
+            files,
+            copy_error,
+        })
     }
 
     pub(super) fn sign(
@@ -168,7 +186,8 @@ impl CertificateAuthority {
         key: &impl PublicKeyData,
         origin: Option<&Origin>,
     ) -> Result<Certificate, CertsError> {
-        Ok(holder_params(identity, hosts, validity.bounds(), origin)?.signed_by(key, &self.issuer)?)
+        Ok(holder_params(identity, hosts, validity.bounds(), origin)?
+            .signed_by(key, &self.issuer)?)
     }
 
     /// Returns the contents of `signer.pem` for the store nodes, creating it if this CA has none.
@@ -178,11 +197,21 @@ impl CertificateAuthority {
         if let Ok(Some(existing)) = Signer::load(&path, std::slice::from_ref(&self.certificate)) {
             return Ok(existing.text);
         }
-        let (validity, forbids_intermediates) = with_parsed(&self.ca_file(), &self.certificate, |own| {
-            let limit =
-                own.basic_constraints().ok().flatten().and_then(|found| found.value.path_len_constraint);
-            ([own.validity().not_before.timestamp(), own.validity().not_after.timestamp()], limit == Some(0))
-        })?;
+        let (validity, forbids_intermediates) =
+            with_parsed(&self.ca_file(), &self.certificate, |own| {
+                let limit = own
+                    .basic_constraints()
+                    .ok()
+                    .flatten()
+                    .and_then(|found| found.value.path_len_constraint);
+                (
+                    [
+                        own.validity().not_before.timestamp(),
+                        own.validity().not_after.timestamp(),
+                    ],
+                    limit == Some(0),
+                )
+            })?;
         if forbids_intermediates {
             self.allow_intermediates(validity)?;
         }
@@ -190,7 +219,9 @@ impl CertificateAuthority {
         let mut params = ca_params(&self.cluster, "leasehold signer", &key, validity, 0);
         params.use_authority_key_identifier_extension = true;
         let text = params.signed_by(&key, &self.issuer)?.pem() + &key.serialize_pem();
-        StagedFile::new(path.clone(), &text, None).and_then(StagedFile::commit).map_err(file_error(&path))?;
+        StagedFile::new(path.clone(), &text, None)
+            .and_then(StagedFile::commit)
+            .map_err(file_error(&path))?;
         Ok(text)
     }
 
@@ -200,14 +231,35 @@ impl CertificateAuthority {
         let key = self.issuer.key();
         let mut params = ca_params(&self.cluster, CA_NAME, key, validity, 1);
         let name = with_parsed(&self.ca_file(), &self.certificate, |own| {
-            own.subject().iter_common_name().next().and_then(|name| name.as_str().ok()).map(str::to_owned)
+            own.subject()
+                .iter_common_name()
+                .next()
+                .and_then(|name| name.as_str().ok())
+                .map(str::to_owned)
         })?;
-        params.distinguished_name.push(rcgen::DnType::CommonName, name.unwrap_or_default());
-        let new = Item::certificate(&params.self_signed(key)?.pem())
-            .map_err(|detail| CertsError::Content { path: self.ca_file(), detail })?;
+        params
+            .distinguished_name
+            .push(rcgen::DnType::CommonName, name.unwrap_or_default());
+        let new = Item::certificate(&params.self_signed(key)?.pem()).map_err(|detail| {
+            CertsError::Content {
+                path: self.ca_file(),
+                detail,
+            }
+        })?;
         let mut cas = Bundle::from_ca_dir(&self.dir)?;
-        let is_own = |old: &Item| old.der[..] == self.certificate[..] && old.ca_subject == new.ca_subject;
-        let items = cas.items.iter().map(|old| if is_own(old) { new.clone() } else { old.clone() }).collect();
+        let is_own =
+            |old: &Item| old.der[..] == self.certificate[..] && old.ca_subject == new.ca_subject;
+        let items = cas
+            .items
+            .iter()
+            .map(|old| {
+                if is_own(old) {
+                    new.clone()
+                } else {
+                    old.clone()
+                }
+            })
+            .collect();
         cas.set(items).map(drop)
     }
 
@@ -228,9 +280,15 @@ impl CertificateAuthority {
                 identity.name(),
                 serial.replace(':', "")
             ));
-            fs::create_dir_all(&copies)
-                .map_err(|source| CertsError::File { path: copies.clone(), source })?;
-            if copy.exists() { Ok(()) } else { write_set(&[(&copy, pem, PUBLIC)]) }
+            fs::create_dir_all(&copies).map_err(|source| CertsError::File {
+                path: copies.clone(),
+                source,
+            })?;
+            if copy.exists() {
+                Ok(())
+            } else {
+                write_set(&[(&copy, pem, PUBLIC)])
+            }
         };
         save().err().map(|error| error.to_string())
     }
@@ -243,25 +301,47 @@ pub(super) fn copies(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
         Err(source) if source.kind() != io::ErrorKind::NotFound => {
             Err(CertsError::File { path: dir, source })
         }
-        copies => Ok(copies.unwrap_or_default().iter().map(fs::DirEntry::path).collect()),
+        copies => Ok(copies
+            .unwrap_or_default()
+            .iter()
+            .map(fs::DirEntry::path)
+            .collect()),
     }
 }
 
 /// Returns a self-signed CA certificate and its empty revocation list, as PEM.
 pub(super) fn self_signed(cluster: &str, key: KeyPair) -> Result<(String, String), CertsError> {
-    let params = ca_params(cluster, CA_NAME, &key, Validity::days(MAX_DAYS)?.bounds(), 1);
+    let params = ca_params(
+        cluster,
+        CA_NAME,
+        &key,
+        Validity::days(MAX_DAYS)?.bounds(),
+        1,
+    );
     let certificate = params.self_signed(&key)?.pem();
-    Ok((certificate, Revocations::default().sign(&Issuer::new(params, key))?))
+    Ok((
+        certificate,
+        Revocations::default().sign(&Issuer::new(params, key))?,
+    ))
 }
 
 /// Reads a CA key, refusing one that is accessible to all users.
 pub(super) fn read_key(path: &Path) -> Result<KeyPair, CertsError> {
-    let mode = fs::metadata(path).map_err(file_error(path))?.permissions().mode() & 0o777;
+    let mode = fs::metadata(path)
+        .map_err(file_error(path))?
+        .permissions()
+        .mode()
+        & 0o777;
     if mode & 0o007 != 0 {
-        return Err(CertsError::KeyExposed { path: path.to_owned(), mode });
+        return Err(CertsError::KeyExposed {
+            path: path.to_owned(),
+            mode,
+        });
     }
-    KeyPair::from_pem(&read(path)?)
-        .map_err(|_| CertsError::Content { path: path.to_owned(), detail: "no private key found".to_owned() })
+    KeyPair::from_pem(&read(path)?).map_err(|_| CertsError::Content {
+        path: path.to_owned(),
+        detail: "no private key found".to_owned(),
+    })
 }
 
 fn ca_params(
@@ -273,7 +353,11 @@ fn ca_params(
 ) -> CertificateParams {
     // Include part of the key identifier, to distinguish two CAs of one cluster.
     let key_id = CertificateParams::default().key_identifier(key);
-    let key_id: String = key_id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+    let key_id: String = key_id
+        .iter()
+        .take(4)
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
     let mut params = base_params(cluster, &format!("{name} {key_id}"), validity);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(intermediates));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -295,5 +379,8 @@ pub(super) fn with_parsed<T>(
 ) -> Result<T, CertsError> {
     X509Certificate::from_der(certificate)
         .map(|(_, parsed)| f(&parsed))
-        .map_err(|e| CertsError::Content { path: path.to_owned(), detail: e.to_string() })
+        .map_err(|e| CertsError::Content {
+            path: path.to_owned(),
+            detail: e.to_string(),
+        })
 }

@@ -31,13 +31,19 @@ struct Entry {
 impl Revocations {
     pub(super) fn parse(pem: &str) -> Result<Self, String> {
         let (_, block) = parse_x509_pem(pem.as_bytes()).map_err(|e| e.to_string())?;
-        let (_, list) = CertificateRevocationList::from_der(&block.contents).map_err(|e| e.to_string())?;
-        let number = list.crl_number().and_then(|number| u64::try_from(number).ok());
+        let (_, list) =
+            CertificateRevocationList::from_der(&block.contents).map_err(|e| e.to_string())?;
+        let number = list
+            .crl_number()
+            .and_then(|number| u64::try_from(number).ok());
         let entries = list.iter_revoked_certificates().map(|entry| Entry {
             serial: strip(entry.raw_serial()).to_vec(),
             revoked_at_unix_secs: entry.revocation_date.timestamp(),
         });
-        Ok(Self { number: number.ok_or("missing or invalid CRL number")?, entries: entries.collect() })
+        Ok(Self {
+            number: number.ok_or("missing or invalid CRL number")?,
+            entries: entries.collect(),
+        })
     }
 
     /// Adds a serial number; `false` if it was there already.
@@ -45,13 +51,18 @@ impl Revocations {
         if self.contains(serial) {
             return false;
         }
-        self.entries.push(Entry { serial: strip(serial).to_vec(), revoked_at_unix_secs: now_unix_secs() });
+        self.entries.push(Entry {
+            serial: strip(serial).to_vec(),
+            revoked_at_unix_secs: now_unix_secs(),
+        });
         true
     }
 
     /// Whether a serial number is on the list.
     pub(super) fn contains(&self, serial: &[u8]) -> bool {
-        self.entries.iter().any(|entry| entry.serial == strip(serial))
+        self.entries
+            .iter()
+            .any(|entry| entry.serial == strip(serial))
     }
 
     /// Signs the list with the next CRL number and returns it as PEM.
@@ -59,7 +70,8 @@ impl Revocations {
         let now = now_unix_secs();
         let params = CertificateRevocationListParams {
             this_update: date_time_ymd(1970, 1, 1) + since_epoch(now),
-            next_update: date_time_ymd(1970, 1, 1) + since_epoch(now.saturating_add(LIST_DAYS * DAY_SECS)),
+            next_update: date_time_ymd(1970, 1, 1)
+                + since_epoch(now.saturating_add(LIST_DAYS * DAY_SECS)),
             crl_number: SerialNumber::from(self.number.saturating_add(1)),
             issuing_distribution_point: None,
             revoked_certs: self.entries.iter().map(Entry::params).collect(),

@@ -27,10 +27,16 @@ pub enum CertsError {
     #[error("{} was not signed by the CA in {}; set --dir to the directory of the CA that issued it", path.display(), dir.display())]
     ForeignCa { path: PathBuf, dir: PathBuf },
     #[error("{identity} in {} is already revoked", path.display())]
-    AlreadyRevoked { path: PathBuf, identity: Box<Identity> },
+    AlreadyRevoked {
+        path: PathBuf,
+        identity: Box<Identity>,
+    },
     #[error("{identity} in {} is revoked and cannot be renewed; create a new key and certificate with \
              `leasehold certs issue`", path.display())]
-    Revoked { path: PathBuf, identity: Box<Identity> },
+    Revoked {
+        path: PathBuf,
+        identity: Box<Identity>,
+    },
     /// Revocation by name found no saved certificate.
     #[error("{} has no valid certificate for {identity}; specify the certificate file instead, or omit --dir if it joined by token", dir.display())]
     NotIssued {

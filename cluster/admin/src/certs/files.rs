@@ -31,7 +31,9 @@ pub(super) const ISSUED_DIR: &str = "issued";
 pub(super) fn write_set(files: &[(&Path, &str, u32)]) -> Result<(), CertsError> {
     for (path, _, _) in files {
         if path.symlink_metadata().is_ok() {
-            return Err(CertsError::Exists { path: (*path).to_owned() });
+            return Err(CertsError::Exists {
+                path: (*path).to_owned(),
+            });
         }
     }
     for (index, (path, text, mode)) in files.iter().enumerate() {
@@ -49,14 +51,27 @@ pub(super) fn write_set(files: &[(&Path, &str, u32)]) -> Result<(), CertsError> 
 /// Writes a new file. Fails if it exists already.
 fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), CertsError> {
     let file_error = |source: io::Error| match source.kind() {
-        io::ErrorKind::AlreadyExists => CertsError::Exists { path: path.to_owned() },
-        _ => CertsError::File { path: path.to_owned(), source },
+        io::ErrorKind::AlreadyExists => CertsError::Exists {
+            path: path.to_owned(),
+        },
+        _ => CertsError::File {
+            path: path.to_owned(),
+            source,
+        },
     };
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path).map_err(file_error)?;
+    let file = OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path)
+        .map_err(file_error)?;
     write_and_sync(file, text).map_err(|source| {
         // Do not leave a partial file.
         let _ = fs::remove_file(path);
-        CertsError::File { path: path.to_owned(), source }
+        CertsError::File {
+            path: path.to_owned(),
+            source,
+        }
     })
 }
 
@@ -69,28 +84,40 @@ pub(super) fn replace(path: &Path, text: &str) -> Result<(), CertsError> {
 pub(super) fn commit_key(path: &Path, staged: io::Result<StagedFile>) -> Result<(), CertsError> {
     let staged = staged.map_err(file_error(path))?;
     if !staged.has_owner {
-        return Err(CertsError::Owner { path: path.to_owned() });
+        return Err(CertsError::Owner {
+            path: path.to_owned(),
+        });
     }
     staged.commit().map_err(file_error(path))
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), CertsError> {
-    fs::rename(from, to).and_then(|()| files::sync_parent(to)).map_err(file_error(to))
+    fs::rename(from, to)
+        .and_then(|()| files::sync_parent(to))
+        .map_err(file_error(to))
 }
 
 /// Locks the CA directory against other commands until the result is dropped.
 pub(super) fn lock(dir: &Path) -> Result<File, CertsError> {
-    File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(file_error(dir))
+    File::open(dir)
+        .and_then(|file| file.lock().map(|()| file))
+        .map_err(file_error(dir))
 }
 
 pub(super) fn file_error(path: &Path) -> impl Fn(io::Error) -> CertsError {
-    move |source| CertsError::File { path: path.to_owned(), source }
+    move |source| CertsError::File {
+        path: path.to_owned(),
+        source,
+    }
 }
 
 /// Reads a PEM file in any common text encoding. Lossy decoding is safe, because invalid bytes cannot be part of a
 /// PEM item.
 pub(super) fn read(path: &Path) -> Result<String, CertsError> {
-    let bytes = fs::read(path).map_err(|source| CertsError::File { path: path.to_owned(), source })?;
+    let bytes = fs::read(path).map_err(|source| CertsError::File {
+        path: path.to_owned(),
+        source,
+    })?;
     Ok(String::from_utf8_lossy(&pem_text(bytes)).into_owned())
 }
 

@@ -109,7 +109,11 @@ enum CertsAction {
         #[arg(long)]
         dir: Option<PathBuf>,
         /// Certificate file to revoke (PEM).
-        #[arg(required_unless_present = "name", conflicts_with = "name", requires = "dir")]
+        #[arg(
+            required_unless_present = "name",
+            conflicts_with = "name",
+            requires = "dir"
+        )]
         file: Option<PathBuf>,
         /// Role of the node or user given by --name.
         #[arg(long, requires = "name")]
@@ -158,9 +162,18 @@ Next, issue a certificate for each node and user:
                 dir.display(),
             )
         }
-        CertsAction::Issue { dir, role, name, host, days, out } => {
+        CertsAction::Issue {
+            dir,
+            role,
+            name,
+            host,
+            days,
+            out,
+        } => {
             if role != Role::Store && !host.is_empty() {
-                return Err(Failure::usage("--host applies only to --role store; omit it"));
+                return Err(Failure::usage(
+                    "--host applies only to --role store; omit it",
+                ));
             }
             let ca = CertificateAuthority::open(&dir)?;
             let issued = ca.issue_for_hosts(
@@ -184,11 +197,19 @@ Next, issue a certificate for each node and user:
                 issued.identity
             )
         }
-        CertsAction::Renew { dir, files, host, days } => {
+        CertsAction::Renew {
+            dir,
+            files,
+            host,
+            days,
+        } => {
             let (ca, validity) = (CertificateAuthority::open(&dir)?, Validity::days(days)?);
             for file in files {
                 let (identity, copy_error) = ca.renew(&file, &host, validity)?;
-                output::print(format_args!("Renewed {identity} in {} for {days} days.", file.display()))?;
+                output::print(format_args!(
+                    "Renewed {identity} in {} for {days} days.",
+                    file.display()
+                ))?;
                 if let Some(why) = copy_error {
                     output::eprint(format_args!(
                         "warning: cannot save a copy of the certificate in the CA directory: {why}"
@@ -202,15 +223,28 @@ Next, issue a certificate for each node and user:
         CertsAction::Rotate(step) => return rotate::run(&step),
         CertsAction::Show { file } => inspect(&file)?,
         CertsAction::Signer { dir, guard } => online::install_signer(&dir, &guard)?,
-        CertsAction::Revoke { dir: None, role: Some(role), name: Some(name), store, .. } => {
-            online::revoke(&store, role, &name)?
-        }
-        CertsAction::Revoke { dir, file, role, name, .. } => {
+        CertsAction::Revoke {
+            dir: None,
+            role: Some(role),
+            name: Some(name),
+            store,
+            ..
+        } => online::revoke(&store, role, &name)?,
+        CertsAction::Revoke {
+            dir,
+            file,
+            role,
+            name,
+            ..
+        } => {
             let ca = CertificateAuthority::open(&dir.unwrap_or_default())?;
             let revoked = match (file, role, name) {
                 (None, Some(role), Some(name)) => {
                     let (who, copies) = ca.revoke_all(role, &name)?;
-                    let files: String = copies.iter().map(|file| format!("  {}\n", file.display())).collect();
+                    let files: String = copies
+                        .iter()
+                        .map(|file| format!("  {}\n", file.display()))
+                        .collect();
                     format!(
                         "these certificates issued to {who}:\n{files}To revoke a certificate that is not \
                          listed, specify its file"
@@ -233,7 +267,10 @@ Next, issue a certificate for each node and user:
 /// The `[tls]` table with absolute paths.
 fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
     let absolute = |path: &Path| {
-        std::path::absolute(path).map_err(|source| CertsError::File { path: path.to_owned(), source })
+        std::path::absolute(path).map_err(|source| CertsError::File {
+            path: path.to_owned(),
+            source,
+        })
     };
     let mut lines = vec!["[tls]".to_owned()];
     let entries = [
@@ -253,12 +290,21 @@ fn tls_table(files: &TlsFiles) -> Result<String, CertsError> {
 
 /// Parses a hostname or address. The result is also safe as a directory name.
 pub fn parse_host(text: &str) -> Result<String, String> {
-    let host = text.trim().trim_start_matches('[').trim_end_matches(']').to_lowercase();
+    let host = text
+        .trim()
+        .trim_start_matches('[')
+        .trim_end_matches(']')
+        .to_lowercase();
     match host.parse::<IpAddr>() {
         Ok(address) => Ok(address.to_string()),
-        Err(_) if host.starts_with(char::is_alphanumeric) && peer_address(&format!("{host}:1")).is_ok() => {
+        Err(_)
+            if host.starts_with(char::is_alphanumeric)
+                && peer_address(&format!("{host}:1")).is_ok() =>
+        {
             Ok(host)
         }
-        Err(_) => Err(format!("invalid host `{text}`: expected a hostname or IP address without a port")),
+        Err(_) => Err(format!(
+            "invalid host `{text}`: expected a hostname or IP address without a port"
+        )),
     }
 }

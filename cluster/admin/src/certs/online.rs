@@ -18,20 +18,32 @@ use crate::connection::StoreArguments;
 pub(super) fn install_signer(dir: &Path, guard: &ReadinessArgs) -> Result<String, Failure> {
     let ca = CertificateAuthority::open(dir)?;
     let (access, runtime) = (guard.store.access()?, runtime()?);
-    let list =
-        access.call(async |mut store| store.list_store_nodes(v1::ListStoreNodesRequest::default()).await);
+    let list = access.call(async |mut store| {
+        store
+            .list_store_nodes(v1::ListStoreNodesRequest::default())
+            .await
+    });
     let nodes = runtime.block_on(list)?.nodes;
     guard.require(&ca.subject, Requirement::Signer, Vec::new())?;
-    let request = v1::InstallSignerRequest { signer: ca.signer()? };
+    let request = v1::InstallSignerRequest {
+        signer: ca.signer()?,
+    };
     // Otherwise, copying a machine's directory again would bring the old signer back.
-    for copy in site_dirs(dir, &[])?.iter().map(|dir| dir.join(SIGNER_FILE)).filter(|copy| copy.exists()) {
+    for copy in site_dirs(dir, &[])?
+        .iter()
+        .map(|dir| dir.join(SIGNER_FILE))
+        .filter(|copy| copy.exists())
+    {
         replace(&copy, &request.signer)?;
     }
     let mut failures = String::new();
     for node in &nodes {
         let only = StoreAccess::new(vec![node.address.clone()], access.security().clone());
-        let install =
-            only.call_on(async |node| CredentialsClient::new(node).install_signer(request.clone()).await);
+        let install = only.call_on(async |node| {
+            CredentialsClient::new(node)
+                .install_signer(request.clone())
+                .await
+        });
         if let Err(error) = runtime.block_on(install) {
             failures += &format!("{}: {error}\n", node.name);
         }
@@ -55,30 +67,45 @@ pub(super) const TOKENS_STAY_VALID: &str =
 
 fn still_valid(token: &v1::TokenInfo) -> String {
     let v1::TokenInfo { id, role, name, .. } = token;
-    format!("\nThe API token of {role} {name} stays valid; revoke it with `leasehold token revoke {id}`.")
+    format!(
+        "\nThe API token of {role} {name} stays valid; revoke it with `leasehold token revoke {id}`."
+    )
 }
 
 pub(super) fn revoke(store: &StoreArguments, role: Role, name: &str) -> Result<String, Failure> {
     let access = store.access()?;
     store.print_context();
-    let request = v1::RevokeCertificatesRequest { role: role.to_string(), name: name.to_owned() };
-    let call =
-        access.call_on(async |node| CredentialsClient::new(node).revoke_certificates(request.clone()).await);
+    let request = v1::RevokeCertificatesRequest {
+        role: role.to_string(),
+        name: name.to_owned(),
+    };
+    let call = access.call_on(async |node| {
+        CredentialsClient::new(node)
+            .revoke_certificates(request.clone())
+            .await
+    });
     let runtime = runtime()?;
     let is_known = runtime.block_on(call)?.known;
     let list = access.call_on(async |node| {
-        CredentialsClient::new(node).list_tokens(v1::ListTokensRequest::default()).await
+        CredentialsClient::new(node)
+            .list_tokens(v1::ListTokensRequest::default())
+            .await
     });
     let tokens = match runtime.block_on(list) {
-        Ok(list) => {
-            list.tokens.iter().filter(|token| token.api && token.name == name).map(still_valid).collect()
-        }
+        Ok(list) => list
+            .tokens
+            .iter()
+            .filter(|token| token.api && token.name == name)
+            .map(still_valid)
+            .collect(),
         // For example, an administrator has revoked their own certificate.
         Err(_) => format!("\n{TOKENS_STAY_VALID}"),
     };
     let advice = match role {
         _ if !is_known => "The store had no record of that name, so check its spelling.",
-        Role::Frontend => "Also stop the frontend, or it keeps serving clients until its autonomy expires.",
+        Role::Frontend => {
+            "Also stop the frontend, or it keeps serving clients until its autonomy expires."
+        }
         Role::Store => "If the node's signer.pem may have been stolen, also replace the CA.",
         Role::Admin => "Check `leasehold token list` for tokens that this administrator created.",
         Role::Operator | Role::Viewer => "",

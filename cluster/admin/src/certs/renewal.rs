@@ -22,16 +22,30 @@ impl CertificateAuthority {
         new_hosts: &[String],
         validity: Validity,
     ) -> Result<(Identity, Option<String>), CertsError> {
-        let CertificateInfo { identity, public_key, renews, origin, hosts, .. } =
-            certificate_info(&first_certificate(path)?)?;
+        let CertificateInfo {
+            identity,
+            public_key,
+            renews,
+            origin,
+            hosts,
+            ..
+        } = certificate_info(&first_certificate(path)?)?;
         // Keep the same CA during a rotation, since not every node may trust the new one yet.
         let signer = self.signer_of(path)?;
         if is_revoked(&self.dir, path)? {
-            return Err(CertsError::Revoked { path: path.to_owned(), identity: Box::new(identity) });
+            return Err(CertsError::Revoked {
+                path: path.to_owned(),
+                identity: Box::new(identity),
+            });
         }
         let key = SubjectPublicKeyInfo::from_der(&public_key)?;
-        let hosts = if new_hosts.is_empty() { &hosts } else { new_hosts };
-        let certificate = signer.sign(&identity, hosts, validity, &key, renews.then_some(&origin))?;
+        let hosts = if new_hosts.is_empty() {
+            &hosts
+        } else {
+            new_hosts
+        };
+        let certificate =
+            signer.sign(&identity, hosts, validity, &key, renews.then_some(&origin))?;
         replace(path, &certificate.pem())?;
         let copy_error = self.save_copy(&identity, certificate.der(), &certificate.pem());
         Ok((identity, copy_error))

@@ -34,14 +34,21 @@ impl CertificateAuthority {
         let mut is_new = signer.add_to_crl(path)?;
         // `rotate` may have replaced this file while its owner still has the old certificate.
         let cas = Bundle::from_ca_dir(&self.dir)?.items;
-        let signer_index = cas.iter().position(|item| item.ca_subject == signer.subject).unwrap_or(0);
-        for old in
-            valid_certs(&self.dir, |copy| *copy == identity)?.iter().filter(|copy| copy.signer < signer_index)
+        let signer_index = cas
+            .iter()
+            .position(|item| item.ca_subject == signer.subject)
+            .unwrap_or(0);
+        for old in valid_certs(&self.dir, |copy| *copy == identity)?
+            .iter()
+            .filter(|copy| copy.signer < signer_index)
         {
             is_new |= self.signer_of(&old.path)?.add_to_crl(&old.path)?;
         }
         if !is_new {
-            return Err(CertsError::AlreadyRevoked { path: path.to_owned(), identity: Box::new(identity) });
+            return Err(CertsError::AlreadyRevoked {
+                path: path.to_owned(),
+                identity: Box::new(identity),
+            });
         }
         Ok(identity)
     }
@@ -49,12 +56,19 @@ impl CertificateAuthority {
     /// Revokes all unexpired saved certificates of an identity. Returns the identity and the paths of the copies.
     ///
     /// Fails with [`CertsError::NotIssued`] if there are none, or like [`Self::revoke`].
-    pub(crate) fn revoke_all(&self, role: Role, name: &str) -> Result<(Identity, Vec<PathBuf>), CertsError> {
+    pub(crate) fn revoke_all(
+        &self,
+        role: Role,
+        name: &str,
+    ) -> Result<(Identity, Vec<PathBuf>), CertsError> {
         let identity = Identity::new(self.cluster(), role, name)?;
         let _guard = lock(&self.dir)?;
         let mut certs = valid_certs(&self.dir, |copy| *copy == identity)?;
         if certs.is_empty() {
-            return Err(CertsError::NotIssued { dir: self.dir.clone(), identity: Box::new(identity) });
+            return Err(CertsError::NotIssued {
+                dir: self.dir.clone(),
+                identity: Box::new(identity),
+            });
         }
         // Newest CA first, since the old CA's key may be lost.
         certs.sort_by_key(|copy| std::cmp::Reverse(copy.signer));
@@ -68,21 +82,32 @@ impl CertificateAuthority {
     pub(super) fn signer_of(&self, path: &Path) -> Result<Self, CertsError> {
         let (cas, dir) = (Bundle::from_ca_dir(&self.dir)?, self.dir.clone());
         let Some(signer) = cas.signer_of(path) else {
-            return Err(CertsError::ForeignCa { path: path.to_owned(), dir });
+            return Err(CertsError::ForeignCa {
+                path: path.to_owned(),
+                dir,
+            });
         };
         let mut all = [KEY_FILE, OLD_KEY_FILE, NEXT_KEY_FILE]
             .into_iter()
             .filter_map(|name| Self::with_key(&self.dir, name).ok());
         all.find(|ca| ca.subject == signer.ca_subject)
-            .ok_or_else(|| CertsError::NoKey { path: path.to_owned(), dir })
+            .ok_or_else(|| CertsError::NoKey {
+                path: path.to_owned(),
+                dir,
+            })
     }
 
     /// Adds all certificates that share this one's key to the CRL. Returns whether it changed.
     fn add_to_crl(&self, path: &Path) -> Result<bool, CertsError> {
-        let unusable = |detail| CertsError::Content { path: self.crl_file(), detail };
+        let unusable = |detail| CertsError::Content {
+            path: self.crl_file(),
+            detail,
+        };
         let mut crls = Bundle::crls(&self.crl_file())?;
         let mut items = crls.items.clone();
-        let own = items.iter_mut().find(|list| list.ca_subject == self.subject);
+        let own = items
+            .iter_mut()
+            .find(|list| list.ca_subject == self.subject);
         let own = own.ok_or_else(|| {
             unusable(format!(
                 "the revocation list of {} is missing; restore the file from a backup",
@@ -116,11 +141,22 @@ pub(super) fn valid_certs(
     };
     let check = |path: PathBuf| {
         let (copy, serials) = (first_certificate(&path).ok()?, serials(&path).ok()?);
-        let facts = certificate_info(&copy).ok().filter(|facts| is_wanted(&facts.identity))?;
-        let is_invalid =
-            has_ended(&facts) || crls.iter().any(|list| serials.iter().any(|serial| list.contains(serial)));
-        let signer = cas.items.iter().position(|item| !is_invalid && item.has_signed(&path))?;
-        Some(ValidCert { path, identity: facts.identity, signer })
+        let facts = certificate_info(&copy)
+            .ok()
+            .filter(|facts| is_wanted(&facts.identity))?;
+        let is_invalid = has_ended(&facts)
+            || crls
+                .iter()
+                .any(|list| serials.iter().any(|serial| list.contains(serial)));
+        let signer = cas
+            .items
+            .iter()
+            .position(|item| !is_invalid && item.has_signed(&path))?;
+        Some(ValidCert {
+            path,
+            identity: facts.identity,
+            signer,
+        })
     };
     Ok(copies(dir)?.into_iter().filter_map(check).collect())
 }
@@ -128,26 +164,37 @@ pub(super) fn valid_certs(
 /// Whether this certificate, or any other with the same key, is revoked.
 pub(super) fn is_revoked(dir: &Path, path: &Path) -> Result<bool, CertsError> {
     let crls = crls(dir)?;
-    let serials =
-        with_same_key(dir, path)?.iter().map(|file| serials(file)).collect::<Result<Vec<_>, _>>()?;
-    Ok(crls.iter().any(|list| serials.iter().flatten().any(|serial| list.contains(serial))))
+    let serials = with_same_key(dir, path)?
+        .iter()
+        .map(|file| serials(file))
+        .collect::<Result<Vec<_>, _>>()?;
+    Ok(crls
+        .iter()
+        .any(|list| serials.iter().flatten().any(|serial| list.contains(serial))))
 }
 
 fn crls(dir: &Path) -> Result<Vec<Revocations>, CertsError> {
     let Bundle { path, items } = Bundle::crls(&dir.join(CRL_FILE))?;
-    let crls: Result<_, _> = items.iter().map(|list| Revocations::parse(&list.pem)).collect();
+    let crls: Result<_, _> = items
+        .iter()
+        .map(|list| Revocations::parse(&list.pem))
+        .collect();
     crls.map_err(|detail| CertsError::Content { path, detail })
 }
 
 /// Returns `path`, followed by all saved copies with the same key.
 fn with_same_key(dir: &Path, path: &Path) -> Result<Vec<PathBuf>, CertsError> {
     let key = public_key(path)?;
-    let copies = copies(dir)?.into_iter().filter(|copy| public_key(copy).is_ok_and(|other| other == key));
+    let copies = copies(dir)?
+        .into_iter()
+        .filter(|copy| public_key(copy).is_ok_and(|other| other == key));
     Ok(std::iter::once(path.to_owned()).chain(copies).collect())
 }
 
 fn public_key(path: &Path) -> Result<Vec<u8>, CertsError> {
-    with_parsed(path, &first_certificate(path)?, |parsed| parsed.public_key().raw.to_vec())
+    with_parsed(path, &first_certificate(path)?, |parsed| {
+        parsed.public_key().raw.to_vec()
+    })
 }
 
 /// A certificate's own serial number, and the one that it shares with its automatic renewals.

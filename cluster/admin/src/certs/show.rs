@@ -16,20 +16,36 @@ use super::validity::{DAY_SECS, now_unix_secs};
 /// Describes the certificates and revocation lists in a file. Fails if it contains neither.
 pub fn inspect(path: &Path) -> Result<String, CertsError> {
     let text = read(path)?;
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect();
-    let lists: Vec<_> = CertificateRevocationListDer::pem_slice_iter(text.as_bytes()).flatten().collect();
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes())
+        .flatten()
+        .collect();
+    let lists: Vec<_> = CertificateRevocationListDer::pem_slice_iter(text.as_bytes())
+        .flatten()
+        .collect();
     if certificates.is_empty() && lists.is_empty() {
         // Nothing could be read. This reports what is wrong with the first certificate.
-        return first_certificate(path).and_then(|certificate| describe_certificate(path, &certificate));
+        return first_certificate(path)
+            .and_then(|certificate| describe_certificate(path, &certificate));
     }
-    let certificates = certificates.iter().map(|certificate| describe_certificate(path, certificate));
+    let certificates = certificates
+        .iter()
+        .map(|certificate| describe_certificate(path, certificate));
     let lists = lists.iter().map(|list| {
-        describe_crl(list).map_err(|detail| CertsError::Content { path: path.to_owned(), detail })
+        describe_crl(list).map_err(|detail| CertsError::Content {
+            path: path.to_owned(),
+            detail,
+        })
     });
-    Ok(certificates.chain(lists).collect::<Result<Vec<_>, _>>()?.join("\n"))
+    Ok(certificates
+        .chain(lists)
+        .collect::<Result<Vec<_>, _>>()?
+        .join("\n"))
 }
 
-fn describe_certificate(path: &Path, certificate: &CertificateDer<'_>) -> Result<String, CertsError> {
+fn describe_certificate(
+    path: &Path,
+    certificate: &CertificateDer<'_>,
+) -> Result<String, CertsError> {
     with_parsed(path, certificate, |parsed| {
         let who = match certificate_info(certificate) {
             Ok(facts) if facts.hosts.is_empty() => facts.identity.to_string(),
@@ -46,8 +62,16 @@ fn describe_certificate(path: &Path, certificate: &CertificateDer<'_>) -> Result
         let _ = writeln!(text, "signed by   {}", parsed.issuer());
         let _ = writeln!(text, "valid from  {}", validity.not_before);
         let _ = match left {
-            0.. => writeln!(text, "valid to    {} ({left} days left)", validity.not_after),
-            _ => writeln!(text, "valid to    {} (EXPIRED; run `leasehold certs renew`)", validity.not_after),
+            0.. => writeln!(
+                text,
+                "valid to    {} ({left} days left)",
+                validity.not_after
+            ),
+            _ => writeln!(
+                text,
+                "valid to    {} (EXPIRED; run `leasehold certs renew`)",
+                validity.not_after
+            ),
         };
         text
     })
@@ -72,8 +96,12 @@ fn describe_crl(list: &[u8]) -> Result<String, String> {
         return Ok(text);
     }
     for entry in revoked {
-        let _ =
-            writeln!(text, "revoked     serial {}, {}", entry.raw_serial_as_string(), entry.revocation_date);
+        let _ = writeln!(
+            text,
+            "revoked     serial {}, {}",
+            entry.raw_serial_as_string(),
+            entry.revocation_date
+        );
     }
     text.push_str(
         "To match a serial number to a node or user, run `leasehold certs show` on the certificate \

@@ -32,7 +32,10 @@ impl Validity {
     /// [`CertsError::Days`] outside 1..=7300.
     pub fn days(days: u32) -> Result<Self, CertsError> {
         if !(1..=MAX_DAYS).contains(&days) {
-            return Err(CertsError::Days { days, max: MAX_DAYS });
+            return Err(CertsError::Days {
+                days,
+                max: MAX_DAYS,
+            });
         }
         let now = now_unix_secs();
         Ok(Self {
@@ -44,7 +47,9 @@ impl Validity {
 
 /// The wall clock, in seconds of Unix time; 0 before 1970.
 pub(super) fn now_unix_secs() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 

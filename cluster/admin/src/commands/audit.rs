@@ -48,15 +48,32 @@ fn view(info: v1::AuditInfo) -> AuditView {
 }
 
 fn format_table(views: &[AuditView]) -> String {
-    let mut rows = table(["number", "time", "user", "from", "certificate", "request", "subject", "result"]);
+    let mut rows = table([
+        "number",
+        "time",
+        "user",
+        "from",
+        "certificate",
+        "request",
+        "subject",
+        "result",
+    ]);
     for view in views {
-        let who =
-            view.role.as_ref().zip(view.name.as_ref()).map(|(role, name)| format!("{name} (role {role})"));
+        let who = view
+            .role
+            .as_ref()
+            .zip(view.name.as_ref())
+            .map(|(role, name)| format!("{name} (role {role})"));
         // The last bytes of the serial number are enough to identify a certificate.
-        let serial =
-            view.certificate.as_ref().map(|all| all.get(all.len().saturating_sub(11)..).unwrap_or(all));
+        let serial = view
+            .certificate
+            .as_ref()
+            .map(|all| all.get(all.len().saturating_sub(11)..).unwrap_or(all));
         let token = view.token.as_ref().map(|id| format!("token {id}"));
-        let reason = view.reason.as_ref().map(|reason| format!(": {}", sanitize(reason)));
+        let reason = view
+            .reason
+            .as_ref()
+            .map(|reason| format!(": {}", sanitize(reason)));
         rows.add_row([
             view.number.to_string(),
             datetime::text(view.unix_ms),
@@ -71,12 +88,20 @@ fn format_table(views: &[AuditView]) -> String {
     text(&rows)
 }
 
-pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64) -> Result<String, Failure> {
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    after: u64,
+) -> Result<String, Failure> {
     let mut views: Vec<AuditView> = Vec::new();
     loop {
-        let request =
-            v1::ListAuditRequest { stale: global.stale, after: views.last().map_or(after, |v| v.number) };
-        let response = access.call(async |mut store| store.list_audit(request).await).await?;
+        let request = v1::ListAuditRequest {
+            stale: global.stale,
+            after: views.last().map_or(after, |v| v.number),
+        };
+        let response = access
+            .call(async |mut store| store.list_audit(request).await)
+            .await?;
         views.extend(response.records.into_iter().map(view));
         if !response.more {
             return global.render(&global.filter.apply(views)?, |views| format_table(views));

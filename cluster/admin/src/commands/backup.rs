@@ -70,8 +70,12 @@ impl From<HistoryReport> for HistoryView {
     fn from(HistoryReport { changes, recorded }: HistoryReport) -> Self {
         Self {
             changes,
-            from: recorded.first().and_then(|span| format_timestamp(span.from_unix_ms)),
-            until: recorded.last().and_then(|span| format_timestamp(span.until_unix_ms)),
+            from: recorded
+                .first()
+                .and_then(|span| format_timestamp(span.from_unix_ms)),
+            until: recorded
+                .last()
+                .and_then(|span| format_timestamp(span.until_unix_ms)),
             gaps: recorded.len().saturating_sub(1),
         }
     }
@@ -86,15 +90,29 @@ impl BackupArguments {
         Ok(self.view(report))
     }
 
-    pub(super) async fn run(&self, global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+    pub(super) async fn run(
+        &self,
+        global: &GlobalOptions,
+        access: &StoreAccess,
+    ) -> Result<String, Failure> {
         if !self.merge_history {
-            let message =
-                |view: &BackupView| format!("Wrote and verified the backup {} {}", view.file, contents(view));
+            let message = |view: &BackupView| {
+                format!(
+                    "Wrote and verified the backup {} {}",
+                    view.file,
+                    contents(view)
+                )
+            };
             return global.render(&self.take(access, global.stale).await?, message);
         }
-        let changes = merge_history(access, &self.file).await?.ok_or_else(|| self.no_history())?;
+        let changes = merge_history(access, &self.file)
+            .await?
+            .ok_or_else(|| self.no_history())?;
         global.render(&JsonRecord(vec![("changes", changes.into())]), |_| {
-            format!("Merged {changes} changes from {} into the lease history", self.file.display())
+            format!(
+                "Merged {changes} changes from {} into the lease history",
+                self.file.display()
+            )
         })
     }
 
@@ -108,10 +126,17 @@ impl BackupArguments {
     /// Takes a backup from the first node that has applied everything committed so far.
     async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
         let mut draft = Draft::for_backup(&self.file).map_err(Failure::other)?;
-        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
+        let status = access
+            .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
+            .await?;
         let at_least_index = if stale { 0 } else { status.applied_index };
-        let request = v1::BackupRequest { at_least_index, history: self.history };
-        let mut chunks = access.call(async |mut store| store.backup(request).await).await?;
+        let request = v1::BackupRequest {
+            at_least_index,
+            history: self.history,
+        };
+        let mut chunks = access
+            .call(async |mut store| store.backup(request).await)
+            .await?;
         let progress = progress();
         let interrupted = |why: &str| {
             Failure::new(
@@ -122,23 +147,38 @@ impl BackupArguments {
         loop {
             let next = tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()).await;
             let next = next.map_err(|_| interrupted("timed out waiting for the store node"))?;
-            let Some(chunk) = next.map_err(|status| interrupted(status.message()))? else { break };
+            let Some(chunk) = next.map_err(|status| interrupted(status.message()))? else {
+                break;
+            };
             draft.append(&chunk.octets).map_err(Failure::other)?;
             progress.inc(chunk.octets.len() as u64);
         }
         progress.set_message("received, verifying");
         self.keep_other_cluster(status.cluster_id)?;
-        Ok(self.view(draft.verify_and_persist(self.history).map_err(Failure::other)?))
+        Ok(self.view(
+            draft
+                .verify_and_persist(self.history)
+                .map_err(Failure::other)?,
+        ))
     }
 
     /// After a mistake in a recovery, the file that is about to be replaced may be the only copy of the leases.
     fn keep_other_cluster(&self, cluster_id: u64) -> Result<(), Failure> {
-        let existing = Reader::open(&self.file, drop).ok().map(|reader| reader.header.id());
-        let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else { return Ok(()) };
+        let existing = Reader::open(&self.file, drop)
+            .ok()
+            .map(|reader| reader.header.id());
+        let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else {
+            return Ok(());
+        };
         let kept = self.file.with_added_extension(id.to_string());
-        std::fs::copy(&self.file, &kept).and_then(|_| std::fs::File::open(&kept)?.sync_all()).map_err(
-            |error| Failure::other(format!("cannot keep the previous backup as {}: {error}", kept.display())),
-        )?;
+        std::fs::copy(&self.file, &kept)
+            .and_then(|_| std::fs::File::open(&kept)?.sync_all())
+            .map_err(|error| {
+                Failure::other(format!(
+                    "cannot keep the previous backup as {}: {error}",
+                    kept.display()
+                ))
+            })?;
         output::eprint(format_args!(
             "note: the previous backup is of another cluster; kept it as {}",
             kept.display()
@@ -164,23 +204,33 @@ impl BackupArguments {
 fn progress() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {bytes} {msg}")
         .unwrap_or_else(|_| ProgressStyle::default_spinner());
-    ProgressBar::new_spinner().with_style(style).with_finish(indicatif::ProgressFinish::AndClear)
+    ProgressBar::new_spinner()
+        .with_style(style)
+        .with_finish(indicatif::ProgressFinish::AndClear)
 }
 
 /// Sends a backup's lease history to the leader. Returns the number of changes, or `None` if it has no history.
-pub(crate) async fn merge_history(access: &StoreAccess, file: &Path) -> Result<Option<usize>, Failure> {
+pub(crate) async fn merge_history(
+    access: &StoreAccess,
+    file: &Path,
+) -> Result<Option<usize>, Failure> {
     let mut reader = Reader::open(file, drop).map_err(Failure::other)?;
     if !reader.has_history() {
         return Ok(None);
     }
     let access = access.sticky();
-    let status =
-        access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await?;
+    let status = access
+        .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
+        .await?;
     if status.cluster != reader.header.cluster {
         let (file, other) = (file.display(), reader.header.cluster);
-        return Err(Failure::other(format!("{file} is from cluster `{other}`, not `{}`", status.cluster)));
+        return Err(Failure::other(format!(
+            "{file} is from cluster `{other}`, not `{}`",
+            status.cluster
+        )));
     }
-    let (progress, mut changes, mut first_node) = (progress().with_message("of lease history sent"), 0, None);
+    let (progress, mut changes, mut first_node) =
+        (progress().with_message("of lease history sent"), 0, None);
     while reader.has_history() {
         let (mut request, mut bytes) = (v1::MergeHistoryRequest::default(), 0);
         while bytes < MERGE_BYTES
@@ -190,7 +240,10 @@ pub(crate) async fn merge_history(access: &StoreAccess, file: &Path) -> Result<O
             changes += page.changes.len();
             request.pages.push(page);
         }
-        let node = access.call(async |mut store| store.merge_history(request.clone()).await).await?.node;
+        let node = access
+            .call(async |mut store| store.merge_history(request.clone()).await)
+            .await?
+            .node;
         if *first_node.get_or_insert_with(|| node.clone()) != node {
             return Err(Failure::new(
                 ExitKind::Unreachable,
@@ -207,10 +260,23 @@ pub(crate) fn valid_message(view: &BackupView) -> String {
 }
 
 fn contents(view: &BackupView) -> String {
-    let BackupView { bytes, cluster, incarnation, applied_index, network_version, lease_records, .. } = view;
+    let BackupView {
+        bytes,
+        cluster,
+        incarnation,
+        applied_index,
+        network_version,
+        lease_records,
+        ..
+    } = view;
     let history = match &view.history {
         None => String::new(),
-        Some(HistoryView { changes, from: Some(from), until: Some(until), gaps }) => {
+        Some(HistoryView {
+            changes,
+            from: Some(from),
+            until: Some(until),
+            gaps,
+        }) => {
             let gaps = if *gaps > 0 { ", with gaps" } else { "" };
             format!(", lease history from {from} to {until} ({changes} changes{gaps})")
         }

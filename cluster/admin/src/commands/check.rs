@@ -11,15 +11,20 @@ use crate::options::GlobalOptions;
 /// Returns the report or, if a finding needs action, prints it and fails.
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
     let findings = health::assess(&Snapshot::fetch(access, global.stale).await?);
-    let (actions, information): (Vec<_>, Vec<_>) = findings.iter().partition(|found| found.needs_action());
+    let (actions, information): (Vec<_>, Vec<_>) =
+        findings.iter().partition(|found| found.needs_action());
     let sentences = Vec::from_iter(actions.iter().flat_map(|found| &found.details));
     let texts = |findings: &[&Finding]| Vec::from_iter(findings.iter().map(|found| found.text()));
-    let text = global.render(&json!({ "findings": sentences, "health": findings }), |_| {
-        health::sections(&texts(&information), &texts(&actions), "no problems found")
-    })?;
+    let text = global.render(
+        &json!({ "findings": sentences, "health": findings }),
+        |_| health::sections(&texts(&information), &texts(&actions), "no problems found"),
+    )?;
     if actions.is_empty() {
         return Ok(text);
     }
     output::print(text)?;
-    Err(Failure::new(ExitKind::NeedsAttention, format!("problems found: {}", actions.len())))
+    Err(Failure::new(
+        ExitKind::NeedsAttention,
+        format!("problems found: {}", actions.len()),
+    ))
 }

@@ -12,13 +12,27 @@ use crate::hints::hint_if;
 use crate::options::GlobalOptions;
 use crate::view::{JsonRecord, ago};
 
-pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64) -> Result<String, Failure> {
-    let request = v1::ListEventsRequest { after, stale: global.stale };
-    let response = access.call(async |mut store| store.list_events(request).await).await?;
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    after: u64,
+) -> Result<String, Failure> {
+    let request = v1::ListEventsRequest {
+        after,
+        stale: global.stale,
+    };
+    let response = access
+        .call(async |mut store| store.list_events(request).await)
+        .await?;
     let (events, now_ms) = (&response.events, response.cluster_time_ms);
     if after > 0 && events.is_empty() {
-        let request = v1::ListEventsRequest { after: after - 1, stale: global.stale };
-        let inclusive = access.call(async |mut store| store.list_events(request).await).await?;
+        let request = v1::ListEventsRequest {
+            after: after - 1,
+            stale: global.stale,
+        };
+        let inclusive = access
+            .call(async |mut store| store.list_events(request).await)
+            .await?;
         let hint = format!(
             "there is no event {after}; the cluster may have been restored or \
              replaced. Omit --after to list all events"
@@ -30,7 +44,11 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess, after: u64
 }
 
 pub fn record(info: &v1::EventInfo, now_ms: u64) -> JsonRecord {
-    let time = if info.unix_ms > 0 { format_timestamp(info.unix_ms) } else { None };
+    let time = if info.unix_ms > 0 {
+        format_timestamp(info.unix_ms)
+    } else {
+        None
+    };
     JsonRecord(vec![
         ("number", info.number.into()),
         ("at_ms", info.at_ms.into()),
@@ -49,7 +67,11 @@ fn format_table(events: &[v1::EventInfo], now_ms: u64) -> String {
     for event in events {
         rows.add_row([
             event.number.to_string(),
-            if event.unix_ms == 0 { ago(now_ms, event.at_ms) } else { datetime::text(event.unix_ms) },
+            if event.unix_ms == 0 {
+                ago(now_ms, event.at_ms)
+            } else {
+                datetime::text(event.unix_ms)
+            },
             event.subject.clone(),
             event_label(&event.what),
             event.reason.clone(),

@@ -68,25 +68,42 @@ pub(super) async fn run(
         limit: args.limit,
     };
     let answer = search(access, &request).await?;
-    let (mut view, mut found_hosts) = (ResultsView { more: answer.more, ..Default::default() }, Vec::new());
+    let (mut view, mut found_hosts) = (
+        ResultsView {
+            more: answer.more,
+            ..Default::default()
+        },
+        Vec::new(),
+    );
     let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
     let mut is_empty = answer.results.is_empty();
-    for v1::SearchResult { record, matched_by, partial } in answer.results {
+    for v1::SearchResult {
+        record,
+        matched_by,
+        partial,
+    } in answer.results
+    {
         match record {
-            Some(Record::Lease(info)) => {
-                view.leases.push(LeaseMatch { row: LeaseRow::new(&info), matched_by, partial })
-            }
-            Some(Record::Registration(info)) => {
-                view.registrations.push(RegistrationView::new(&info, answer.cluster_time_ms, &clock))
-            }
+            Some(Record::Lease(info)) => view.leases.push(LeaseMatch {
+                row: LeaseRow::new(&info),
+                matched_by,
+                partial,
+            }),
+            Some(Record::Registration(info)) => view.registrations.push(RegistrationView::new(
+                &info,
+                answer.cluster_time_ms,
+                &clock,
+            )),
             Some(Record::Host(info)) => found_hosts.push(*info),
             None => {}
         }
     }
     if !found_hosts.is_empty() {
         let notation = notation(access, global.stale).await?;
-        view.hosts =
-            found_hosts.into_iter().map(|info| HostRow(HostReservation::new(&notation, info))).collect();
+        view.hosts = found_hosts
+            .into_iter()
+            .map(|info| HostRow(HostReservation::new(&notation, info)))
+            .collect();
     }
     if let Some(found) = &answer.history {
         history::warn_missing(&found.node, &found.missing);
@@ -96,7 +113,10 @@ pub(super) async fn run(
         is_empty &= found.holdings.is_empty();
     }
     if !answer.history_error.is_empty() {
-        output::eprint(format_args!("warning: cannot search the lease history: {}", answer.history_error));
+        output::eprint(format_args!(
+            "warning: cannot search the lease history: {}",
+            answer.history_error
+        ));
     }
     if view.more {
         output::eprint(
@@ -114,17 +134,47 @@ fn format_sections(view: &ResultsView) -> String {
     let assignments = view.history.as_deref().unwrap_or_default();
     let sections = [
         ("Leases", view.leases.len(), format_leases(&view.leases)),
-        ("Registered addresses", view.registrations.len(), registrations::format_table(&view.registrations)),
-        ("Host reservations", view.hosts.len(), hosts::format_hosts(&view.hosts)),
-        ("Lease history", assignments.len(), history::format_table(assignments)),
+        (
+            "Registered addresses",
+            view.registrations.len(),
+            registrations::format_table(&view.registrations),
+        ),
+        (
+            "Host reservations",
+            view.hosts.len(),
+            hosts::format_hosts(&view.hosts),
+        ),
+        (
+            "Lease history",
+            assignments.len(),
+            history::format_table(assignments),
+        ),
     ];
     let shown = sections.into_iter().filter(|(_, len, _)| *len > 0);
-    shown.map(|(title, _, rows)| format!("{title}:\n{rows}")).collect::<Vec<_>>().join("\n\n")
+    shown
+        .map(|(title, _, rows)| format!("{title}:\n{rows}"))
+        .collect::<Vec<_>>()
+        .join("\n\n")
 }
 
 fn format_leases(leases: &[LeaseMatch]) -> String {
-    let mut rows = table(["lease", "state", "valid", "link", "mac", "name", "port", "duid", "matched by"]);
-    for LeaseMatch { row, matched_by, partial } in leases {
+    let mut rows = table([
+        "lease",
+        "state",
+        "valid",
+        "link",
+        "mac",
+        "name",
+        "port",
+        "duid",
+        "matched by",
+    ]);
+    for LeaseMatch {
+        row,
+        matched_by,
+        partial,
+    } in leases
+    {
         let lease = &row.resource;
         rows.add_row([
             lease.address.clone(),

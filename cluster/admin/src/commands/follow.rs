@@ -58,7 +58,10 @@ pub(crate) enum FollowTarget {
 fn parse_revision(text: &str) -> Result<v1::Revision, String> {
     let read = || {
         let (incarnation, index) = text.split_once('.')?;
-        Some(v1::Revision { incarnation: incarnation.parse().ok()?, index: index.parse().ok()? })
+        Some(v1::Revision {
+            incarnation: incarnation.parse().ok()?,
+            index: index.parse().ok()?,
+        })
     };
     read().ok_or_else(|| "expected a `revision` from the JSON output, such as 1.2345".to_owned())
 }
@@ -122,44 +125,92 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     match target {
         FollowTarget::Events { after } => events(global, access, *after).await,
-        FollowTarget::Leases { duid, address, after } => {
+        FollowTarget::Leases {
+            duid,
+            address,
+            after,
+        } => {
             let by_duid = duid.as_ref().map(|duid| By::Duid(duid.as_bytes().to_vec()));
             let by = by_duid.or(address.map(|address| By::Address(address.octets().to_vec())));
-            leases(global, access, &v1::LeaseSelection { by, ..Default::default() }, *after).await
+            leases(
+                global,
+                access,
+                &v1::LeaseSelection {
+                    by,
+                    ..Default::default()
+                },
+                *after,
+            )
+            .await
         }
         FollowTarget::Pools => pools(global, access).await,
     }
 }
 
-async fn events(global: &GlobalOptions, access: &StoreAccess, after: Option<u64>) -> Result<String, Failure> {
-    let after = after.map(|number| v1::EventPosition { incarnation: 0, number });
-    let (mut watcher, mut connectivity) =
-        (Watcher::<v1::EventPiece>::new(access, after), Connectivity::default());
+async fn events(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    after: Option<u64>,
+) -> Result<String, Failure> {
+    let after = after.map(|number| v1::EventPosition {
+        incarnation: 0,
+        number,
+    });
+    let (mut watcher, mut connectivity) = (
+        Watcher::<v1::EventPiece>::new(access, after),
+        Connectivity::default(),
+    );
     loop {
         let chunk = connectivity.next(&mut watcher).await?;
         for event in &chunk.events {
-            let v1::EventInfo { number, subject, what, reason, .. } = event;
+            let v1::EventInfo {
+                number,
+                subject,
+                what,
+                reason,
+                ..
+            } = event;
             let what = event_label(what);
-            let line = format!("{number}  {}  {subject}  {what}  {reason}", datetime::text(event.unix_ms));
+            let line = format!(
+                "{number}  {}  {subject}  {what}  {reason}",
+                datetime::text(event.unix_ms)
+            );
             print(global, &events::record(event, chunk.cluster_time_ms), &line)?;
         }
     }
 }
 
 async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let (mut watcher, mut connectivity) =
-        (Watcher::<v1::PoolPiece>::new(access, None), Connectivity::default());
+    let (mut watcher, mut connectivity) = (
+        Watcher::<v1::PoolPiece>::new(access, None),
+        Connectivity::default(),
+    );
     let mut known: BTreeMap<u32, v1::PoolInfo> = BTreeMap::new();
     loop {
-        let v1::PoolPiece { is_whole, mut pools, mut removed, cluster_time_ms, .. } =
-            connectivity.next(&mut watcher).await?;
+        let v1::PoolPiece {
+            is_whole,
+            mut pools,
+            mut removed,
+            cluster_time_ms,
+            ..
+        } = connectivity.next(&mut watcher).await?;
         if is_whole {
-            removed = known.keys().filter(|id| pools.iter().all(|pool| pool.id != **id)).copied().collect();
+            removed = known
+                .keys()
+                .filter(|id| pools.iter().all(|pool| pool.id != **id))
+                .copied()
+                .collect();
         }
         pools.retain(|pool| known.insert(pool.id, pool.clone()).as_ref() != Some(pool));
-        for pool in pools::views(&v1::ListPoolsAnswer { pools, cluster_time_ms }) {
-            let leases: String =
-                pool.leases.iter().map(|(state, count)| format!(", {count} {state}")).collect();
+        for pool in pools::views(&v1::ListPoolsAnswer {
+            pools,
+            cluster_time_ms,
+        }) {
+            let leases: String = pool
+                .leases
+                .iter()
+                .map(|(state, count)| format!(", {count} {state}"))
+                .collect();
             let line = format!(
                 "{}  {} granted, {} closed, {} not granted{leases}",
                 pool.pool, pool.granted, pool.closed, pool.free
@@ -173,7 +224,11 @@ async fn pools(global: &GlobalOptions, access: &StoreAccess) -> Result<String, F
                 ("removed", true.into()),
             ]);
             // Not filtered, because the record has few of the filterable fields.
-            output::print(global.output.render_item(&record, |_| format!("{}  removed", pool.name))?)?;
+            output::print(
+                global
+                    .output
+                    .render_item(&record, |_| format!("{}  removed", pool.name))?,
+            )?;
         }
     }
 }
@@ -184,14 +239,21 @@ async fn leases(
     selection: &v1::LeaseSelection,
     after: Option<v1::Revision>,
 ) -> Result<String, Failure> {
-    let feed = access.feed().map_err(|error| Failure::new(ExitKind::Configuration, error))?;
-    let (mut watch, mut connectivity) =
-        (feed.watch(selection, after.map(From::After)).with_info(), Connectivity::default());
+    let feed = access
+        .feed()
+        .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+    let (mut watch, mut connectivity) = (
+        feed.watch(selection, after.map(From::After)).with_info(),
+        Connectivity::default(),
+    );
     loop {
         match watch.next().await {
             Ok(chunk) => {
                 connectivity.on_connected();
-                chunk.leases.iter().try_for_each(|lease| print_lease(global, &chunk, lease))?;
+                chunk
+                    .leases
+                    .iter()
+                    .try_for_each(|lease| print_lease(global, &chunk, lease))?;
             }
             Err(error @ FeedError::Unavailable(_)) => connectivity.on_unavailable(error).await?,
             Err(error) => return Err(Failure::new(ExitKind::Refused, error)),
@@ -199,8 +261,15 @@ async fn leases(
     }
 }
 
-fn print_lease(global: &GlobalOptions, chunk: &v1::LeasePiece, lease: &v1::HeldLease) -> Result<(), Failure> {
-    let (prefix, duid) = (lease.prefix.as_ref().map(prefix_text).unwrap_or_default(), hex(&lease.duid));
+fn print_lease(
+    global: &GlobalOptions,
+    chunk: &v1::LeasePiece,
+    lease: &v1::HeldLease,
+) -> Result<(), Failure> {
+    let (prefix, duid) = (
+        lease.prefix.as_ref().map(prefix_text).unwrap_or_default(),
+        hex(&lease.duid),
+    );
     let revision = chunk.revision.unwrap_or_default();
     let valid_secs = Some(lease.valid_left_secs).filter(|secs| *secs != u32::MAX);
     let state = match valid_secs {
@@ -208,19 +277,44 @@ fn print_lease(global: &GlobalOptions, chunk: &v1::LeasePiece, lease: &v1::HeldL
         Some(secs) => format!("valid for {}", format_millis(u64::from(secs) * 1000)),
         None => "valid forever".to_owned(),
     };
-    let line = format!("{}  {prefix}  {}  {duid}  {state}", datetime::text(chunk.unix_ms), lease.link);
+    let line = format!(
+        "{}  {prefix}  {}  {duid}  {state}",
+        datetime::text(chunk.unix_ms),
+        lease.link
+    );
     let record = JsonRecord(vec![
-        ("revision", format!("{}.{}", revision.incarnation, revision.index).into()),
+        (
+            "revision",
+            format!("{}.{}", revision.incarnation, revision.index).into(),
+        ),
         ("time", format_timestamp(chunk.unix_ms).into()),
         ("lease", prefix.into()),
         ("ended", lease.ended.into()),
         ("link", lease.link.as_str().into()),
         ("duid", duid.into()),
-        ("ia", if lease.kind() == v1::IaKind::Pd { "pd" } else { "na" }.into()),
+        (
+            "ia",
+            if lease.kind() == v1::IaKind::Pd {
+                "pd"
+            } else {
+                "na"
+            }
+            .into(),
+        ),
         ("iaid", lease.iaid.into()),
         ("valid_left_secs", valid_secs.into()),
-        ("fqdn", lease.name.as_ref().and_then(|name| non_empty(&name.fqdn)).into()),
-        ("resource", json!(lease.info.as_deref().map(ClientLease::from))),
+        (
+            "fqdn",
+            lease
+                .name
+                .as_ref()
+                .and_then(|name| non_empty(&name.fqdn))
+                .into(),
+        ),
+        (
+            "resource",
+            json!(lease.info.as_deref().map(ClientLease::from)),
+        ),
     ]);
     print(global, &record, &line)
 }

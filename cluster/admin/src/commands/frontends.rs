@@ -11,15 +11,26 @@ use serde_json::{Value, json};
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let request = v1::ListFrontendsRequest { stale: global.stale, latest: false };
-    let response = access.call(async |mut store| store.list_frontends(request).await).await?;
-    global.render_list(&response.frontends, record, |frontends| format_table(frontends, global.wide))
+    let request = v1::ListFrontendsRequest {
+        stale: global.stale,
+        latest: false,
+    };
+    let response = access
+        .call(async |mut store| store.list_frontends(request).await)
+        .await?;
+    global.render_list(&response.frontends, record, |frontends| {
+        format_table(frontends, global.wide)
+    })
 }
 
 /// The resource, and the details of the session.
 fn record(info: &v1::FrontendInfo) -> Value {
     let mut record = json!(info);
-    for (name, value) in json!(Frontend::from(info)).as_object().into_iter().flatten() {
+    for (name, value) in json!(Frontend::from(info))
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
         record[name] = value.clone();
     }
     record
@@ -42,7 +53,9 @@ pub(crate) fn format_table(sessions: &[v1::FrontendInfo], wide: bool) -> String 
         "acked index",
     ]);
     let is_newest = |info: &v1::FrontendInfo| {
-        sessions.iter().all(|other| other.name != info.name || other.epoch <= info.epoch)
+        sessions
+            .iter()
+            .all(|other| other.name != info.name || other.epoch <= info.epoch)
     };
     for info in sessions.iter().filter(|info| wide || is_newest(info)) {
         let was_seen = info.epoch != 0;
@@ -55,7 +68,11 @@ pub(crate) fn format_table(sessions: &[v1::FrontendInfo], wide: bool) -> String 
             dash_if_empty(&info.links_down.join("; ")),
             info.epoch.to_string(),
             yes_no(info.live),
-            if was_seen { format!("{} ago", format_millis(info.extended_ms_ago)) } else { "-".to_owned() },
+            if was_seen {
+                format!("{} ago", format_millis(info.extended_ms_ago))
+            } else {
+                "-".to_owned()
+            },
             info.ranges_granted.to_string(),
             info.ranges_closed.to_string(),
             info.applied_sequence.to_string(),

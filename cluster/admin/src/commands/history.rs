@@ -61,8 +61,13 @@ struct QueryAddress {
 }
 
 fn parse_query_address(text: &str) -> Result<QueryAddress, String> {
-    let is_prefix = text.split_once('/').is_some_and(|(_, length)| length.trim() != "128");
-    Ok(QueryAddress { first: parse_lease(text)?, is_prefix })
+    let is_prefix = text
+        .split_once('/')
+        .is_some_and(|(_, length)| length.trim() != "128");
+    Ok(QueryAddress {
+        first: parse_lease(text)?,
+        is_prefix,
+    })
 }
 
 impl HistoryArguments {
@@ -117,10 +122,17 @@ impl AssignmentView {
 }
 
 pub(super) fn format_table(views: &[AssignmentView]) -> String {
-    let mut rows = table(["from", "until", "end", "lease", "ia", "duid", "link", "relay", "port"]);
+    let mut rows = table([
+        "from", "until", "end", "lease", "ia", "duid", "link", "relay", "port",
+    ]);
     for view in views {
         let times = view.unix_ms.map(datetime::text);
-        rows.add_row(times.into_iter().chain([view.end.clone()]).chain(cells(&view.holder)));
+        rows.add_row(
+            times
+                .into_iter()
+                .chain([view.end.clone()])
+                .chain(cells(&view.holder)),
+        );
     }
     text(&rows)
 }
@@ -140,7 +152,10 @@ struct SpanView {
 
 impl SpanView {
     fn new(from_unix_ms: u64, until_unix_ms: u64) -> Self {
-        Self { from: format_timestamp(from_unix_ms), until: format_timestamp(until_unix_ms) }
+        Self {
+            from: format_timestamp(from_unix_ms),
+            until: format_timestamp(until_unix_ms),
+        }
     }
 }
 
@@ -154,10 +169,20 @@ pub(super) async fn run(
         (Some(address), ..) => Of::Address(address.first.octets().to_vec()),
         (_, Some(duid), _) => Of::Duid(duid.as_bytes().to_vec()),
         (.., Some(mac)) => Of::Mac(mac.0.clone()),
-        (None, None, None) => return changes(global, &access.sticky(), during).await.map(|()| String::new()),
+        (None, None, None) => {
+            return changes(global, &access.sticky(), during)
+                .await
+                .map(|()| String::new());
+        }
     };
-    let request = v1::FindHoldingsRequest { stale, during, of: Some(of) };
-    let response = access.call(async |mut store| store.find_holdings(request.clone()).await).await?;
+    let request = v1::FindHoldingsRequest {
+        stale,
+        during,
+        of: Some(of),
+    };
+    let response = access
+        .call(async |mut store| store.find_holdings(request.clone()).await)
+        .await?;
     warn_missing(&response.node, &response.missing);
     warn_outages(&response.outages);
     warn_history_start(&response, during);
@@ -166,19 +191,33 @@ pub(super) async fn run(
             "warning: too many results, so later assignments are omitted; search a shorter period",
         );
     }
-    if let Some(QueryAddress { first, is_prefix: true }) = args.address {
+    if let Some(QueryAddress {
+        first,
+        is_prefix: true,
+    }) = args.address
+    {
         output::eprint(format_args!(
             "note: the results cover only {first}, the first address of the prefix. To find other leases \
              in the prefix, query each address, or list all changes by passing only --from and --until"
         ));
     }
     if response.holdings.is_empty() {
-        let period = during.map(|span| format!(" {}", span_text(span))).unwrap_or_default();
-        output::eprint(duid_hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")));
+        let period = during
+            .map(|span| format!(" {}", span_text(span)))
+            .unwrap_or_default();
+        output::eprint(
+            duid_hint(args.duid.as_ref()).unwrap_or_else(|| format!("no records found{period}")),
+        );
     }
-    let holdings = global.filter.apply(response.holdings.iter().map(AssignmentView::new))?;
-    let views =
-        |spans: &[TimeSpan]| spans.iter().map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms)).collect();
+    let holdings = global
+        .filter
+        .apply(response.holdings.iter().map(AssignmentView::new))?;
+    let views = |spans: &[TimeSpan]| {
+        spans
+            .iter()
+            .map(|s| SpanView::new(s.from_unix_ms, s.until_unix_ms))
+            .collect()
+    };
     let view = AssignmentsView {
         holdings,
         more: response.more,
@@ -196,18 +235,29 @@ async fn changes(
     access: &StoreAccess,
     during: Option<TimeSpan>,
 ) -> Result<(), Failure> {
-    let mut request = v1::ListChangesRequest { stale: global.stale, during, after: Vec::new() };
+    let mut request = v1::ListChangesRequest {
+        stale: global.stale,
+        during,
+        after: Vec::new(),
+    };
     let mut last_node = String::new();
     loop {
-        let chunk = access.call(async |mut store| store.list_changes(request.clone()).await).await?;
+        let chunk = access
+            .call(async |mut store| store.list_changes(request.clone()).await)
+            .await?;
         if chunk.node != std::mem::replace(&mut last_node, chunk.node.clone()) {
             warn_missing(&chunk.node, &chunk.missing);
             warn_outages(&chunk.outages);
         }
-        let mut rows = table(["time", "change", "lease", "ia", "duid", "link", "relay", "port"]);
+        let mut rows = table([
+            "time", "change", "lease", "ia", "duid", "link", "relay", "port",
+        ]);
         let mut lines = Vec::new();
         for change in &chunk.changes {
-            let shown = ChangeRow { line: change.into(), resource: ClientLease::of_change(change) };
+            let shown = ChangeRow {
+                line: change.into(),
+                resource: ClientLease::of_change(change),
+            };
             if !global.filter.matches(&shown)? {
                 continue;
             }
@@ -215,14 +265,22 @@ async fn changes(
                 lines.push(global.output.render_item(&shown, |_| String::new())?);
             } else {
                 rows.add_row(
-                    [datetime::text(change.at_unix_ms), shown.line.change.to_owned()]
-                        .into_iter()
-                        .chain(cells(&shown.line.holder)),
+                    [
+                        datetime::text(change.at_unix_ms),
+                        shown.line.change.to_owned(),
+                    ]
+                    .into_iter()
+                    .chain(cells(&shown.line.holder)),
                 );
             }
         }
         if global.output == Output::Table {
-            lines.extend(text(&rows).lines().skip((!request.after.is_empty()).into()).map(str::to_owned));
+            lines.extend(
+                text(&rows)
+                    .lines()
+                    .skip((!request.after.is_empty()).into())
+                    .map(str::to_owned),
+            );
         }
         if !lines.is_empty() {
             output::print(lines.join("\n"))?;
@@ -236,7 +294,16 @@ async fn changes(
 
 fn cells(holder: &ClientView) -> [String; 6] {
     let ClientView {
-        lease, ia, duid, link, relay, interface_id, remote_id, subscriber_id, link_layer, ..
+        lease,
+        ia,
+        duid,
+        link,
+        relay,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        link_layer,
+        ..
     } = holder;
     let names = [
         ("interface", interface_id),
@@ -244,8 +311,10 @@ fn cells(holder: &ClientView) -> [String; 6] {
         ("subscriber", subscriber_id),
         ("mac", link_layer),
     ];
-    let port: Vec<String> =
-        names.into_iter().filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?))).collect();
+    let port: Vec<String> = names
+        .into_iter()
+        .filter_map(|(what, name)| Some(format!("{what} {}", name.as_ref()?)))
+        .collect();
     [
         lease.clone(),
         (*ia).to_owned(),
@@ -258,11 +327,21 @@ fn cells(holder: &ClientView) -> [String; 6] {
 
 fn span_text(span: TimeSpan) -> String {
     match span {
-        TimeSpan { from_unix_ms: 0, until_unix_ms } => format!("up to {}", datetime::text(until_unix_ms)),
-        TimeSpan { from_unix_ms, until_unix_ms: u64::MAX } => {
+        TimeSpan {
+            from_unix_ms: 0,
+            until_unix_ms,
+        } => format!("up to {}", datetime::text(until_unix_ms)),
+        TimeSpan {
+            from_unix_ms,
+            until_unix_ms: u64::MAX,
+        } => {
             format!("since {}", datetime::text(from_unix_ms))
         }
-        _ => format!("from {} to {}", datetime::text(span.from_unix_ms), datetime::text(span.until_unix_ms)),
+        _ => format!(
+            "from {} to {}",
+            datetime::text(span.from_unix_ms),
+            datetime::text(span.until_unix_ms)
+        ),
     }
 }
 
@@ -272,21 +351,33 @@ fn is_reportable(gap: &TimeSpan) -> bool {
 
 pub(super) fn warn_missing(node: &str, missing: &[TimeSpan]) {
     for gap in missing.iter().filter(|gap| is_reportable(gap)) {
-        output::eprint(format_args!("warning: {node} has no lease history {}", span_text(*gap)));
+        output::eprint(format_args!(
+            "warning: {node} has no lease history {}",
+            span_text(*gap)
+        ));
     }
 }
 
 /// Warns that leases assigned before the history starts appear only if they changed later or are still valid.
 fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan>) {
     let (node, from) = (&response.node, response.recorded_from_unix_ms);
-    let begins = format!("the lease history on {node} starts at {}", datetime::text(from));
-    if response.holdings.iter().any(|assignment| assignment.from_unix_ms < from) {
+    let begins = format!(
+        "the lease history on {node} starts at {}",
+        datetime::text(from)
+    );
+    if response
+        .holdings
+        .iter()
+        .any(|assignment| assignment.from_unix_ms < from)
+    {
         output::eprint(format_args!(
             "warning: {begins}. Assignments that started earlier show the first recorded relay port, \
              which may not be the original one"
         ));
     } else if during.is_none() || response.holdings.is_empty() {
-        output::eprint(format_args!("note: {begins}; fixed leases last renewed before then may be missing"));
+        output::eprint(format_args!(
+            "note: {begins}; fixed leases last renewed before then may be missing"
+        ));
     }
 }
 

@@ -55,7 +55,10 @@ impl HookView {
     pub(super) fn new(hook: &v1::HookInfo) -> Self {
         Self {
             name: hook.name.clone(),
-            events: hook.events().map(|kind| format!("{kind:?}").to_lowercase()).collect(),
+            events: hook
+                .events()
+                .map(|kind| format!("{kind:?}").to_lowercase())
+                .collect(),
             links: hook.links.clone(),
             pools: hook.pools.clone(),
             pending: hook.pending,
@@ -75,13 +78,24 @@ struct Removed {
 }
 
 pub(super) fn format_table(views: &[HookView]) -> String {
-    let mut rows = table(["hook", "pending", "lag", "queue", "delivered", "dropped", "problem"]);
+    let mut rows = table([
+        "hook",
+        "pending",
+        "lag",
+        "queue",
+        "delivered",
+        "dropped",
+        "problem",
+    ]);
     for view in views {
         rows.add_row([
             sanitize(&view.name),
             view.pending.to_string(),
             format_millis(view.lag_secs.saturating_mul(1000)),
-            format!("{}%", view.queue_bytes.saturating_mul(100) / view.queue_limit_bytes.max(1)),
+            format!(
+                "{}%",
+                view.queue_bytes.saturating_mul(100) / view.queue_limit_bytes.max(1)
+            ),
             view.delivered.to_string(),
             view.dropped.to_string(),
             sanitize(&or_dash(view.problem.as_ref())),
@@ -97,12 +111,23 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     if let Some(Action::Remove { hook }) = &command.action {
         let request = v1::RemoveHookRequest { name: hook.clone() };
-        let discarded =
-            access.call(async |mut store| store.remove_hook(request.clone()).await).await?.discarded;
-        let message = |_: &Removed| format!("Removed hook {hook}. Pending events discarded: {discarded}");
+        let discarded = access
+            .call(async |mut store| store.remove_hook(request.clone()).await)
+            .await?
+            .discarded;
+        let message =
+            |_: &Removed| format!("Removed hook {hook}. Pending events discarded: {discarded}");
         return global.render(&Removed { discarded }, message);
     }
-    let request = v1::ListHooksRequest { stale: global.stale };
-    let hooks = access.call(async |mut store| store.list_hooks(request).await).await?.hooks;
-    global.render(&global.filter.apply(hooks.iter().map(HookView::new))?, |views| format_table(views))
+    let request = v1::ListHooksRequest {
+        stale: global.stale,
+    };
+    let hooks = access
+        .call(async |mut store| store.list_hooks(request).await)
+        .await?
+        .hooks;
+    global.render(
+        &global.filter.apply(hooks.iter().map(HookView::new))?,
+        |views| format_table(views),
+    )
 }

@@ -67,31 +67,51 @@ pub(super) async fn run(
         stale: global.stale,
         link: filter.link.clone().unwrap_or_default(),
         pool: filter.pool.clone().unwrap_or_default(),
-        duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
+        duid: filter
+            .duid
+            .as_ref()
+            .map(|duid| duid.as_bytes().to_vec())
+            .unwrap_or_default(),
         mac: filter.mac.clone().map(|mac| mac.0).unwrap_or_default(),
         state: filter.state.map_or(0, |state| state as i32),
         kind: filter.kind.map_or(0, |kind| kind as i32),
         ended: false,
         after: None,
         // The limit counts the rows that `--filter` keeps.
-        limit: if global.filter.is_empty() { filter.limit } else { 0 },
+        limit: if global.filter.is_empty() {
+            filter.limit
+        } else {
+            0
+        },
     };
     // A table needs all rows for the widths of its columns.
     let is_streaming = global.output != Output::Table && global.watch.is_none();
     let (mut pages, progress) = (access.pages(&request), Counter::new("leases read"));
     let (mut views, mut read, mut has_started) = (Vec::new(), 0, false);
-    let mut remaining = if filter.limit == 0 { usize::MAX } else { filter.limit as usize };
+    let mut remaining = if filter.limit == 0 {
+        usize::MAX
+    } else {
+        filter.limit as usize
+    };
     while remaining > 0
         && let Some(page) = pages.next().await?
     {
         read += page.leases.len() as u64;
-        let mut kept = global
-            .filter
-            .apply(page.leases.iter().filter(|info| request.selects(info)).map(LeaseRow::new))?;
+        let mut kept = global.filter.apply(
+            page.leases
+                .iter()
+                .filter(|info| request.selects(info))
+                .map(LeaseRow::new),
+        )?;
         kept.truncate(remaining);
         remaining -= kept.len();
         if is_streaming && !views.is_empty() && !kept.is_empty() {
-            output::print(render_part(global.output, &std::mem::take(&mut views), !has_started, false)?)?;
+            output::print(render_part(
+                global.output,
+                &std::mem::take(&mut views),
+                !has_started,
+                false,
+            )?)?;
             has_started = true;
         } else if !has_started {
             progress.set(read);
@@ -106,12 +126,26 @@ pub(super) async fn run(
 }
 
 /// Renders part of a longer list. YAML lists concatenate; JSON needs its brackets adjusted.
-fn render_part(output: Output, views: &[LeaseRow], is_first: bool, is_last: bool) -> Result<String, Failure> {
+fn render_part(
+    output: Output,
+    views: &[LeaseRow],
+    is_first: bool,
+    is_last: bool,
+) -> Result<String, Failure> {
     let whole = output.render(&views, |_| String::new())?;
-    Ok(match whole.strip_prefix("[\n").and_then(|rest| rest.strip_suffix("\n]")) {
-        Some(rows) => {
-            format!("{}{rows}{}", if is_first { "[\n" } else { "" }, if is_last { "\n]" } else { "," })
-        }
-        None => whole,
-    })
+    Ok(
+        match whole
+            .strip_prefix("[\n")
+            .and_then(|rest| rest.strip_suffix("\n]"))
+        {
+            Some(rows) => {
+                format!(
+                    "{}{rows}{}",
+                    if is_first { "[\n" } else { "" },
+                    if is_last { "\n]" } else { "," }
+                )
+            }
+            None => whole,
+        },
+    )
 }

@@ -10,15 +10,29 @@ use leasehold_common::table::{dash_if_empty, table, text};
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let mut links = global.filter.apply(fetch(access, global.stale).await?.into_values())?;
+    let mut links = global
+        .filter
+        .apply(fetch(access, global.stale).await?.into_values())?;
     links.sort_by_cached_key(|link| natural_key(&link.name));
     global.render(&links, |links| format_table(links))
 }
 
 /// Sorts `vlan11` before `vlan109`, by putting the length of each number before it.
 fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
-    let runs = name.as_bytes().chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
-    runs.map(|run| (if run[0].is_ascii_digit() { run.len() } else { usize::MAX }, run.to_vec())).collect()
+    let runs = name
+        .as_bytes()
+        .chunk_by(|a, b| a.is_ascii_digit() == b.is_ascii_digit());
+    runs.map(|run| {
+        (
+            if run[0].is_ascii_digit() {
+                run.len()
+            } else {
+                usize::MAX
+            },
+            run.to_vec(),
+        )
+    })
+    .collect()
 }
 
 fn format_table(links: &[Link]) -> String {
@@ -42,6 +56,9 @@ mod tests {
     fn numbers_in_names_sort_by_value() {
         let mut names = ["vlan109", "wan", "vlan11-b", "vlan11", "10g", "vlan2"];
         names.sort_by_key(|name| super::natural_key(name));
-        assert_eq!(names, ["10g", "vlan2", "vlan11", "vlan11-b", "vlan109", "wan"]);
+        assert_eq!(
+            names,
+            ["10g", "vlan2", "vlan11", "vlan11-b", "vlan109", "wan"]
+        );
     }
 }

@@ -86,7 +86,8 @@ impl LookupView {
 
 pub(super) fn format_table(views: &[LookupView]) -> String {
     let mut rows = table([
-        "lookup", "answers", "pending", "accepted", "refused", "unknown", "invalid", "failed", "problem",
+        "lookup", "answers", "pending", "accepted", "refused", "unknown", "invalid", "failed",
+        "problem",
     ]);
     for view in views {
         let counts = [
@@ -98,8 +99,13 @@ pub(super) fn format_table(views: &[LookupView]) -> String {
             view.invalid,
             view.failed,
         ];
-        let cells = counts.iter().map(ToString::to_string).chain([sanitize(&or_dash(view.problem.as_ref()))]);
-        rows.add_row(Vec::from_iter([sanitize(&view.name)].into_iter().chain(cells)));
+        let cells = counts
+            .iter()
+            .map(ToString::to_string)
+            .chain([sanitize(&or_dash(view.problem.as_ref()))]);
+        rows.add_row(Vec::from_iter(
+            [sanitize(&view.name)].into_iter().chain(cells),
+        ));
     }
     text(&rows)
 }
@@ -121,22 +127,35 @@ async fn run_for_client(
     action: &Action,
 ) -> Result<String, Failure> {
     let (Action::Refresh(arguments) | Action::Forget(arguments)) = action;
-    let ClientArgs { client, link, reconfigure } = arguments;
+    let ClientArgs {
+        client,
+        link,
+        reconfigure,
+    } = arguments;
     let request = || v1::LookupClientRequest {
         client: client.clone(),
         link: link.clone().unwrap_or_default(),
         reconfigure: *reconfigure,
     };
     let response = match action {
-        Action::Refresh(_) => access.call(async |mut store| store.refresh_lookup(request()).await).await?,
-        Action::Forget(_) => access.call(async |mut store| store.forget_lookup(request()).await).await?,
+        Action::Refresh(_) => {
+            access
+                .call(async |mut store| store.refresh_lookup(request()).await)
+                .await?
+        }
+        Action::Forget(_) => {
+            access
+                .call(async |mut store| store.forget_lookup(request()).await)
+                .await?
+        }
     };
     let outcome = response.outcome();
     let view = ClientView {
         host: non_empty(&response.host),
         link: response.link,
         duid: hex(&response.duid),
-        outcome: (outcome != LookupOutcome::Unspecified).then(|| format!("{outcome:?}").to_lowercase()),
+        outcome: (outcome != LookupOutcome::Unspecified)
+            .then(|| format!("{outcome:?}").to_lowercase()),
         changed: response.changed,
         reconfigured: response.reconfigured,
     };
@@ -153,7 +172,11 @@ async fn run_for_client(
         (false, false) => "",
     };
     global.render(&view, |view| {
-        format!("Client {} on link {}: {result}.{next}", view.duid, sanitize(&view.link))
+        format!(
+            "Client {} on link {}: {result}.{next}",
+            view.duid,
+            sanitize(&view.link)
+        )
     })
 }
 
@@ -165,7 +188,15 @@ pub(super) async fn run(
     if let Some(action) = &command.action {
         return run_for_client(global, access, action).await;
     }
-    let request = v1::ListLookupsRequest { stale: global.stale };
-    let lookups = access.call(async |mut store| store.list_lookups(request).await).await?.lookups;
-    global.render(&global.filter.apply(lookups.iter().map(LookupView::new))?, |views| format_table(views))
+    let request = v1::ListLookupsRequest {
+        stale: global.stale,
+    };
+    let lookups = access
+        .call(async |mut store| store.list_lookups(request).await)
+        .await?
+        .lookups;
+    global.render(
+        &global.filter.apply(lookups.iter().map(LookupView::new))?,
+        |views| format_table(views),
+    )
 }

@@ -263,8 +263,12 @@ impl Action {
             Self::Status { check: false }
             | Self::Find(_)
             | Self::Lease { action: None, .. }
-            | Self::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => CommandKind::Show,
-            Self::Status { check: true } | Self::Backup(_) | Self::Trace(_) => CommandKind::ReadOnce,
+            | Self::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => {
+                CommandKind::Show
+            }
+            Self::Status { check: true } | Self::Backup(_) | Self::Trace(_) => {
+                CommandKind::ReadOnce
+            }
             // The safe default: new commands cannot be watched until listed above.
             _ => CommandKind::Mutation,
         }
@@ -284,15 +288,22 @@ pub(crate) async fn execute(
         Action::Status { check: true } => check::run(global, access).await,
         Action::Status { check: false } => status::run(global, access).await,
         Action::Leases(filter) => leases::run(global, access, filter).await,
-        Action::Lease { action: Some(LeaseAction::Free { address, i_made_sure }), .. } => {
-            lease::free(global, access, *address, *i_made_sure).await
-        }
-        Action::Lease { action: Some(LeaseAction::Quarantine(action)), .. } => {
-            quarantine::run(global, access, action).await
-        }
-        Action::Lease { action: Some(LeaseAction::Reserve { address, name }), .. } => {
-            lease::run_reserve(global, access, *address, name.clone()).await
-        }
+        Action::Lease {
+            action:
+                Some(LeaseAction::Free {
+                    address,
+                    i_made_sure,
+                }),
+            ..
+        } => lease::free(global, access, *address, *i_made_sure).await,
+        Action::Lease {
+            action: Some(LeaseAction::Quarantine(action)),
+            ..
+        } => quarantine::run(global, access, action).await,
+        Action::Lease {
+            action: Some(LeaseAction::Reserve { address, name }),
+            ..
+        } => lease::run_reserve(global, access, *address, name.clone()).await,
         Action::Links => links::run(global, access).await,
         Action::Samples { link } => samples::run(global, access, link.as_deref()).await,
         Action::Follow(target) => follow::run(global, access, target).await,
@@ -311,7 +322,9 @@ pub(crate) async fn execute(
             trace::run(global.output, access, arguments, &mut std::io::stdout()).await?;
             Ok(String::new())
         }
-        Action::Nodes { action: Some(action) } => nodes::run(global, access, action).await,
+        Action::Nodes {
+            action: Some(action),
+        } => nodes::run(global, access, action).await,
         Action::Nodes { action: None } => nodes::list(global, access).await,
         Action::Hosts(hosts) => hosts::run(global, &access.sticky(), hosts).await,
         Action::Token(action) => token::run(global, access, action).await,

@@ -87,7 +87,9 @@ fn view(row: &v1::NameRow) -> NameView {
     };
     NameView {
         name: row.fqdn.clone(),
-        address: <[u8; 16]>::try_from(&row.address[..]).ok().map(Ipv6Addr::from),
+        address: <[u8; 16]>::try_from(&row.address[..])
+            .ok()
+            .map(Ipv6Addr::from),
         duid: hex(&row.duid),
         ttl_secs: row.ttl_secs,
         removing: row.removing,
@@ -97,14 +99,26 @@ fn view(row: &v1::NameRow) -> NameView {
 }
 
 fn format_table(views: &[NameView]) -> String {
-    let mut rows = table(["name", "address", "duid", "action", "AAAA", "PTR", "problem"]);
+    let mut rows = table([
+        "name", "address", "duid", "action", "AAAA", "PTR", "problem",
+    ]);
     for view in views {
         let updates = [&view.forward, &view.reverse];
-        let [forward, reverse] =
-            updates.map(|update| update.as_ref().map_or("-", |update| update.state).to_owned());
-        let problem =
-            updates.into_iter().flatten().find_map(|update| update.problem.as_deref()).unwrap_or("-");
-        let address = view.address.map(|address| address.to_string()).unwrap_or_default();
+        let [forward, reverse] = updates.map(|update| {
+            update
+                .as_ref()
+                .map_or("-", |update| update.state)
+                .to_owned()
+        });
+        let problem = updates
+            .into_iter()
+            .flatten()
+            .find_map(|update| update.problem.as_deref())
+            .unwrap_or("-");
+        let address = view
+            .address
+            .map(|address| address.to_string())
+            .unwrap_or_default();
         let action = if view.removing { "remove" } else { "add" }.to_owned();
         rows.add_row([
             sanitize(&view.name),
@@ -129,12 +143,17 @@ pub(super) async fn run(
         after: Vec::new(),
         unfinished: names.unfinished,
         fqdn: names.name.clone().unwrap_or_default(),
-        address: names.address.map(|address| address.octets().to_vec()).unwrap_or_default(),
+        address: names
+            .address
+            .map(|address| address.octets().to_vec())
+            .unwrap_or_default(),
     };
     let mut rows = Vec::new();
     let counter = Counter::new("names read");
     let zones = loop {
-        let response = access.call(async |mut store| store.list_names(request.clone()).await).await?;
+        let response = access
+            .call(async |mut store| store.list_names(request.clone()).await)
+            .await?;
         rows.extend(response.names);
         counter.set(rows.len() as u64);
         if response.next.is_empty() {
@@ -144,20 +163,36 @@ pub(super) async fn run(
     };
     drop(counter);
     for v1::ZoneUpdate { zone, problem, .. } in zones {
-        output::eprint(sanitize(&format!("warning: updates to zone {zone} are pending: {problem}")));
+        output::eprint(sanitize(&format!(
+            "warning: updates to zone {zone} are pending: {problem}"
+        )));
     }
     let Some(action) = &names.action else {
-        return global.render(&global.filter.apply(rows.iter().map(view))?, |views| format_table(views));
+        return global.render(&global.filter.apply(rows.iter().map(view))?, |views| {
+            format_table(views)
+        });
     };
     let (forget, mut changed) = (matches!(action, Action::Forget), 0);
     let counter = Counter::new("names changed");
     for chunk in rows.chunks(NAMES_PER_BATCH) {
-        let repeat =
-            v1::RepeatNames { addresses: chunk.iter().map(|row| row.address.clone()).collect(), forget };
-        changed +=
-            u64::from(access.call(async |mut store| store.repeat_names(repeat.clone()).await).await?.changed);
+        let repeat = v1::RepeatNames {
+            addresses: chunk.iter().map(|row| row.address.clone()).collect(),
+            forget,
+        };
+        changed += u64::from(
+            access
+                .call(async |mut store| store.repeat_names(repeat.clone()).await)
+                .await?
+                .changed,
+        );
         counter.set(changed);
     }
-    let label = if forget { "Removals cancelled" } else { "DNS names queued for update" };
-    global.render(&ChangeCount { changed }, |done| format!("{label}: {}", done.changed))
+    let label = if forget {
+        "Removals cancelled"
+    } else {
+        "DNS names queued for update"
+    };
+    global.render(&ChangeCount { changed }, |done| {
+        format!("{label}: {}", done.changed)
+    })
 }

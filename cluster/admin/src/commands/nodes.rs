@@ -112,13 +112,25 @@ pub(super) async fn run(
 ) -> Result<String, Failure> {
     // Use all members, since the nodes in the profile may be the ones being removed.
     let request = v1::ListStoreNodesRequest { stale: true };
-    let before = configured.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
+    let before = configured
+        .call(async |mut store| store.list_store_nodes(request).await)
+        .await?
+        .nodes;
     let access = &configured.with_nodes(before.iter().map(|node| node.address.clone()));
     let (name, done, change) = match action {
-        NodeAction::Add { name, address, learner } => {
-            let request = v1::AddMemberRequest { name: name.clone(), address: address.clone() };
-            let mut change =
-                complete(access, async |mut store| store.add_member(request.clone()).await).await?;
+        NodeAction::Add {
+            name,
+            address,
+            learner,
+        } => {
+            let request = v1::AddMemberRequest {
+                name: name.clone(),
+                address: address.clone(),
+            };
+            let mut change = complete(access, async |mut store| {
+                store.add_member(request.clone()).await
+            })
+            .await?;
             if !learner {
                 let promoted = promote(access, name).await.map_err(|failure| Failure {
                     message: format!(
@@ -127,23 +139,46 @@ pub(super) async fn run(
                     ),
                     ..failure
                 })?;
-                change = v1::MemberChange { changed: change.changed || promoted.changed, ..promoted };
+                change = v1::MemberChange {
+                    changed: change.changed || promoted.changed,
+                    ..promoted
+                };
             }
-            let is_learner = change.nodes.iter().any(|node| node.name == *name && node.role == "learner");
-            (name, if is_learner { "is a learner" } else { "votes" }.to_owned(), change)
+            let is_learner = change
+                .nodes
+                .iter()
+                .any(|node| node.name == *name && node.role == "learner");
+            (
+                name,
+                if is_learner { "is a learner" } else { "votes" }.to_owned(),
+                change,
+            )
         }
         NodeAction::Promote { name } => (name, "votes".to_owned(), promote(access, name).await?),
         NodeAction::Remove { name, yes } => {
-            let request = |dry_run| v1::RemoveMemberRequest { name: name.clone(), dry_run };
-            let plan = check(access, async |mut store| store.remove_member(request(true)).await).await?;
+            let request = |dry_run| v1::RemoveMemberRequest {
+                name: name.clone(),
+                dry_run,
+            };
+            let plan = check(access, async |mut store| {
+                store.remove_member(request(true)).await
+            })
+            .await?;
             if plan.changed {
                 confirm::plan(&removal_plan(name, &plan.nodes), *yes)?;
             }
-            let change =
-                complete(access, async |mut store| store.remove_member(request(false)).await).await?;
+            let change = complete(access, async |mut store| {
+                store.remove_member(request(false)).await
+            })
+            .await?;
             (name, "is removed".to_owned(), change)
         }
-        NodeAction::Replace { name, address, with, yes } => {
+        NodeAction::Replace {
+            name,
+            address,
+            with,
+            yes,
+        } => {
             let new_name = with.as_ref().unwrap_or(name);
             let request = |dry_run| v1::ReplaceMemberRequest {
                 name: name.clone(),
@@ -151,34 +186,70 @@ pub(super) async fn run(
                 address: address.clone(),
                 dry_run,
             };
-            if check(access, async |mut store| store.replace_member(request(true)).await).await?.changed {
+            if check(access, async |mut store| {
+                store.replace_member(request(true)).await
+            })
+            .await?
+            .changed
+            {
                 let plan = format!(
                     "{new_name} at {address} will receive a copy of the data and replace {name}. The old \
                      data directory of {name} cannot be reused."
                 );
                 confirm::plan(&plan, *yes)?;
             }
-            let change =
-                complete(access, async |mut store| store.replace_member(request(false)).await).await?;
-            (name, format!("is replaced by {new_name} at {address}"), change)
+            let change = complete(access, async |mut store| {
+                store.replace_member(request(false)).await
+            })
+            .await?;
+            (
+                name,
+                format!("is replaced by {new_name} at {address}"),
+                change,
+            )
         }
         NodeAction::Move { name, address } => {
-            let request = v1::MoveMemberRequest { name: name.clone(), address: address.clone() };
-            let change = complete(access, async |mut store| store.move_member(request.clone()).await).await?;
+            let request = v1::MoveMemberRequest {
+                name: name.clone(),
+                address: address.clone(),
+            };
+            let change = complete(access, async |mut store| {
+                store.move_member(request.clone()).await
+            })
+            .await?;
             (name, format!("is at {address}"), change)
         }
-        NodeAction::Lead { name } => (name, "leads".to_owned(), transfer_leadership(access, name).await?),
+        NodeAction::Lead { name } => (
+            name,
+            "leads".to_owned(),
+            transfer_leadership(access, name).await?,
+        ),
     };
-    let v1::MemberChange { changed, nodes, mut warnings, .. } = change;
+    let v1::MemberChange {
+        changed,
+        nodes,
+        mut warnings,
+        ..
+    } = change;
     if !matches!(action, NodeAction::Lead { .. }) && !configured.is_renewing() {
         warnings.extend(unlisted_warning(configured.addresses(), &nodes));
     }
     for warning in &warnings {
         output::eprint(format_args!("warning: {warning}"));
     }
-    let view = ChangeView { node: name.clone(), done, changed, nodes, warnings };
+    let view = ChangeView {
+        node: name.clone(),
+        done,
+        changed,
+        nodes,
+        warnings,
+    };
     global.render(&view, |view| {
-        let already = if view.changed { "" } else { " (no change needed)" };
+        let already = if view.changed {
+            ""
+        } else {
+            " (no change needed)"
+        };
         format!(
             "{} {}{already}\n{}",
             view.node,
@@ -188,14 +259,27 @@ pub(super) async fn run(
     })
 }
 
-async fn transfer_leadership(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
-    let request = v1::MoveLeadershipRequest { name: name.to_owned() };
-    complete(access, async |mut store| store.move_leadership(request.clone()).await).await
+async fn transfer_leadership(
+    access: &StoreAccess,
+    name: &str,
+) -> Result<v1::MemberChange, Failure> {
+    let request = v1::MoveLeadershipRequest {
+        name: name.to_owned(),
+    };
+    complete(access, async |mut store| {
+        store.move_leadership(request.clone()).await
+    })
+    .await
 }
 
 async fn promote(access: &StoreAccess, name: &str) -> Result<v1::MemberChange, Failure> {
-    let request = v1::PromoteMemberRequest { name: name.to_owned() };
-    complete(access, async |mut store| store.promote_member(request.clone()).await).await
+    let request = v1::PromoteMemberRequest {
+        name: name.to_owned(),
+    };
+    complete(access, async |mut store| {
+        store.promote_member(request.clone()).await
+    })
+    .await
 }
 
 type ChangeResult = Result<Response<v1::MemberChange>, Status>;
@@ -236,17 +320,32 @@ async fn call(
     rpc: &impl AsyncFn(MembersClient<StoreChannel>) -> ChangeResult,
 ) -> Result<v1::MemberChange, AdminError> {
     retry_during_election(async || {
-        access.call_on(async |channel| rpc(MembersClient::new(channel)).await).await
+        access
+            .call_on(async |channel| rpc(MembersClient::new(channel)).await)
+            .await
     })
     .await
 }
 
 /// Describes the effect of removing a node.
 fn removal_plan(name: &str, nodes: &[v1::StoreNodeInfo]) -> String {
-    let is_leader = nodes.iter().any(|node| node.name == name && node.role == "leader");
-    let first = if is_leader { "transfer leadership, " } else { "" };
-    let voters: Vec<_> = nodes.iter().filter(|node| node.name != name && node.role != "learner").collect();
-    let spare = voters.iter().filter(|node| node.reachable).count().saturating_sub(voters.len() / 2 + 1);
+    let is_leader = nodes
+        .iter()
+        .any(|node| node.name == name && node.role == "leader");
+    let first = if is_leader {
+        "transfer leadership, "
+    } else {
+        ""
+    };
+    let voters: Vec<_> = nodes
+        .iter()
+        .filter(|node| node.name != name && node.role != "learner")
+        .collect();
+    let spare = voters
+        .iter()
+        .filter(|node| node.reachable)
+        .count()
+        .saturating_sub(voters.len() / 2 + 1);
     let names: Vec<&str> = voters.iter().map(|node| node.name.as_str()).collect();
     format!(
         "{name} will {first}leave the store and shut down. Its data directory cannot be reused. Remaining \
@@ -264,16 +363,36 @@ fn unlisted_warning(configured: &[String], nodes: &[v1::StoreNodeInfo]) -> Optio
 }
 
 pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let request = v1::ListStoreNodesRequest { stale: global.stale };
-    let response = access.call(async |mut store| store.list_store_nodes(request).await).await?;
+    let request = v1::ListStoreNodesRequest {
+        stale: global.stale,
+    };
+    let response = access
+        .call(async |mut store| store.list_store_nodes(request).await)
+        .await?;
     let hint = "warning: the responding node has no leader, so this list may be out of date";
-    hint_if(response.nodes.iter().all(|node| node.role != "leader"), Some(hint.to_owned()));
-    let row = |info: &v1::StoreNodeInfo| NodeRow { resource: info.into(), info: info.clone() };
-    global.render_list(&response.nodes, row, |nodes| format_table(nodes, global.wide))
+    hint_if(
+        response.nodes.iter().all(|node| node.role != "leader"),
+        Some(hint.to_owned()),
+    );
+    let row = |info: &v1::StoreNodeInfo| NodeRow {
+        resource: info.into(),
+        info: info.clone(),
+    };
+    global.render_list(&response.nodes, row, |nodes| {
+        format_table(nodes, global.wide)
+    })
 }
 
 fn format_table(nodes: &[v1::StoreNodeInfo], wide: bool) -> String {
-    let mut rows = table(["node", "address", "role", "reachable", "version", "raft id", "matched index"]);
+    let mut rows = table([
+        "node",
+        "address",
+        "role",
+        "reachable",
+        "version",
+        "raft id",
+        "matched index",
+    ]);
     for node in nodes {
         rows.add_row([
             node.name.clone(),

@@ -74,7 +74,11 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolRow> {
         free: count(&info.free),
         closed_for_ms: (info.closed_first_ms > 0)
             .then(|| (until(info.closed_first_ms), until(info.closed_last_ms))),
-        leases: info.leases.iter().map(|entry| (state_name(entry.state), entry.count)).collect(),
+        leases: info
+            .leases
+            .iter()
+            .map(|entry| (state_name(entry.state), entry.count))
+            .collect(),
         set_aside: info.set_aside,
         shares: info.shares.iter().map(share).collect(),
         resource: info.into(),
@@ -83,8 +87,12 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolRow> {
 }
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let request = v1::ListPoolsRequest { stale: global.stale };
-    let response = access.call(async |mut store| store.list_pools(request).await).await?;
+    let request = v1::ListPoolsRequest {
+        stale: global.stale,
+    };
+    let response = access
+        .call(async |mut store| store.list_pools(request).await)
+        .await?;
     let views = global.filter.apply(views(&response))?;
     global.render(&views, |views| format_table(views, global.wide))
 }
@@ -106,16 +114,31 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
         "addresses",
     ]);
     let number = |text: &str| text.parse::<u128>().unwrap_or_default();
-    let count = |text: &str| if wide { text.to_owned() } else { short_count(number(text)) };
+    let count = |text: &str| {
+        if wide {
+            text.to_owned()
+        } else {
+            short_count(number(text))
+        }
+    };
     for view in views {
         let percent = (number(&view.resource.in_use) * 100).checked_div(number(&view.slots));
-        let leases: Vec<String> =
-            view.leases.iter().map(|(state, count)| format!("{count} {state}")).collect();
-        let reserves: Vec<String> =
-            view.shares.iter().map(|share| format!("{} {}", share.frontend, share.free)).collect();
+        let leases: Vec<String> = view
+            .leases
+            .iter()
+            .map(|(state, count)| format!("{count} {state}"))
+            .collect();
+        let reserves: Vec<String> = view
+            .shares
+            .iter()
+            .map(|share| format!("{} {}", share.frontend, share.free))
+            .collect();
         rows.add_row([
             view.pool.clone(),
-            percent.map_or_else(|| "-".to_owned(), |percent| format!("{}%", percent.min(100))),
+            percent.map_or_else(
+                || "-".to_owned(),
+                |percent| format!("{}%", percent.min(100)),
+            ),
             count(&view.resource.in_use),
             count(&view.resource.available),
             count(&view.slots),
@@ -123,7 +146,11 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
             or_dash(view.relationship.as_ref()),
             view.granted.clone(),
             view.free.clone(),
-            if leases.is_empty() { "none".to_owned() } else { leases.join(", ") },
+            if leases.is_empty() {
+                "none".to_owned()
+            } else {
+                leases.join(", ")
+            },
             // The store counts the reserve only in small pools.
             if reserves.is_empty() && view.granted != "0" {
                 "not counted".to_owned()
@@ -143,18 +170,31 @@ fn notes(view: &PoolRow, closed: &str) -> Vec<String> {
         None | Some(i64::MAX) => "after operator action".to_owned(),
         Some(ms) => format!("in {}", format_millis(ms.max(0).unsigned_abs())),
     };
-    let reopens = match view.closed_for_ms.map(|(first, last)| (when(first), when(last))) {
+    let reopens = match view
+        .closed_for_ms
+        .map(|(first, last)| (when(first), when(last)))
+    {
         None => String::new(),
         Some((first, last)) if first == last => format!(" (reopens {last})"),
         Some((first, last)) => format!(" (first reopens {first}, last {last})"),
     };
-    let extent = if view.waits_after_restore { "" } else { "partly " };
-    let ends = view.restore_hold_ms.map(|ms| format!(" (ends {})", when(Some(ms)))).unwrap_or_default();
+    let extent = if view.waits_after_restore {
+        ""
+    } else {
+        "partly "
+    };
+    let ends = view
+        .restore_hold_ms
+        .map(|ms| format!(" (ends {})", when(Some(ms))))
+        .unwrap_or_default();
     [
         (view.retired, "retired".to_owned()),
         (view.shrinking, "shrinking".to_owned()),
         (view.renew_only, "no new clients (renew_only)".to_owned()),
-        (view.waits_after_restore || !ends.is_empty(), format!("{extent}on hold after a restore{ends}")),
+        (
+            view.waits_after_restore || !ends.is_empty(),
+            format!("{extent}on hold after a restore{ends}"),
+        ),
         (closed != "0", format!("{closed} closed{reopens}")),
     ]
     .into_iter()

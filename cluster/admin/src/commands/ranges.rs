@@ -14,8 +14,13 @@ pub(super) async fn run(
     access: &StoreAccess,
     pool: Option<&str>,
 ) -> Result<String, Failure> {
-    let request = v1::ListRangesRequest { stale: global.stale, pool: pool.unwrap_or_default().to_owned() };
-    let response = access.call(async |mut store| store.list_ranges(request.clone()).await).await?;
+    let request = v1::ListRangesRequest {
+        stale: global.stale,
+        pool: pool.unwrap_or_default().to_owned(),
+    };
+    let response = access
+        .call(async |mut store| store.list_ranges(request.clone()).await)
+        .await?;
     global.render_list(&response.ranges, record, format_table)
 }
 
@@ -23,8 +28,14 @@ pub fn record(info: &v1::RangeInfo) -> JsonRecord {
     JsonRecord(vec![
         ("pool", info.pool.as_str().into()),
         ("slice", info.slice.into()),
-        ("first", address(&info.first).map(|first| first.to_string()).into()),
-        ("last", address(&info.last).map(|last| last.to_string()).into()),
+        (
+            "first",
+            address(&info.first).map(|first| first.to_string()).into(),
+        ),
+        (
+            "last",
+            address(&info.last).map(|last| last.to_string()).into(),
+        ),
         ("length_bits", info.length_bits.into()),
         ("state", info.state.as_str().into()),
         ("frontend", non_empty(&info.frontend).into()),
@@ -34,7 +45,9 @@ pub fn record(info: &v1::RangeInfo) -> JsonRecord {
 }
 
 fn format_table(ranges: &[v1::RangeInfo]) -> String {
-    let mut rows = table(["pool", "index", "first", "last", "state", "frontend", "epoch", "leases"]);
+    let mut rows = table([
+        "pool", "index", "first", "last", "state", "frontend", "epoch", "leases",
+    ]);
     for range in ranges {
         let bound = |bytes: &[u8]| match (address(bytes), range.length_bits) {
             (None, _) => "-".to_owned(),
@@ -46,7 +59,11 @@ fn format_table(ranges: &[v1::RangeInfo]) -> String {
             range.slice.to_string(),
             bound(&range.first),
             bound(&range.last),
-            if range.state == "free" { "not granted".to_owned() } else { range.state.clone() },
+            if range.state == "free" {
+                "not granted".to_owned()
+            } else {
+                range.state.clone()
+            },
             dash_if_empty(&range.frontend),
             range.epoch.to_string(),
             range.leases.to_string(),

@@ -64,12 +64,25 @@ impl Message {
 
 impl ReconfigureCommand {
     fn request(&self) -> v1::ReconfigureRequest {
-        let TargetArgs { duid, link, pool, all } = &self.whom;
-        let duid = duid.as_ref().map(|duid| Whom::Duid(duid.as_bytes().to_vec()));
+        let TargetArgs {
+            duid,
+            link,
+            pool,
+            all,
+        } = &self.whom;
+        let duid = duid
+            .as_ref()
+            .map(|duid| Whom::Duid(duid.as_bytes().to_vec()));
         let link = link.clone().map(Whom::Link);
         let pool = pool.clone().map(Whom::Pool);
-        let whom = duid.or(link).or(pool).or_else(|| all.then_some(Whom::Everyone(true)));
-        v1::ReconfigureRequest { whom, message: self.message as i32 }
+        let whom = duid
+            .or(link)
+            .or(pool)
+            .or_else(|| all.then_some(Whom::Everyone(true)));
+        v1::ReconfigureRequest {
+            whom,
+            message: self.message as i32,
+        }
     }
 }
 
@@ -80,7 +93,9 @@ pub(super) async fn run(
     arguments: &ReconfigureCommand,
 ) -> Result<String, Failure> {
     let request = arguments.request();
-    let response = access.call(async |mut store| store.reconfigure(request.clone()).await).await?;
+    let response = access
+        .call(async |mut store| store.reconfigure(request.clone()).await)
+        .await?;
     let view = ReconfigureView {
         number: response.number,
         leases: response.leases,
@@ -100,6 +115,10 @@ struct ReconfigureView {
 }
 
 fn summary(view: &ReconfigureView) -> String {
-    let ReconfigureView { number, leases, message } = view;
+    let ReconfigureView {
+        number,
+        leases,
+        message,
+    } = view;
     format!("Reconfigure request {number}: asking the clients of {leases} leases to send {message}")
 }

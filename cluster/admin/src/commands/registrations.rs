@@ -30,12 +30,23 @@ async fn list(
     access: &StoreAccess,
     mut request: v1::ListRegistrationsRequest,
 ) -> Result<Vec<RegistrationView>, AdminError> {
-    let (mut views, access, counter) = (Vec::new(), access.sticky(), Counter::new("registrations read"));
+    let (mut views, access, counter) = (
+        Vec::new(),
+        access.sticky(),
+        Counter::new("registrations read"),
+    );
     loop {
-        let response = access.call(async |mut store| store.list_registrations(request.clone()).await).await?;
+        let response = access
+            .call(async |mut store| store.list_registrations(request.clone()).await)
+            .await?;
         let now = response.cluster_time_ms;
         let clock = WallClock::of_response(&response.clock, now, 0);
-        views.extend(response.registrations.iter().map(|info| RegistrationView::new(info, now, &clock)));
+        views.extend(
+            response
+                .registrations
+                .iter()
+                .map(|info| RegistrationView::new(info, now, &clock)),
+        );
         counter.set(views.len() as u64);
         if response.next.is_empty() {
             return Ok(views);
@@ -70,7 +81,11 @@ pub(super) async fn run(
     let request = v1::ListRegistrationsRequest {
         stale: global.stale,
         link: filter.link.clone().unwrap_or_default(),
-        duid: filter.duid.as_ref().map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
+        duid: filter
+            .duid
+            .as_ref()
+            .map(|duid| duid.as_bytes().to_vec())
+            .unwrap_or_default(),
         after: Vec::new(),
     };
     let views = global.filter.apply(list(access, request).await?)?;

@@ -15,21 +15,40 @@ pub(super) async fn run(
     access: &StoreAccess,
     link: Option<&str>,
 ) -> Result<String, Failure> {
-    let request = v1::ListSamplesRequest { stale: global.stale, link: link.unwrap_or_default().to_owned() };
-    let response = access.call(async |mut store| store.list_samples(request.clone()).await).await?;
+    let request = v1::ListSamplesRequest {
+        stale: global.stale,
+        link: link.unwrap_or_default().to_owned(),
+    };
+    let response = access
+        .call(async |mut store| store.list_samples(request.clone()).await)
+        .await?;
     global.render_list(&response.samples, record, format_table)
 }
 
-fn record(v1::Sample { unix_ms, traffic, in_use, pools }: &v1::Sample) -> Value {
+fn record(
+    v1::Sample {
+        unix_ms,
+        traffic,
+        in_use,
+        pools,
+    }: &v1::Sample,
+) -> Value {
     json!({ "time": format_timestamp(*unix_ms), "traffic": traffic, "in_use": in_use, "pools": pools })
 }
 
 fn format_table(samples: &[v1::Sample]) -> String {
     let mut rows = table(["time", "replies/min", "in use", "pools"]);
     for sample in samples {
-        let rates =
-            sample.traffic.iter().map(|traffic| traffic.answers * 60_000 / traffic.duration_ms.max(1));
-        let pools = Vec::from_iter(sample.pools.iter().map(|pool| format!("{} {}", pool.name, pool.in_use)));
+        let rates = sample
+            .traffic
+            .iter()
+            .map(|traffic| traffic.answers * 60_000 / traffic.duration_ms.max(1));
+        let pools = Vec::from_iter(
+            sample
+                .pools
+                .iter()
+                .map(|pool| format!("{} {}", pool.name, pool.in_use)),
+        );
         rows.add_row([
             datetime::text(sample.unix_ms),
             rates.sum::<u64>().to_string(),

@@ -61,7 +61,10 @@ pub struct StatusView {
 
 impl StatusView {
     pub fn new(response: &v1::StatusAnswer) -> Self {
-        let leases = response.leases.iter().map(|entry| (state_name(entry.state), entry.count));
+        let leases = response
+            .leases
+            .iter()
+            .map(|entry| (state_name(entry.state), entry.count));
         let relationships = response.relationships.iter().map(|r| RelationshipView {
             name: r.name.clone(),
             state: r.state.clone(),
@@ -74,7 +77,8 @@ impl StatusView {
         });
         Self {
             cluster: response.cluster.clone(),
-            cluster_id: (response.cluster_id != 0).then(|| ClusterId(response.cluster_id).to_string()),
+            cluster_id: (response.cluster_id != 0)
+                .then(|| ClusterId(response.cluster_id).to_string()),
             data_lost: !response.data_loss.is_empty(),
             node: response.node.clone(),
             leader: non_empty(&response.leader),
@@ -84,7 +88,11 @@ impl StatusView {
             incarnation: response.incarnation,
             grants_held_until_ms: (response.grants_held_until_ms > response.cluster_time_ms)
                 .then_some(response.grants_held_until_ms),
-            pools_held_until_ms: response.held_pools.iter().map(|p| (p.name.clone(), p.until_ms)).collect(),
+            pools_held_until_ms: response
+                .held_pools
+                .iter()
+                .map(|p| (p.name.clone(), p.until_ms))
+                .collect(),
             frontends_awaited: response.frontends_awaited.clone(),
             pools_not_held: response.pools_not_held.clone(),
             network_version: response.network_version,
@@ -118,16 +126,27 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     // People get the grouped findings, and scripts the store's individual warnings.
     let status = if global.output == Output::Table {
         let cluster = Snapshot::fetch(access, global.stale).await?;
-        let findings = health::assess(&cluster).into_iter().filter(Finding::needs_action);
+        let findings = health::assess(&cluster)
+            .into_iter()
+            .filter(Finding::needs_action);
         StatusView {
             warnings: findings.map(|found| found.description()).collect(),
             ..StatusView::new(&cluster.status)
         }
     } else {
-        let request = v1::StatusRequest { stale: global.stale };
-        let mut status = StatusView::new(&access.call(async |mut store| store.status(request).await).await?);
+        let request = v1::StatusRequest {
+            stale: global.stale,
+        };
+        let mut status = StatusView::new(
+            &access
+                .call(async |mut store| store.status(request).await)
+                .await?,
+        );
         let own = access.security().warnings();
-        status.warnings.extend(own.iter().map(|warning| format!("this profile: {}", warning.text)));
+        status.warnings.extend(
+            own.iter()
+                .map(|warning| format!("this profile: {}", warning.text)),
+        );
         status
     };
     global.render(&status, |status| format_table(status, global.wide))
@@ -136,14 +155,26 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
 pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
-    let leader = view.leader.clone().unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
+    let leader = view
+        .leader
+        .clone()
+        .unwrap_or_else(|| "none; the store cannot accept writes".to_owned());
     let leases = view.leases.iter().filter(|(_, count)| **count > 0);
-    let leases: Vec<String> = leases.map(|(state, count)| format!("{count} {state}")).collect();
+    let leases: Vec<String> = leases
+        .map(|(state, count)| format!("{count} {state}"))
+        .collect();
     for (label, value) in [
         ("cluster", view.cluster.clone()),
         ("leader", leader),
         ("network", format!("version {}", view.network_version)),
-        ("leases", if leases.is_empty() { "none".to_owned() } else { leases.join(", ") }),
+        (
+            "leases",
+            if leases.is_empty() {
+                "none".to_owned()
+            } else {
+                leases.join(", ")
+            },
+        ),
     ] {
         fields.add_row([label.to_owned(), value]);
     }
@@ -152,24 +183,42 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
         for (label, value) in [
             ("cluster ID", or_dash(view.cluster_id.as_ref())),
             ("queried node", view.node.clone()),
-            ("applied", format!("log index {} (term {})", view.applied_index, view.term)),
-            ("cluster time", format!("{time} (incarnation {})", view.incarnation)),
+            (
+                "applied",
+                format!("log index {} (term {})", view.applied_index, view.term),
+            ),
+            (
+                "cluster time",
+                format!("{time} (incarnation {})", view.incarnation),
+            ),
         ] {
             fields.add_row([label.to_owned(), value]);
         }
     }
     if view.incarnation > 1 {
-        fields.add_row(["restored".to_owned(), format!("yes (incarnation {})", view.incarnation)]);
+        fields.add_row([
+            "restored".to_owned(),
+            format!("yes (incarnation {})", view.incarnation),
+        ]);
     }
     if view.reservations > 0 {
-        let StatusView { fixed_leases, reservations, reservations_waiting, .. } = view;
+        let StatusView {
+            fixed_leases,
+            reservations,
+            reservations_waiting,
+            ..
+        } = view;
         fields.add_row([
             "reservations".to_owned(),
             format!("{reservations} ({fixed_leases} in use, {reservations_waiting} pending)"),
         ]);
     }
     if view.unconfirmed_leases > 0 || view.unconfirmed_reservations > 0 {
-        let StatusView { unconfirmed_leases: leases, unconfirmed_reservations: reservations, .. } = view;
+        let StatusView {
+            unconfirmed_leases: leases,
+            unconfirmed_reservations: reservations,
+            ..
+        } = view;
         fields.add_row([
             "unconfirmed".to_owned(),
             format!(
@@ -182,10 +231,25 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
     }
     let mut out = text(&fields);
     if !view.relationships.is_empty() {
-        let header = ["relationship", "state", "primary", "up", "secondary", "up", "changed", "reason"];
+        let header = [
+            "relationship",
+            "state",
+            "primary",
+            "up",
+            "secondary",
+            "up",
+            "changed",
+            "reason",
+        ];
         let mut relationships = table(header);
         for r in &view.relationships {
-            let up = |live: bool| if r.state == "UNKNOWN" { "unknown".to_owned() } else { yes_no(live) };
+            let up = |live: bool| {
+                if r.state == "UNKNOWN" {
+                    "unknown".to_owned()
+                } else {
+                    yes_no(live)
+                }
+            };
             relationships.add_row([
                 r.name.clone(),
                 r.state.clone(),
@@ -193,7 +257,11 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
                 up(r.primary_live),
                 or_dash(r.secondary.as_ref()),
                 r.secondary_live.map_or_else(|| "-".to_owned(), up),
-                if r.since_ms == 0 { "-".to_owned() } else { ago(view.cluster_time_ms, r.since_ms) },
+                if r.since_ms == 0 {
+                    "-".to_owned()
+                } else {
+                    ago(view.cluster_time_ms, r.since_ms)
+                },
                 or_dash(r.reason.as_ref()),
             ]);
         }
@@ -218,13 +286,22 @@ pub(crate) fn format_table(view: &StatusView, wide: bool) -> String {
 fn restore_hold(view: &StatusView, last_ms: u64) -> String {
     let duration = |until: u64| match until {
         u64::MAX => "until an operator overrides the hold".to_owned(),
-        until => format!("for another {}", format_millis(until.saturating_sub(view.cluster_time_ms))),
+        until => format!(
+            "for another {}",
+            format_millis(until.saturating_sub(view.cluster_time_ms))
+        ),
     };
     let mut lines = Vec::new();
     for (name, until) in view.pools_held_until_ms.iter().take(HELD_POOLS_SHOWN) {
-        let is_partly_open = view.pools_not_held.iter().any(|pool| configured_name(pool) == name);
-        let what =
-            if is_partly_open { "grants only the ranges that were handed over" } else { "grants no ranges" };
+        let is_partly_open = view
+            .pools_not_held
+            .iter()
+            .any(|pool| configured_name(pool) == name);
+        let what = if is_partly_open {
+            "grants only the ranges that were handed over"
+        } else {
+            "grants no ranges"
+        };
         lines.push(format!("pool {name} {what} {}", duration(*until)));
     }
     match view.pools_held_until_ms.len() {
@@ -233,9 +310,10 @@ fn restore_hold(view: &StatusView, last_ms: u64) -> String {
         }
         0 => lines.push(format!("no ranges will be granted {}", duration(last_ms))),
         1..=HELD_POOLS_SHOWN => {}
-        all => {
-            lines.push(format!("{} more pools are waiting: see `leasehold pools`", all - HELD_POOLS_SHOWN))
-        }
+        all => lines.push(format!(
+            "{} more pools are waiting: see `leasehold pools`",
+            all - HELD_POOLS_SHOWN
+        )),
     }
     if !view.frontends_awaited.is_empty() {
         lines.push(format!(

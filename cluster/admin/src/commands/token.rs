@@ -105,8 +105,16 @@ pub fn view(info: v1::TokenInfo) -> TokenView {
 }
 
 fn format_table(views: &[TokenView]) -> String {
-    let mut rows =
-        table(["id", "kind", "role", "name", "expires", "uses left", "cert lifetime", "created by"]);
+    let mut rows = table([
+        "id",
+        "kind",
+        "role",
+        "name",
+        "expires",
+        "uses left",
+        "cert lifetime",
+        "created by",
+    ]);
     for view in views {
         let if_join = |text: String| if view.api { "-".to_owned() } else { text };
         rows.add_row([
@@ -116,7 +124,9 @@ fn format_table(views: &[TokenView]) -> String {
             or_dash(view.name.as_ref()),
             datetime::text(view.expires_unix_ms),
             if_join(view.uses_left.to_string()),
-            if_join(format_duration(Duration::from_secs(view.cert_lifetime_secs))),
+            if_join(format_duration(Duration::from_secs(
+                view.cert_lifetime_secs,
+            ))),
             view.created_by.clone(),
         ]);
     }
@@ -129,9 +139,19 @@ pub(super) async fn run(
     action: &TokenAction,
 ) -> Result<String, Failure> {
     match action {
-        TokenAction::Create { api, role, name, ttl, uses, cert_lifetime } => {
-            let (default_ttl, uses, certificate_secs) =
-                if *api { (90 * 86_400, 0, 0) } else { (3600, *uses, *cert_lifetime) };
+        TokenAction::Create {
+            api,
+            role,
+            name,
+            ttl,
+            uses,
+            cert_lifetime,
+        } => {
+            let (default_ttl, uses, certificate_secs) = if *api {
+                (90 * 86_400, 0, 0)
+            } else {
+                (3600, *uses, *cert_lifetime)
+            };
             let request = v1::CreateTokenRequest {
                 role: role.to_string(),
                 name: name.clone().unwrap_or_default(),
@@ -141,28 +161,45 @@ pub(super) async fn run(
                 api: *api,
             };
             let v1::CreateTokenAnswer { token, info, note } = access
-                .call_on(async |node| CredentialsClient::new(node).create_token(request.clone()).await)
+                .call_on(async |node| {
+                    CredentialsClient::new(node)
+                        .create_token(request.clone())
+                        .await
+                })
                 .await?;
             if !note.is_empty() {
                 output::eprint(note);
             }
-            global.render(&TokenView { token: Some(token.clone()), ..view(info.unwrap_or_default()) }, |_| {
-                token
-            })
+            global.render(
+                &TokenView {
+                    token: Some(token.clone()),
+                    ..view(info.unwrap_or_default())
+                },
+                |_| token,
+            )
         }
         TokenAction::List => {
-            let request = v1::ListTokensRequest { stale: global.stale };
-            let list =
-                access.call_on(async |node| CredentialsClient::new(node).list_tokens(request).await).await?;
+            let request = v1::ListTokensRequest {
+                stale: global.stale,
+            };
+            let list = access
+                .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
+                .await?;
             let views: Vec<_> = list.tokens.into_iter().map(view).collect();
             global.render(&global.filter.apply(views)?, |views| format_table(views))
         }
         TokenAction::Revoke { id } => {
             let request = v1::RevokeTokenRequest { id: id.clone() };
             access
-                .call_on(async |node| CredentialsClient::new(node).revoke_token(request.clone()).await)
+                .call_on(async |node| {
+                    CredentialsClient::new(node)
+                        .revoke_token(request.clone())
+                        .await
+                })
                 .await?;
-            global.render(&serde_json::json!({ "revoked": id }), |_| format!("Revoked token {id}."))
+            global.render(&serde_json::json!({ "revoked": id }), |_| {
+                format!("Revoked token {id}.")
+            })
         }
     }
 }

@@ -49,15 +49,28 @@ impl TraceArguments {
     /// A hint to print first, if the given DUID looks like a hardware address.
     pub(super) fn hint(&self) -> Option<String> {
         let hint = hardware_address_hint(self.client.duid.as_ref()?)?;
-        Some(format!("{hint}; to trace a hardware address, use --link-layer"))
+        Some(format!(
+            "{hint}; to trace a hardware address, use --link-layer"
+        ))
     }
 }
 
 impl ClientSelector {
     fn client(&self) -> Option<TracedClient> {
-        let link_layer = || self.link_layer.as_ref().map(|mac| TracedClient::LinkLayer(mac.0.clone()));
-        let peer = || self.peer.map(|address| TracedClient::Peer(address.to_bits()));
-        self.duid.clone().map(TracedClient::Duid).or_else(link_layer).or_else(peer)
+        let link_layer = || {
+            self.link_layer
+                .as_ref()
+                .map(|mac| TracedClient::LinkLayer(mac.0.clone()))
+        };
+        let peer = || {
+            self.peer
+                .map(|address| TracedClient::Peer(address.to_bits()))
+        };
+        self.duid
+            .clone()
+            .map(TracedClient::Duid)
+            .or_else(link_layer)
+            .or_else(peer)
     }
 }
 
@@ -91,13 +104,22 @@ mod tests {
     #[test]
     fn exactly_one_client_selector_is_required() {
         let client = |line: &[&str]| parse(line).unwrap().client.client().unwrap();
-        assert_eq!(client(&["--duid", "00:01:aa"]), TracedClient::Duid(Duid::new(&[0, 1, 0xaa]).unwrap()));
+        assert_eq!(
+            client(&["--duid", "00:01:aa"]),
+            TracedClient::Duid(Duid::new(&[0, 1, 0xaa]).unwrap())
+        );
         assert_eq!(
             client(&["--link-layer", "02-00-5e-10-00-01"]),
             TracedClient::LinkLayer(vec![2, 0, 0x5e, 16, 0, 1])
         );
-        assert_eq!(client(&["--peer", "fe80::1", "--for", "2h"]), TracedClient::Peer(0xfe80 << 112 | 1));
-        assert_eq!(parse(&["--peer", "::1"]).unwrap().span, Duration::from_secs(600));
+        assert_eq!(
+            client(&["--peer", "fe80::1", "--for", "2h"]),
+            TracedClient::Peer(0xfe80 << 112 | 1)
+        );
+        assert_eq!(
+            parse(&["--peer", "::1"]).unwrap().span,
+            Duration::from_secs(600)
+        );
         for wrong in [
             &[][..],
             &["--duid", "0001aa", "--peer", "::1"],

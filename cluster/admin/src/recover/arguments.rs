@@ -53,12 +53,22 @@ pub(super) struct Assertions {
     #[arg(long)]
     trust_renewals: bool,
     /// End the wait of one pool (repeatable; risks duplicate assignments in that pool).
-    #[arg(long, value_name = "POOL", value_delimiter = ',', conflicts_with = "new_cluster")]
+    #[arg(
+        long,
+        value_name = "POOL",
+        value_delimiter = ',',
+        conflicts_with = "new_cluster"
+    )]
     open_pool: Vec<String>,
     /// Confirm that no client has a lease in a pool that was added after the restore (repeatable).
     ///
     /// This ends the pool's wait. It is refused if the lost cluster is known to have used the pool's addresses.
-    #[arg(long, value_name = "POOL", value_delimiter = ',', conflicts_with = "new_cluster")]
+    #[arg(
+        long,
+        value_name = "POOL",
+        value_delimiter = ',',
+        conflicts_with = "new_cluster"
+    )]
     unused_pool: Vec<String>,
     /// Serve new clients immediately (risks duplicate assignments).
     ///

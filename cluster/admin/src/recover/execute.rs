@@ -27,57 +27,86 @@ pub(super) async fn run(
     options: &Options,
 ) -> Result<v1::StatusAnswer, Failure> {
     let (cluster_id, members) = (random_id()?, survey.nodes.iter().map(member).collect());
-    let running_id = survey.leader().map_or(0, |leader| leader.state().cluster_id);
+    let running_id = survey
+        .leader()
+        .map_or(0, |leader| leader.state().cluster_id);
     let (plan, frontends) = match plan {
         Plan::Nothing => return wait(access, running_id, BTreeSet::new()).await,
         Plan::Override => {
             let request = v1::SkipRecoveryRequest {};
             retry_during_election(async || {
-                access.call(async |mut store| store.skip_recovery(request).await).await
+                access
+                    .call(async |mut store| store.skip_recovery(request).await)
+                    .await
             })
             .await?;
             return wait(access, running_id, BTreeSet::new()).await;
         }
         Plan::Amend => return override_wait(access, running_id, &options.to_request()).await,
         Plan::Resume(plan) => {
-            let frontends =
-                survey.frontends().into_iter().filter_map(|(name, session)| session.map(|_| name));
+            let frontends = survey
+                .frontends()
+                .into_iter()
+                .filter_map(|(name, session)| session.map(|_| name));
             (resumed(survey, plan, cluster_id), frontends.collect())
         }
-        &Plan::NewCluster { incarnation } => {
-            (v1::RecoveryPlan { cluster_id, incarnation, members, restore: None }, BTreeSet::new())
-        }
+        &Plan::NewCluster { incarnation } => (
+            v1::RecoveryPlan {
+                cluster_id,
+                incarnation,
+                members,
+                restore: None,
+            },
+            BTreeSet::new(),
+        ),
         Plan::Restore(plan) => {
             let restore = Some(v1::PlanRestore {
-                export: with_spinner("uploading the data", upload(access, survey, sources, plan)).await?,
+                export: with_spinner("uploading the data", upload(access, survey, sources, plan))
+                    .await?,
                 predecessors: plan.predecessors(random_id()?),
                 same_network: options.same_network,
                 without_waiting: options.without_waiting,
                 trust_renewals: options.trust_renewals,
             });
             (
-                v1::RecoveryPlan { cluster_id, incarnation: plan.incarnation, members, restore },
+                v1::RecoveryPlan {
+                    cluster_id,
+                    incarnation: plan.incarnation,
+                    members,
+                    restore,
+                },
                 plan.survivors.clone(),
             )
         }
     };
     let replace_running = survey.nodes.iter().any(|node| node.state().is_leader);
     for node in &survey.nodes {
-        let request =
-            v1::StartPlanRequest { plan: Some(plan.clone()), inspected: node.info.state, replace_running };
-        client(node, access)?.start_plan(request).await.map_err(|status| interrupted(node, &status))?;
+        let request = v1::StartPlanRequest {
+            plan: Some(plan.clone()),
+            inspected: node.info.state,
+            replace_running,
+        };
+        client(node, access)?
+            .start_plan(request)
+            .await
+            .map_err(|status| interrupted(node, &status))?;
     }
     let status = wait(access, plan.cluster_id, frontends).await?;
     if !options.opens_pools() {
         return Ok(status);
     }
     // The plan has carried the other options.
-    let request =
-        v1::OverrideWaitRequest { same_network: false, trust_renewals: false, ..options.to_request() };
-    override_wait(access, plan.cluster_id, &request).await.map_err(|failure| Failure {
-        message: format!("The cluster was restored, but no pool was opened: {failure}"),
-        ..failure
-    })
+    let request = v1::OverrideWaitRequest {
+        same_network: false,
+        trust_renewals: false,
+        ..options.to_request()
+    };
+    override_wait(access, plan.cluster_id, &request)
+        .await
+        .map_err(|failure| Failure {
+            message: format!("The cluster was restored, but no pool was opened: {failure}"),
+            ..failure
+        })
 }
 
 async fn override_wait(
@@ -86,7 +115,9 @@ async fn override_wait(
     request: &v1::OverrideWaitRequest,
 ) -> Result<v1::StatusAnswer, Failure> {
     retry_during_election(async || {
-        access.call(async |mut store| store.override_wait(request.clone()).await).await
+        access
+            .call(async |mut store| store.override_wait(request.clone()).await)
+            .await
     })
     .await?;
     wait(access, cluster_id, BTreeSet::new()).await
@@ -100,7 +131,10 @@ fn random_id() -> Result<u64, Failure> {
 }
 
 fn member(node: &Node) -> v1::PlanMember {
-    v1::PlanMember { name: node.info.name.clone(), address: node.info.address.clone() }
+    v1::PlanMember {
+        name: node.info.name.clone(),
+        address: node.info.address.clone(),
+    }
 }
 
 /// Saves the source on every node before any of them sets its data aside. Returns its digest.
@@ -111,19 +145,38 @@ async fn upload(
     plan: &Restore,
 ) -> Result<Vec<u8>, Failure> {
     let mut digest = Vec::new();
-    let Some(source) = plan.source.map(|index| &sources[index]) else { return Ok(digest) };
-    let bytes = Export { header: source.header.clone(), rows: source.rows.clone() }.encode();
+    let Some(source) = plan.source.map(|index| &sources[index]) else {
+        return Ok(digest);
+    };
+    let bytes = Export {
+        header: source.header.clone(),
+        rows: source.rows.clone(),
+    }
+    .encode();
     for node in &survey.nodes {
-        let pieces: Vec<_> =
-            bytes.chunks(PIECE_BYTES).map(|piece| v1::BackupPiece { octets: piece.to_vec() }).collect();
-        let response = client(node, access)?.upload_export(tokio_stream::iter(pieces)).await;
-        digest = response.map_err(|status| interrupted(node, &status))?.into_inner().export;
+        let pieces: Vec<_> = bytes
+            .chunks(PIECE_BYTES)
+            .map(|piece| v1::BackupPiece {
+                octets: piece.to_vec(),
+            })
+            .collect();
+        let response = client(node, access)?
+            .upload_export(tokio_stream::iter(pieces))
+            .await;
+        digest = response
+            .map_err(|status| interrupted(node, &status))?
+            .into_inner()
+            .export;
     }
     Ok(digest)
 }
 
 fn interrupted(node: &Node, status: &Status) -> Failure {
-    let kind = if status.code() == Code::Unavailable { ExitKind::Unreachable } else { ExitKind::Refused };
+    let kind = if status.code() == Code::Unavailable {
+        ExitKind::Unreachable
+    } else {
+        ExitKind::Refused
+    };
     let (name, why) = (&node.info.name, status.message());
     Failure::new(
         kind,
@@ -139,19 +192,27 @@ async fn wait(
 ) -> Result<v1::StatusAnswer, Failure> {
     let (poller, access, mut running_since) = (Poller::start(), access.sticky(), None);
     loop {
-        let status =
-            access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await;
+        let status = access
+            .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
+            .await;
         let Some(status) = status.ok().filter(|status| status.cluster_id == cluster_id) else {
-            poller.wait("waiting for the store nodes to form the cluster").await?;
+            poller
+                .wait("waiting for the store nodes to form the cluster")
+                .await?;
             continue;
         };
         frontends.retain(|name| !status.frontends_handed_over.contains(name));
         if frontends.is_empty() {
             return Ok(status);
         }
-        let reason = format!("waiting for the leases of {}", Vec::from_iter(frontends.clone()).join(", "));
+        let reason = format!(
+            "waiting for the leases of {}",
+            Vec::from_iter(frontends.clone()).join(", ")
+        );
         if running_since.get_or_insert_with(Instant::now).elapsed() > HANDOVER_TIMEOUT {
-            output::eprint(format_args!("warning: the store is still {reason}; leave the frontends running"));
+            output::eprint(format_args!(
+                "warning: the store is still {reason}; leave the frontends running"
+            ));
             return Ok(status);
         }
         poller.wait(&reason).await?;

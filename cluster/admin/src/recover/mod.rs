@@ -32,7 +32,10 @@ pub fn run(command: &RecoverCommand) -> Result<(), Failure> {
 fn refused(why: Refusal) -> Failure {
     match why {
         Refusal::UnknownNode(_) => Failure::usage(why),
-        _ => Failure::new(ExitKind::NeedsAttention, format!("Nothing was changed. {why}")),
+        _ => Failure::new(
+            ExitKind::NeedsAttention,
+            format!("Nothing was changed. {why}"),
+        ),
     }
 }
 
@@ -54,7 +57,11 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         Some(plan) => plan,
         None => {
             sources.extend(
-                with_spinner("reading the surviving data", sources::download(access, &survey)).await?,
+                with_spinner(
+                    "reading the surviving data",
+                    sources::download(access, &survey),
+                )
+                .await?,
             );
             sources::update_ages(&mut sources);
             plan_restore(&survey, &sources, &options).map_err(refused)?
@@ -72,9 +79,11 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     }
     if plan != Plan::Nothing && !command.dry_run {
         if !command.yes {
-            let unconfirmed = || Failure::usage("nothing was changed; add --yes to carry out this plan");
+            let unconfirmed =
+                || Failure::usage("nothing was changed; add --yes to carry out this plan");
             let mut terminal = output::terminal().ok_or_else(unconfirmed)?;
-            let question = "Are you sure that the network configuration and host reservations are unchanged?";
+            let question =
+                "Are you sure that the network configuration and host reservations are unchanged?";
             if matches!(&plan, Plan::Restore(restore) if restore.could_use_same_network)
                 && output::confirm(question, &mut terminal, &mut std::io::stdin().lock())
             {
@@ -91,7 +100,9 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         if plan != Plan::Amend {
             for file in &histories {
                 let retry = format!("run `leasehold backup --merge-history {}`", file.display());
-                show(format!("The store is running. Restoring the lease history; if interrupted, {retry}."))?;
+                show(format!(
+                    "The store is running. Restoring the lease history; if interrupted, {retry}."
+                ))?;
                 if let Err(error) = merge_history(&access, file).await {
                     output::eprint(format_args!(
                         "warning: cannot restore the lease history: {error}\nTo retry, {retry}."
@@ -99,7 +110,10 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
                 }
             }
         }
-        show(format!("\nDone. {}\nTake a new backup.", report::service(&status).join("\n")))?;
+        show(format!(
+            "\nDone. {}\nTake a new backup.",
+            report::service(&status).join("\n")
+        ))?;
         report.status = Some(StatusView::new(&status));
     }
     match command.output {

@@ -48,7 +48,12 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
     };
     let mut found = Vec::new();
     for node in &survey.nodes {
-        found.push(finding("node", &node.info.name, node.state().cluster_id, node_state(node)));
+        found.push(finding(
+            "node",
+            &node.info.name,
+            node.state().cluster_id,
+            node_state(node),
+        ));
     }
     for (name, why) in &survey.unreachable {
         found.push(finding("node", name, 0, format!("unreachable: {why}")));
@@ -60,22 +65,43 @@ fn findings(survey: &Survey, sources: &[Source]) -> Vec<Finding> {
             Some(session) if session.cluster_id == 0 => {
                 format!("log index {}, older release", session.log_index)
             }
-            Some(v1::PreviousSession { log_index, network_version, leases, hosts, .. }) => {
+            Some(v1::PreviousSession {
+                log_index,
+                network_version,
+                leases,
+                hosts,
+                ..
+            }) => {
                 format!(
                     "log index {log_index}, network version {network_version}, {leases} leases, {hosts} hosts"
                 )
             }
         };
-        frontends.insert(name, (session.map_or(0, |session| session.cluster_id), state));
+        frontends.insert(
+            name,
+            (session.map_or(0, |session| session.cluster_id), state),
+        );
     }
     if let Some(leader) = survey.leader() {
         for name in leader.connected_frontends() {
-            frontends.insert(name.clone(), (leader.status.cluster_id, "connected".to_owned()));
+            frontends.insert(
+                name.clone(),
+                (leader.status.cluster_id, "connected".to_owned()),
+            );
         }
     }
-    found.extend(frontends.into_iter().map(|(name, (id, state))| finding("frontend", &name, id, state)));
+    found.extend(
+        frontends
+            .into_iter()
+            .map(|(name, (id, state))| finding("frontend", &name, id, state)),
+    );
     for backup in sources.iter().filter(|source| source.is_backup) {
-        found.push(finding("backup", &backup.name, backup.id(), contents(backup)));
+        found.push(finding(
+            "backup",
+            &backup.name,
+            backup.id(),
+            contents(backup),
+        ));
     }
     found
 }
@@ -86,7 +112,11 @@ fn node_state(node: &Node) -> String {
     } else if node.is_empty() {
         return "empty".to_owned();
     }
-    let role = if node.state().is_leader { ", leader" } else { "" };
+    let role = if node.state().is_leader {
+        ", leader"
+    } else {
+        ""
+    };
     let loss = match node.status.data_loss.first() {
         Some(record) if record.rolled_back => ", rolled back",
         Some(_) => ", not the cluster that the frontends have served",
@@ -96,9 +126,19 @@ fn node_state(node: &Node) -> String {
     format!("log index {}{role}{loss}", node.state().last_index)
 }
 
-fn contents(Source { header, network_version, leases, .. }: &Source) -> String {
-    let time =
-        if header.unix_ms == 0 { String::new() } else { format!(", {}", datetime::text(header.unix_ms)) };
+fn contents(
+    Source {
+        header,
+        network_version,
+        leases,
+        ..
+    }: &Source,
+) -> String {
+    let time = if header.unix_ms == 0 {
+        String::new()
+    } else {
+        format!(", {}", datetime::text(header.unix_ms))
+    };
     format!(
         "log index {}, network version {network_version}, {leases} lease records{time}",
         header.applied_index
@@ -107,7 +147,13 @@ fn contents(Source { header, network_version, leases, .. }: &Source) -> String {
 
 pub(super) fn findings_table(survey: &Survey, sources: &[Source]) -> String {
     let mut rows = table(["found", "name", "cluster ID", "state"]);
-    for Finding { kind, name, cluster_id, state } in findings(survey, sources) {
+    for Finding {
+        kind,
+        name,
+        cluster_id,
+        state,
+    } in findings(survey, sources)
+    {
         rows.add_row([kind, &name, cluster_id.as_deref().unwrap_or("-"), &state]);
     }
     text(&rows) + "\n"
@@ -119,21 +165,34 @@ impl Report {
         let (mut source, mut wait_ms) = (None, None);
         let (action, mut lines) = match plan {
             Plan::Nothing => {
-                let mut lines =
-                    vec!["Nothing to recover: the store has a quorum and no sign of data loss.".to_owned()];
+                let mut lines = vec![
+                    "Nothing to recover: the store has a quorum and no sign of data loss."
+                        .to_owned(),
+                ];
                 if options.has_override() {
-                    lines.push("The options were not applied, because no restore is waiting.".to_owned());
+                    lines.push(
+                        "The options were not applied, because no restore is waiting.".to_owned(),
+                    );
                 } else {
-                    lines.push("If its machines were reverted to a snapshot, add --reverted.".to_owned());
+                    lines.push(
+                        "If its machines were reverted to a snapshot, add --reverted.".to_owned(),
+                    );
                 }
-                lines.extend(survey.leader().into_iter().flat_map(|leader| service(&leader.status)));
+                lines.extend(
+                    survey
+                        .leader()
+                        .into_iter()
+                        .flat_map(|leader| service(&leader.status)),
+                );
                 ("none", lines)
             }
             Plan::Override => {
-                let effect =
-                    "Plan: stop waiting for lost leases to expire, and dismiss any reports of data loss.";
+                let effect = "Plan: stop waiting for lost leases to expire, and dismiss any reports of data loss.";
                 let mut lines = vec![format!("{effect} {DUPLICATES}")];
-                if survey.leader().is_some_and(|leader| !leader.status.data_loss.is_empty()) {
+                if survey
+                    .leader()
+                    .is_some_and(|leader| !leader.status.data_loss.is_empty())
+                {
                     lines.push(
                         "Frontends will discard their leases. To keep those, omit --without-waiting.".into(),
                     );
@@ -141,20 +200,32 @@ impl Report {
                 ("override", lines)
             }
             Plan::Amend => {
-                let plan = "Plan: apply the options to the running cluster. No wait is restarted.".to_owned();
-                ("override", [plan].into_iter().chain(risks(options)).collect())
+                let plan = "Plan: apply the options to the running cluster. No wait is restarted."
+                    .to_owned();
+                (
+                    "override",
+                    [plan].into_iter().chain(risks(options)).collect(),
+                )
             }
             Plan::Resume(_) => (
                 "resume",
-                vec!["Plan: finish the interrupted recovery, with its original data and options.".into()],
+                vec![
+                    "Plan: finish the interrupted recovery, with its original data and options."
+                        .into(),
+                ],
             ),
-            Plan::NewCluster { .. } => {
-                ("new-cluster", vec![format!("Plan: bootstrap an empty cluster on {nodes}. {DUPLICATES}")])
-            }
+            Plan::NewCluster { .. } => (
+                "new-cluster",
+                vec![format!(
+                    "Plan: bootstrap an empty cluster on {nodes}. {DUPLICATES}"
+                )],
+            ),
             Plan::Restore(restore) => {
                 source = restore.source.map(|index| &sources[index]);
                 // Without the waits of individual pools, the figure is only an upper bound.
-                wait_ms = restore.wait_ms.filter(|ms| *ms == 0 || restore.pool_waits_ms.is_some());
+                wait_ms = restore
+                    .wait_ms
+                    .filter(|ms| *ms == 0 || restore.pool_waits_ms.is_some());
                 let from = match source {
                     Some(source) => format!("from {} ({})", source.name, contents(source)),
                     None if restore.survivors.is_empty() => "without any data".to_owned(),
@@ -171,15 +242,21 @@ impl Report {
                 }
                 if survey.nodes.iter().any(|node| !node.is_empty()) {
                     lines.push(
-                        "Each node's current data is moved to `replaced-N` in its data directory.".into(),
+                        "Each node's current data is moved to `replaced-N` in its data directory."
+                            .into(),
                     );
                 }
                 lines.extend(losses(restore, source, options));
                 if source.is_none()
-                    && survey.frontends().values().flatten().any(|session| session.cluster_id == 0)
+                    && survey
+                        .frontends()
+                        .values()
+                        .flatten()
+                        .any(|session| session.cluster_id == 0)
                 {
                     lines.push(
-                        "Without a backup, frontends of older releases WILL DISCARD their leases.".into(),
+                        "Without a backup, frontends of older releases WILL DISCARD their leases."
+                            .into(),
                     );
                 }
                 lines.extend(risks(options));
@@ -192,22 +269,43 @@ impl Report {
                 Plan::Nothing | Plan::Override | Plan::Amend => "Start or replace these nodes.",
                 _ => "Start them first if their data has survived, or let them join later.",
             };
-            lines.push(format!("Unreachable nodes: {}. {advice}", list(survey.unreachable.keys())));
+            lines.push(format!(
+                "Unreachable nodes: {}. {advice}",
+                list(survey.unreachable.keys())
+            ));
         }
-        let (source, wait_ms) = (source.map(|s| s.name.clone()), wait_ms.filter(|ms| *ms != u64::MAX));
-        Self { found: findings(survey, sources), action, source, wait_ms, plan: lines, status: None }
+        let (source, wait_ms) = (
+            source.map(|s| s.name.clone()),
+            wait_ms.filter(|ms| *ms != u64::MAX),
+        );
+        Self {
+            found: findings(survey, sources),
+            action,
+            source,
+            wait_ms,
+            plan: lines,
+            status: None,
+        }
     }
 }
 
 fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
-    let Restore { survivors, missing, network_version, .. } = restore;
+    let Restore {
+        survivors,
+        missing,
+        network_version,
+        ..
+    } = restore;
     let mut lines = Vec::new();
     if !survivors.is_empty() && restore.lost.is_none() {
         lines.push(format!(
             "Leases will be handed over by {}. Repeat any changes to the network configuration and host reservations \
              that are newer than the restored data.", list(survivors)));
     } else if !survivors.is_empty() {
-        lines.push(format!("Leases and host reservations will be handed over by {}.", list(survivors)));
+        lines.push(format!(
+            "Leases and host reservations will be handed over by {}.",
+            list(survivors)
+        ));
     }
     if let Some(source) = source
         && *network_version > 0
@@ -268,10 +366,15 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
 fn risks(options: &Options) -> Vec<String> {
     let mut lines = Vec::new();
     if options.trust_renewals {
-        lines.push(format!("Clients can renew restored leases that may have changed hands. {DUPLICATES}"));
+        lines.push(format!(
+            "Clients can renew restored leases that may have changed hands. {DUPLICATES}"
+        ));
     }
     if !options.open_pools.is_empty() {
-        lines.push(format!("These pools stop waiting: {}. {DUPLICATES}", list(&options.open_pools)));
+        lines.push(format!(
+            "These pools stop waiting: {}. {DUPLICATES}",
+            list(&options.open_pools)
+        ));
     }
     if !options.unused_pools.is_empty() {
         lines.push(format!(
@@ -286,9 +389,12 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
     if options.without_waiting {
         return vec![format!("New clients: served immediately. {DUPLICATES}")];
     } else if restore.is_complete {
-        let caveat = ", but only from the frontends' own ranges if an earlier restore is still waiting";
+        let caveat =
+            ", but only from the frontends' own ranges if an earlier restore is still waiting";
         let caveat = if restore.incarnation > 2 { caveat } else { "" };
-        return vec![format!("New clients: served after the handover, normally within seconds{caveat}.")];
+        return vec![format!(
+            "New clients: served after the handover, normally within seconds{caveat}."
+        )];
     }
     let mut lines = match (&restore.pool_waits_ms, restore.wait_ms) {
         (Some(waits), _) => waiting(waits, source.is_some_and(|source| source.has_open_pools)),
@@ -324,12 +430,17 @@ fn forecast(restore: &Restore, source: Option<&Source>, options: &Options) -> Ve
 pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     let wait_ms = |until_ms| remaining(until_ms, status.cluster_time_ms);
     if status.network_version == 0 {
-        return vec!["There is no network configuration; run `leasehold network apply FILE`.".to_owned()];
+        return vec![
+            "There is no network configuration; run `leasehold network apply FILE`.".to_owned(),
+        ];
     } else if wait_ms(status.grants_held_until_ms) == 0 {
         return vec!["All pools are open to new clients.".to_owned()];
     }
-    let mut waits: BTreeMap<_, _> =
-        status.held_pools.iter().map(|p| (p.name.clone(), wait_ms(p.until_ms))).collect();
+    let mut waits: BTreeMap<_, _> = status
+        .held_pools
+        .iter()
+        .map(|p| (p.name.clone(), wait_ms(p.until_ms)))
+        .collect();
     if waits.is_empty() {
         // Release 0.3.0 has one wait for all pools.
         waits.insert("any pool".to_owned(), wait_ms(status.grants_held_until_ms));
@@ -338,15 +449,24 @@ pub(super) fn service(status: &v1::StatusAnswer) -> Vec<String> {
     let (partly, open): (Vec<_>, Vec<_>) = status.pools_not_held.iter().partition(is_held);
     let mut lines = waiting(&waits, !open.is_empty());
     if !partly.is_empty() {
-        lines.push(format!("Meanwhile, they are served from parts of pools {}.", list(partly)));
+        lines.push(format!(
+            "Meanwhile, they are served from parts of pools {}.",
+            list(partly)
+        ));
     }
     if !status.frontends_awaited.is_empty() {
         lines.push(format!(
             "No leases have been handed over by {}. If they are merely disconnected, reconnecting them without a \
              restart ends the wait.", list(&status.frontends_awaited)));
     }
-    if status.relationships.iter().any(|pair| !pair.primary_live && !pair.secondary_live) {
-        lines.push("Start any frontends that are not running, so that clients can renew.".to_owned());
+    if status
+        .relationships
+        .iter()
+        .any(|pair| !pair.primary_live && !pair.secondary_live)
+    {
+        lines.push(
+            "Start any frontends that are not running, so that clients can renew.".to_owned(),
+        );
     }
     lines
 }
@@ -360,7 +480,11 @@ fn waiting(waits_ms: &BTreeMap<String, u64>, has_open_pools: bool) -> Vec<String
         ms => format!("{name} ({})", format_millis(ms)),
     };
     let pools = list(&waits_ms.iter().map(describe).collect::<Vec<_>>());
-    let others = if has_open_pools { " The other pools are open." } else { "" };
+    let others = if has_open_pools {
+        " The other pools are open."
+    } else {
+        ""
+    };
     vec![
         format!("New clients: not served in these pools until their lost leases have expired: {pools}.{others}"),
         "To end one pool's wait at the risk of duplicates, run `leasehold recover --open-pool POOL`. If it is new \
@@ -372,7 +496,9 @@ fn waiting(waits_ms: &BTreeMap<String, u64>, has_open_pools: bool) -> Vec<String
 fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
     match names.split_at_checked(NAMES_MAX) {
-        Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
+        Some((shown, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", shown.join(", "), rest.len())
+        }
         _ => names.join(", "),
     }
 }
@@ -383,22 +509,58 @@ mod tests {
 
     #[test]
     fn forecast_names_each_wait_and_never_suggests_ending_all() {
-        let waits = BTreeMap::from([("pd".to_owned(), 3_600_000), ("small".to_owned(), 86_400_000)]);
+        let waits = BTreeMap::from([
+            ("pd".to_owned(), 3_600_000),
+            ("small".to_owned(), 86_400_000),
+        ]);
         let held = || Restore {
             wait_ms: Some(86_400_000),
             pool_waits_ms: Some(waits.clone()),
             ..Restore::default()
         };
         for (restore, expected) in [
-            (Restore { is_complete: true, ..held() }, "within seconds"),
-            (Restore { serving: ["fe-a".to_owned()].into(), ..held() }, "remaining ranges of fe-a"),
+            (
+                Restore {
+                    is_complete: true,
+                    ..held()
+                },
+                "within seconds",
+            ),
+            (
+                Restore {
+                    serving: ["fe-a".to_owned()].into(),
+                    ..held()
+                },
+                "remaining ranges of fe-a",
+            ),
             (held(), "expired: pd (1h), small (1d)."),
-            (Restore { pool_waits_ms: None, ..held() }, "(up to 1d)"),
-            (Restore { pool_waits_ms: Some(BTreeMap::new()), ..held() }, "served immediately"),
-            (Restore { could_use_same_network: true, ..held() }, "--same-network"),
+            (
+                Restore {
+                    pool_waits_ms: None,
+                    ..held()
+                },
+                "(up to 1d)",
+            ),
+            (
+                Restore {
+                    pool_waits_ms: Some(BTreeMap::new()),
+                    ..held()
+                },
+                "served immediately",
+            ),
+            (
+                Restore {
+                    could_use_same_network: true,
+                    ..held()
+                },
+                "--same-network",
+            ),
         ] {
             let text = forecast(&restore, None, &Options::default()).concat();
-            assert!(text.contains(expected) && !text.contains("--without-waiting"), "{text}");
+            assert!(
+                text.contains(expected) && !text.contains("--without-waiting"),
+                "{text}"
+            );
         }
     }
 }

@@ -36,14 +36,20 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
     let mut newest: BTreeMap<ClusterId, (String, Export)> = BTreeMap::new();
     let mut read = |file: &Path| {
         let mut rows = Vec::new();
-        let reader =
-            export::Reader::open(file, |row| rows.push((row.key, row.value))).map_err(Failure::other)?;
+        let reader = export::Reader::open(file, |row| rows.push((row.key, row.value)))
+            .map_err(Failure::other)?;
         let (id, index) = (reader.header.id(), reader.header.applied_index);
         if reader.has_history() && histories.get(&id).is_none_or(|(other, _)| *other < index) {
             histories.insert(id, (index, file.to_owned()));
         }
-        let export = Export { header: reader.header, rows };
-        if newest.get(&id).is_none_or(|(_, other)| other.header.applied_index < index) {
+        let export = Export {
+            header: reader.header,
+            rows,
+        };
+        if newest
+            .get(&id)
+            .is_none_or(|(_, other)| other.header.applied_index < index)
+        {
             newest.insert(id, (file.display().to_string(), export));
         }
         Ok::<(), Failure>(())
@@ -57,7 +63,9 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
         for entry in path.read_dir().map_err(failed)? {
             let file = entry.map_err(failed)?.path();
             if file.is_file()
-                && file.extension().is_none_or(|extension| extension != "restored")
+                && file
+                    .extension()
+                    .is_none_or(|extension| extension != "restored")
                 && let Err(error) = read(&file)
             {
                 output::eprint(format_args!("warning: skipping {error}"));
@@ -72,13 +80,25 @@ pub(super) fn read_backups(paths: &[PathBuf]) -> Result<(Vec<Source>, Vec<PathBu
             dir.display()
         )));
     }
-    let sources = newest.into_values().map(|(name, export)| load(name, true, export));
-    Ok((sources.collect::<Result<_, _>>()?, histories.into_values().map(|(_, file)| file).collect()))
+    let sources = newest
+        .into_values()
+        .map(|(name, export)| load(name, true, export));
+    Ok((
+        sources.collect::<Result<_, _>>()?,
+        histories.into_values().map(|(_, file)| file).collect(),
+    ))
 }
 
 /// Downloads the data of each cluster from its most up-to-date node.
-pub(super) async fn download(access: &StoreAccess, survey: &Survey) -> Result<Vec<Source>, Failure> {
-    let mut nodes: Vec<&Node> = survey.nodes.iter().filter(|node| !node.is_empty()).collect();
+pub(super) async fn download(
+    access: &StoreAccess,
+    survey: &Survey,
+) -> Result<Vec<Source>, Failure> {
+    let mut nodes: Vec<&Node> = survey
+        .nodes
+        .iter()
+        .filter(|node| !node.is_empty())
+        .collect();
     nodes.sort_by_key(|node| (node.state().is_leader, node.state().last_index));
     let mut sources = Vec::new();
     while let Some(node) = nodes.pop() {
@@ -94,13 +114,27 @@ pub(super) async fn download(access: &StoreAccess, survey: &Survey) -> Result<Ve
 async fn download_from(access: &StoreAccess, node: &Node) -> Result<Option<Export>, Failure> {
     let failed = |status: Status| {
         let (name, why) = (&node.info.name, status.message());
-        let message = format!("cannot export the data of {name}: {why}; try again, or stop that node");
+        let message =
+            format!("cannot export the data of {name}: {why}; try again, or stop that node");
         Failure::new(ExitKind::Unreachable, message)
     };
-    let unwritable = |error| Failure::other(format!("cannot write a temporary file: {error}; set TMPDIR"));
-    let mut pieces = match client(node, access)?.download_export(v1::DownloadExportRequest {}).await {
-        Err(status) if status.code() == Code::FailedPrecondition && node.state().cluster_id == 0 => {
-            output::eprint(format_args!("warning: skipping {}: {}", node.info.name, status.message()));
+    let unwritable = |error| {
+        Failure::other(format!(
+            "cannot write a temporary file: {error}; set TMPDIR"
+        ))
+    };
+    let mut pieces = match client(node, access)?
+        .download_export(v1::DownloadExportRequest {})
+        .await
+    {
+        Err(status)
+            if status.code() == Code::FailedPrecondition && node.state().cluster_id == 0 =>
+        {
+            output::eprint(format_args!(
+                "warning: skipping {}: {}",
+                node.info.name,
+                status.message()
+            ));
             return Ok(None);
         }
         response => response.map_err(failed)?.into_inner(),

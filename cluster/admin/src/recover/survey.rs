@@ -21,12 +21,21 @@ async fn inspect_node(access: &StoreAccess, address: &str) -> Result<Node, Admin
     let access = StoreAccess::new(vec![address.to_owned()], access.security().clone()).sticky();
     let inspect = async |channel| recovery(channel).inspect(v1::InspectRequest {}).await;
     let info = access.call_on(inspect).await?;
-    let status = access.call(async |mut store| store.status(v1::StatusRequest { stale: true }).await).await?;
-    Ok(Node { address: address.to_owned(), info, status })
+    let status = access
+        .call(async |mut store| store.status(v1::StatusRequest { stale: true }).await)
+        .await?;
+    Ok(Node {
+        address: address.to_owned(),
+        info,
+        status,
+    })
 }
 
 /// A client without a call timeout, because an export can be large.
-pub(super) fn client(node: &Node, access: &StoreAccess) -> Result<RecoveryClient<StoreChannel>, Failure> {
+pub(super) fn client(
+    node: &Node,
+    access: &StoreAccess,
+) -> Result<RecoveryClient<StoreChannel>, Failure> {
     channel(&node.address, access.security(), access.expected_server())
         .map(|channel| recovery(StoreChannel::new(channel, Default::default())))
         .map_err(Failure::other)
@@ -48,13 +57,21 @@ pub(super) async fn take(access: &StoreAccess) -> Result<Survey, Failure> {
         let states: Vec<_> = survey
             .nodes
             .iter()
-            .map(|n| (n.state().cluster_id, n.state().is_leader, n.status.data_loss.len()))
+            .map(|n| {
+                (
+                    n.state().cluster_id,
+                    n.state().is_leader,
+                    n.status.data_loss.len(),
+                )
+            })
             .collect();
         if states != last {
             (last, changed) = (states, Instant::now());
         }
-        let is_electing = survey.leader().is_none() && survey.nodes.iter().any(|node| survey.can_elect(node));
-        let is_settled = began >= changed + QUIET_PERIOD && !is_electing && !survey.is_detection_pending();
+        let is_electing =
+            survey.leader().is_none() && survey.nodes.iter().any(|node| survey.can_elect(node));
+        let is_settled =
+            began >= changed + QUIET_PERIOD && !is_electing && !survey.is_detection_pending();
         if is_settled || began > started + ELECTION_TIMEOUT {
             if !survey.nodes.is_empty() {
                 return Ok(survey);
@@ -83,9 +100,16 @@ fn without_address(address: &str, tried: &[FailedAttempt]) -> String {
 fn nothing_reachable(survey: &Survey) -> Failure {
     let mut tried = Vec::new();
     for (node, why) in &survey.unreachable {
-        tried.push(FailedAttempt { node: node.clone(), redirected_by: None, why: why.clone() });
+        tried.push(FailedAttempt {
+            node: node.clone(),
+            redirected_by: None,
+            why: why.clone(),
+        });
     }
-    let mut failure = Failure::from(AdminError::Unreachable { tried, is_outcome_unknown: false });
+    let mut failure = Failure::from(AdminError::Unreachable {
+        tried,
+        is_outcome_unknown: false,
+    });
     failure.message.push_str(
         "\nStart the store nodes, with empty data directories where the data is lost, and leave the frontends \
          running. Then run this command again.",
@@ -99,7 +123,10 @@ async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
     let (mut tried, mut errors) = (BTreeSet::new(), BTreeMap::new());
     loop {
         let missing = survey.missing_peers().map(|(_, address)| address);
-        let next = known.iter().chain(missing).find(|address| !tried.contains(*address));
+        let next = known
+            .iter()
+            .chain(missing)
+            .find(|address| !tried.contains(*address));
         let Some(address) = next.cloned() else { break };
         match inspect_node(access, &address).await {
             Ok(node) if survey.node(&node.info.name).is_some() => {}
@@ -111,9 +138,23 @@ async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
         }
         tried.insert(address);
     }
-    let why = |address| errors.get(address).cloned().unwrap_or_else(|| format!("{address} is another node"));
-    survey.unreachable = survey.missing_peers().map(|(name, address)| (name.clone(), why(address))).collect();
-    errors.retain(|address, _| survey.nodes.iter().flat_map(Node::peers).all(|(_, known)| known != address));
+    let why = |address| {
+        errors
+            .get(address)
+            .cloned()
+            .unwrap_or_else(|| format!("{address} is another node"))
+    };
+    survey.unreachable = survey
+        .missing_peers()
+        .map(|(name, address)| (name.clone(), why(address)))
+        .collect();
+    errors.retain(|address, _| {
+        survey
+            .nodes
+            .iter()
+            .flat_map(Node::peers)
+            .all(|(_, known)| known != address)
+    });
     survey.unreachable.extend(errors);
     Ok(survey)
 }
@@ -129,7 +170,10 @@ mod tests {
             redirected_by: redirected_by.map(str::to_owned),
             why: why.to_owned(),
         };
-        let tried = [attempt("b:7547", Some("a:7547"), "no response"), attempt("a:7547", None, "no leader")];
+        let tried = [
+            attempt("b:7547", Some("a:7547"), "no response"),
+            attempt("a:7547", None, "no leader"),
+        ];
         assert_eq!(without_address("a:7547", &tried[1..]), "no leader");
         assert_eq!(
             without_address("a:7547", &tried),

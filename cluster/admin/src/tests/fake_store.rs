@@ -25,7 +25,11 @@ impl Node {
     /// The applied configurations, excluding dry runs.
     pub(super) fn versions(&self) -> Vec<v1::ApplyNetworkRequest> {
         let applied = self.applied.lock().unwrap();
-        applied.iter().filter(|request| !request.dry_run).cloned().collect()
+        applied
+            .iter()
+            .filter(|request| !request.dry_run)
+            .cloned()
+            .collect()
     }
 
     fn require_leader(&self) -> Result<(), Status> {
@@ -33,7 +37,9 @@ impl Node {
             None => Ok(()),
             Some(leader) => {
                 let mut status = Status::failed_precondition("not the leader");
-                status.metadata_mut().insert(LEADER_METADATA, leader.parse().unwrap());
+                status
+                    .metadata_mut()
+                    .insert(LEADER_METADATA, leader.parse().unwrap());
                 Err(status)
             }
         }
@@ -43,8 +49,16 @@ impl Node {
 pub(super) fn info() -> v1::LeaseInfo {
     v1::LeaseInfo {
         lease: Some(v1::Lease {
-            prefix: Some(v1::Prefix { address: vec![0x20; 16], length_bits: 128 }),
-            binding: Some(v1::BindingKey { link: 1, duid: vec![0, 1, 0x1b, 0x5b], kind: 1, iaid: 7 }),
+            prefix: Some(v1::Prefix {
+                address: vec![0x20; 16],
+                length_bits: 128,
+            }),
+            binding: Some(v1::BindingKey {
+                link: 1,
+                duid: vec![0, 1, 0x1b, 0x5b],
+                kind: 1,
+                iaid: 7,
+            }),
             state: 1,
             state_since_ms: 940_000,
             valid_until_ms: 1_000_000 + 3_780_000,
@@ -52,7 +66,11 @@ pub(super) fn info() -> v1::LeaseInfo {
             valid_lifetime_secs: u32::MAX,
             preferred_lifetime_secs: 90,
             reconfigure: true,
-            name: Some(v1::NameState { fqdn: "\u{1b}[31mevil\u{9b}".to_owned(), flags: 0, dns_state: 0 }),
+            name: Some(v1::NameState {
+                fqdn: "\u{1b}[31mevil\u{9b}".to_owned(),
+                flags: 0,
+                dns_state: 0,
+            }),
             ..v1::Lease::default()
         }),
         link_name: "lan".to_owned(),
@@ -69,7 +87,10 @@ impl Admin for Node {
 
     type TraceStream = Iter<std::vec::IntoIter<Result<v1::TraceAnswer, Status>>>;
 
-    async fn trace(&self, request: Request<v1::TraceRequest>) -> Result<Response<Self::TraceStream>, Status> {
+    async fn trace(
+        &self,
+        request: Request<v1::TraceRequest>,
+    ) -> Result<Response<Self::TraceStream>, Status> {
         self.require_leader()?;
         let mut traced = self.traced.lock().unwrap();
         traced.push(request.into_inner());
@@ -77,15 +98,23 @@ impl Admin for Node {
             node: format!("store-{}", traced.len()),
             frontends: vec!["fe-a".into()],
         });
-        let mut answers = vec![Ok(v1::TraceAnswer { body: Some(started) })];
+        let mut answers = vec![Ok(v1::TraceAnswer {
+            body: Some(started),
+        })];
         if traced.len() == 1 {
             answers.push(Err(Status::unavailable("this store node lost leadership")));
         }
         Ok(Response::new(tokio_stream::iter(answers)))
     }
 
-    async fn status(&self, _: Request<v1::StatusRequest>) -> Result<Response<v1::StatusAnswer>, Status> {
-        Ok(Response::new(v1::StatusAnswer { cluster: "demo".to_owned(), ..v1::StatusAnswer::default() }))
+    async fn status(
+        &self,
+        _: Request<v1::StatusRequest>,
+    ) -> Result<Response<v1::StatusAnswer>, Status> {
+        Ok(Response::new(v1::StatusAnswer {
+            cluster: "demo".to_owned(),
+            ..v1::StatusAnswer::default()
+        }))
     }
 
     async fn list_leases(
@@ -97,7 +126,10 @@ impl Admin for Node {
         Ok(Response::new(Box::pin(leases)))
     }
 
-    async fn find_lease(&self, _: Request<v1::FindLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
+    async fn find_lease(
+        &self,
+        _: Request<v1::FindLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
         Err(Status::not_found("no lease covers 2001:db8::1"))
     }
 
@@ -128,7 +160,11 @@ impl Admin for Node {
     ) -> Result<Response<v1::Network>, Status> {
         let versions = self.versions();
         let wanted = usize::try_from(request.into_inner().version).unwrap();
-        let shown = if wanted == 0 { versions.last() } else { versions.get(wanted - 1) };
+        let shown = if wanted == 0 {
+            versions.last()
+        } else {
+            versions.get(wanted - 1)
+        };
         let request = shown.ok_or_else(|| Status::not_found("no such version"))?;
         let mut network = request.network.clone().unwrap();
         leasehold_model::network::fill_defaults(&mut network);
@@ -167,7 +203,11 @@ impl Admin for Node {
         let request = request.into_inner();
         let version = (self.versions().len() + 1) as u64;
         self.applied.lock().unwrap().push(request);
-        Ok(Response::new(v1::ApplyNetworkAnswer { version, counts_changes: true, ..Default::default() }))
+        Ok(Response::new(v1::ApplyNetworkAnswer {
+            version,
+            counts_changes: true,
+            ..Default::default()
+        }))
     }
 
     async fn declare_frontend_down(
@@ -175,10 +215,13 @@ impl Admin for Node {
         request: Request<v1::DeclareFrontendDownRequest>,
     ) -> Result<Response<v1::DeclareFrontendDownAnswer>, Status> {
         match request.into_inner() {
-            v1::DeclareFrontendDownRequest { frontend, withdraw: false } if frontend == "fe-a" => {
-                Err(Status::failed_precondition("`fe-a` is being heard"))
-            }
-            _ => Ok(Response::new(v1::DeclareFrontendDownAnswer { epochs: vec![7, 9] })),
+            v1::DeclareFrontendDownRequest {
+                frontend,
+                withdraw: false,
+            } if frontend == "fe-a" => Err(Status::failed_precondition("`fe-a` is being heard")),
+            _ => Ok(Response::new(v1::DeclareFrontendDownAnswer {
+                epochs: vec![7, 9],
+            })),
         }
     }
 
@@ -203,7 +246,10 @@ impl Admin for Node {
         Ok(Response::new(v1::OverrideWaitAnswer {}))
     }
 
-    async fn free_lease(&self, _: Request<v1::FreeLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
+    async fn free_lease(
+        &self,
+        _: Request<v1::FreeLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
         Ok(Response::new(info()))
     }
 
@@ -211,7 +257,10 @@ impl Admin for Node {
         &self,
         request: Request<v1::DrainFrontendRequest>,
     ) -> Result<Response<v1::DrainFrontendAnswer>, Status> {
-        Ok(Response::new(v1::DrainFrontendAnswer { changed: request.into_inner().on, warnings: Vec::new() }))
+        Ok(Response::new(v1::DrainFrontendAnswer {
+            changed: request.into_inner().on,
+            warnings: Vec::new(),
+        }))
     }
 
     async fn list_conflicts(
@@ -261,12 +310,20 @@ impl Admin for Node {
         request: Request<v1::ReconfigureRequest>,
     ) -> Result<Response<v1::ReconfigureAnswer>, Status> {
         match request.into_inner() {
-            v1::ReconfigureRequest { whom: Some(Whom::Link(link)), message: 11 } if link == "lan" => {
-                Ok(Response::new(v1::ReconfigureAnswer { number: 7, leases: 3 }))
-            }
-            v1::ReconfigureRequest { whom: Some(Whom::Duid(duid)), message: 5 } if duid == [0, 1, 0x1b] => {
-                Ok(Response::new(v1::ReconfigureAnswer { number: 8, leases: 1 }))
-            }
+            v1::ReconfigureRequest {
+                whom: Some(Whom::Link(link)),
+                message: 11,
+            } if link == "lan" => Ok(Response::new(v1::ReconfigureAnswer {
+                number: 7,
+                leases: 3,
+            })),
+            v1::ReconfigureRequest {
+                whom: Some(Whom::Duid(duid)),
+                message: 5,
+            } if duid == [0, 1, 0x1b] => Ok(Response::new(v1::ReconfigureAnswer {
+                number: 8,
+                leases: 1,
+            })),
             other => Err(Status::not_found(format!("{other:?}"))),
         }
     }
@@ -287,11 +344,21 @@ impl Admin for Node {
             closed_first_ms: 3_601_000,
             closed_last_ms: u64::MAX,
             shrinking: true,
-            leases: vec![v1::StateCount { state: 1, count: 40 }],
-            shares: vec![v1::PoolShare { frontend: "fe-a".into(), granted: 512, free: 480 }],
+            leases: vec![v1::StateCount {
+                state: 1,
+                count: 40,
+            }],
+            shares: vec![v1::PoolShare {
+                frontend: "fe-a".into(),
+                granted: 512,
+                free: 480,
+            }],
             ..Default::default()
         };
-        Ok(Response::new(v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 1_000 }))
+        Ok(Response::new(v1::ListPoolsAnswer {
+            pools: vec![pool],
+            cluster_time_ms: 1_000,
+        }))
     }
 
     async fn list_names(
@@ -319,46 +386,63 @@ impl Admin for Node {
         &self,
         _: Request<v1::PageLeasesRequest>,
     ) -> Result<Response<v1::PageLeasesAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
-    async fn end_lease(&self, _: Request<v1::EndLeaseRequest>) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+    async fn end_lease(
+        &self,
+        _: Request<v1::EndLeaseRequest>,
+    ) -> Result<Response<v1::LeaseInfo>, Status> {
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn quarantine_lease(
         &self,
         _: Request<v1::QuarantineLeaseRequest>,
     ) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn unquarantine_lease(
         &self,
         _: Request<v1::UnquarantineLeaseRequest>,
     ) -> Result<Response<v1::LeaseInfo>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn watch_events(
         &self,
         _: Request<v1::WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn watch_pools(
         &self,
         _: Request<v1::WatchPoolsRequest>,
     ) -> Result<Response<Self::WatchPoolsStream>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn list_audit(
         &self,
         _: Request<v1::ListAuditRequest>,
     ) -> Result<Response<v1::ListAuditAnswer>, Status> {
-        Err(Status::unimplemented("tests/tests/integration covers this with a real store"))
+        Err(Status::unimplemented(
+            "tests/tests/integration covers this with a real store",
+        ))
     }
 
     async fn list_registrations(
@@ -373,7 +457,11 @@ impl Admin for Node {
             relay: None,
             address: address(last),
             link: 1,
-            duid: if request.duid.is_empty() { vec![0, 3, 0x1b] } else { request.duid },
+            duid: if request.duid.is_empty() {
+                vec![0, 3, 0x1b]
+            } else {
+                request.duid
+            },
             valid_until_ms: 1_060_000,
             since_ms: 1_000,
             epoch: 7,
@@ -381,8 +469,16 @@ impl Admin for Node {
         };
         let info = v1::RegistrationInfo {
             registration: Some(registration),
-            link_name: if request.link.is_empty() { "lan".into() } else { request.link },
-            frontend: if last == 1 { "fe-a".into() } else { String::new() },
+            link_name: if request.link.is_empty() {
+                "lan".into()
+            } else {
+                request.link
+            },
+            frontend: if last == 1 {
+                "fe-a".into()
+            } else {
+                String::new()
+            },
         };
         Ok(Response::new(v1::ListRegistrationsAnswer {
             clock: Vec::new(),
@@ -479,13 +575,21 @@ impl Admin for Node {
     type BackupStream = Iter<std::vec::IntoIter<Result<v1::BackupPiece, Status>>>;
 
     /// Sends a silently truncated backup.
-    async fn backup(&self, _: Request<v1::BackupRequest>) -> Result<Response<Self::BackupStream>, Status> {
-        Ok(Response::new(tokio_stream::iter(vec![Ok(v1::BackupPiece {
-            octets: b"LHSTORE\n\0\0\0\x01half".to_vec(),
-        })])))
+    async fn backup(
+        &self,
+        _: Request<v1::BackupRequest>,
+    ) -> Result<Response<Self::BackupStream>, Status> {
+        Ok(Response::new(tokio_stream::iter(vec![Ok(
+            v1::BackupPiece {
+                octets: b"LHSTORE\n\0\0\0\x01half".to_vec(),
+            },
+        )])))
     }
 
-    async fn search(&self, _: Request<v1::SearchRequest>) -> Result<Response<v1::SearchAnswer>, Status> {
+    async fn search(
+        &self,
+        _: Request<v1::SearchRequest>,
+    ) -> Result<Response<v1::SearchAnswer>, Status> {
         Err(Status::unimplemented(""))
     }
 
@@ -515,7 +619,10 @@ impl Admin for Node {
             reason: "fe-b is not heard".into(),
             ..Default::default()
         };
-        Ok(Response::new(v1::ListEventsAnswer { events: vec![event], cluster_time_ms: 62_000 }))
+        Ok(Response::new(v1::ListEventsAnswer {
+            events: vec![event],
+            cluster_time_ms: 62_000,
+        }))
     }
 }
 

@@ -29,34 +29,59 @@ struct Cli {
 
 /// Returns an address with no listener. On 127.0.0.1, another test could be given the port.
 async fn unused_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.3:0").await.unwrap().local_addr().unwrap()
+    TcpListener::bind("127.0.0.3:0")
+        .await
+        .unwrap()
+        .local_addr()
+        .unwrap()
 }
 
 async fn admin(line: &[&str]) -> Result<String, Failure> {
-    let command = Cli::try_parse_from([&["admin", "--insecure-loopback"], line].concat()).unwrap().admin;
-    execute(&command.global, &command.global.store.access()?, &command.action).await
+    let command = Cli::try_parse_from([&["admin", "--insecure-loopback"], line].concat())
+        .unwrap()
+        .admin;
+    execute(
+        &command.global,
+        &command.global.store.access()?,
+        &command.action,
+    )
+    .await
 }
 
 #[tokio::test]
 async fn redirect_loop_terminates() {
     let first = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = first.local_addr().unwrap();
-    let node = Node { leader: Some(address.to_string()), ..Node::default() };
+    let node = Node {
+        leader: Some(address.to_string()),
+        ..Node::default()
+    };
     let server = tonic::transport::Server::builder().add_service(AdminServer::new(node));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(first)));
     let access = StoreAccess::new(vec![address.to_string()], Security::InsecureLoopback);
     let request = v1::ApplyNetworkRequest::default();
-    let error = access.call(async |mut store| store.apply_network(request.clone()).await).await.unwrap_err();
+    let error = access
+        .call(async |mut store| store.apply_network(request.clone()).await)
+        .await
+        .unwrap_err();
     assert!(matches!(error, AdminError::Unavailable { .. }), "{error}");
 }
 
 #[tokio::test]
 async fn redirect_error_names_redirecting_node() {
     let leader = unused_address().await.to_string();
-    let follower = serve(Node { leader: Some(leader.clone()), ..Node::default() }).await.to_string();
+    let follower = serve(Node {
+        leader: Some(leader.clone()),
+        ..Node::default()
+    })
+    .await
+    .to_string();
     let access = StoreAccess::new(vec![follower.clone()], Security::InsecureLoopback);
     let request = v1::ApplyNetworkRequest::default();
-    let error = access.call(async |mut store| store.apply_network(request.clone()).await).await.unwrap_err();
+    let error = access
+        .call(async |mut store| store.apply_network(request.clone()).await)
+        .await
+        .unwrap_err();
     let expected = format!("\n  {leader} (leader address reported by {follower}): cannot connect");
     assert!(error.to_string().contains(&expected), "{error}");
 }
@@ -64,16 +89,32 @@ async fn redirect_error_names_redirecting_node() {
 #[tokio::test]
 async fn unreachable_addresses_are_recorded_despite_success() {
     let store = serve(Node::default()).await.to_string();
-    let (before, after) = (unused_address().await.to_string(), unused_address().await.to_string());
-    let access = StoreAccess::new(vec![before.clone(), store, after.clone()], Security::InsecureLoopback);
+    let (before, after) = (
+        unused_address().await.to_string(),
+        unused_address().await.to_string(),
+    );
+    let access = StoreAccess::new(
+        vec![before.clone(), store, after.clone()],
+        Security::InsecureLoopback,
+    );
     let unreachable = || access.unreachable().into_keys().collect::<Vec<_>>();
-    access.call(async |mut store| store.status(v1::StatusRequest::default()).await).await.unwrap();
+    access
+        .call(async |mut store| store.status(v1::StatusRequest::default()).await)
+        .await
+        .unwrap();
     assert_eq!(unreachable(), std::slice::from_ref(&before));
     access.probe_all().await;
     let mut both = vec![before, after];
     both.sort();
     assert_eq!(unreachable(), both);
-    assert!(access.unreachable().values().all(|why| why.contains("refused")), "{:?}", access.unreachable());
+    assert!(
+        access
+            .unreachable()
+            .values()
+            .all(|why| why.contains("refused")),
+        "{:?}",
+        access.unreachable()
+    );
 }
 
 #[test]
@@ -92,19 +133,40 @@ fn ended_leases_show_no_remaining_time() {
 
 #[test]
 fn accepts_common_duid_and_lease_formats() {
-    let parse =
-        |line: &[&str]| Cli::try_parse_from([&["admin"], line].concat()).map(|line| line.admin.action);
-    for duid in ["00:01:AB:0c", "00-01-ab-0c", "0x0001ab0c", "0001ab0c", "00 01 ab 0c", "0001.ab0c"] {
-        let Ok(Action::Leases(filter)) = parse(&["leases", "--duid", duid]) else { panic!("{duid}") };
+    let parse = |line: &[&str]| {
+        Cli::try_parse_from([&["admin"], line].concat()).map(|line| line.admin.action)
+    };
+    for duid in [
+        "00:01:AB:0c",
+        "00-01-ab-0c",
+        "0x0001ab0c",
+        "0001ab0c",
+        "00 01 ab 0c",
+        "0001.ab0c",
+    ] {
+        let Ok(Action::Leases(filter)) = parse(&["leases", "--duid", duid]) else {
+            panic!("{duid}")
+        };
         assert_eq!(filter.duid.unwrap().as_bytes(), [0, 1, 0xab, 0xc], "{duid}");
     }
     for lease in ["2001:db8::", "2001:db8::/56"] {
-        assert!(matches!(parse(&["lease", lease]), Ok(Action::Lease { .. })), "{lease}");
+        assert!(
+            matches!(parse(&["lease", lease]), Ok(Action::Lease { .. })),
+            "{lease}"
+        );
     }
     let free = ["lease", "free", "2001:db8::1"];
     let confirmed = parse(&[&free[..], &["--i-made-sure"]].concat());
-    assert!(matches!(confirmed, Ok(Action::Lease { action: Some(LeaseAction::Free { .. }), .. })));
-    let wrong = parse(&["--store", "store-1", "status"]).unwrap_err().to_string();
+    assert!(matches!(
+        confirmed,
+        Ok(Action::Lease {
+            action: Some(LeaseAction::Free { .. }),
+            ..
+        })
+    ));
+    let wrong = parse(&["--store", "store-1", "status"])
+        .unwrap_err()
+        .to_string();
     assert!(wrong.contains("expected HOST:PORT"), "{wrong}");
 }
 
@@ -113,35 +175,72 @@ async fn failures_have_their_exit_codes() {
     let store = serve(Node::default()).await.to_string();
     let dead = unused_address().await.to_string();
     for (address, line, kind, expected) in [
-        (&dead, &["status"][..], ExitKind::Unreachable, "cannot reach any store node:\n  127.0.0.3:"),
-        (&store, &["frontends"][..], ExitKind::Refused, "may not do this\nSelect another profile"),
-        (&store, &["lease", "2001:db8::1"][..], ExitKind::Other, "no lease covers 2001:db8::1"),
-        (&store, &["network", "show"][..], ExitKind::Other, "no such version"),
+        (
+            &dead,
+            &["status"][..],
+            ExitKind::Unreachable,
+            "cannot reach any store node:\n  127.0.0.3:",
+        ),
+        (
+            &store,
+            &["frontends"][..],
+            ExitKind::Refused,
+            "may not do this\nSelect another profile",
+        ),
+        (
+            &store,
+            &["lease", "2001:db8::1"][..],
+            ExitKind::Other,
+            "no lease covers 2001:db8::1",
+        ),
+        (
+            &store,
+            &["network", "show"][..],
+            ExitKind::Other,
+            "no such version",
+        ),
     ] {
-        let failure = admin(&[&["--store", address.as_str()], line].concat()).await.unwrap_err();
+        let failure = admin(&[&["--store", address.as_str()], line].concat())
+            .await
+            .unwrap_err();
         assert_eq!(failure.kind, kind, "{failure}");
         assert!(failure.message.contains(expected), "{failure}");
     }
     let usage = admin(&["status"]).await.unwrap_err();
     assert_eq!(usage.kind, ExitKind::Usage);
-    let usage = admin(&["--store", "10.0.0.1:1", "status"]).await.unwrap_err();
+    let usage = admin(&["--store", "10.0.0.1:1", "status"])
+        .await
+        .unwrap_err();
     assert!(usage.message.contains("not a loopback address"));
 }
 
 #[tokio::test]
 async fn mac_is_checked_even_if_the_store_ignores_it() {
     let store = serve(Node::default()).await.to_string();
-    let line =
-        ["--store", &store, "--output", "json", "leases", "--mac", "52:54:00:12:34:56", "--limit", "2"];
+    let line = [
+        "--store",
+        &store,
+        "--output",
+        "json",
+        "leases",
+        "--mac",
+        "52:54:00:12:34:56",
+        "--limit",
+        "2",
+    ];
     assert_eq!(admin(&line).await.unwrap(), "[]");
 }
 
 #[tokio::test]
 async fn leases_are_streamed_and_printed() {
     let store = serve(Node::default()).await.to_string();
-    let text = admin(&["--store", &store, "leases", "--limit", "2"]).await.unwrap();
-    let lines: Vec<String> =
-        text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
+    let text = admin(&["--store", &store, "leases", "--limit", "2"])
+        .await
+        .unwrap();
+    let lines: Vec<String> = text
+        .lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+        .collect();
     assert_eq!(
         lines,
         [
@@ -155,16 +254,42 @@ async fn leases_are_streamed_and_printed() {
 #[tokio::test]
 async fn trace_follows_leader_and_resumes_for_remaining_time() {
     let traced = Arc::new(Mutex::new(Vec::new()));
-    let leader = serve(Node { traced: Arc::clone(&traced), ..Node::default() }).await.to_string();
-    let follower = serve(Node { leader: Some(leader), ..Node::default() }).await.to_string();
-    let line =
-        ["admin", "--insecure-loopback", "--store", &follower, "trace", "--duid", "0001aa", "--for", "1h"];
+    let leader = serve(Node {
+        traced: Arc::clone(&traced),
+        ..Node::default()
+    })
+    .await
+    .to_string();
+    let follower = serve(Node {
+        leader: Some(leader),
+        ..Node::default()
+    })
+    .await
+    .to_string();
+    let line = [
+        "admin",
+        "--insecure-loopback",
+        "--store",
+        &follower,
+        "trace",
+        "--duid",
+        "0001aa",
+        "--for",
+        "1h",
+    ];
     let command = Cli::try_parse_from(line).unwrap().admin;
-    let Action::Trace(arguments) = &command.action else { panic!("{command:?}") };
+    let Action::Trace(arguments) = &command.action else {
+        panic!("{command:?}")
+    };
     let mut text = Vec::new();
-    trace::run(command.global.output, &command.global.store.access().unwrap(), arguments, &mut text)
-        .await
-        .unwrap();
+    trace::run(
+        command.global.output,
+        &command.global.store.access().unwrap(),
+        arguments,
+        &mut text,
+    )
+    .await
+    .unwrap();
     assert_eq!(
         String::from_utf8(text).unwrap().lines().collect::<Vec<_>>(),
         [
@@ -174,26 +299,53 @@ async fn trace_follows_leader_and_resumes_for_remaining_time() {
         ]
     );
     let traced = traced.lock().unwrap();
-    assert!(traced[1].span_ms <= traced[0].span_ms && traced[0].span_ms <= 3_600_000, "{traced:?}");
+    assert!(
+        traced[1].span_ms <= traced[0].span_ms && traced[0].span_ms <= 3_600_000,
+        "{traced:?}"
+    );
     assert_eq!(traced[1].client, traced[0].client);
 }
 
 fn normalized_lines(text: &str) -> Vec<String> {
-    text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    text.lines()
+        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
+        .collect()
 }
 
 #[tokio::test]
 async fn fo_704_sec_12_declare_down_is_checked_and_lists_sessions() {
     let store = serve(Node::default()).await.to_string();
-    let text = admin(&["--store", &store, "frontend", "declare-down", "fe-b", "--i-made-sure"]).await;
+    let text = admin(&[
+        "--store",
+        &store,
+        "frontend",
+        "declare-down",
+        "fe-b",
+        "--i-made-sure",
+    ])
+    .await;
     assert_eq!(text.unwrap(), "fe-b: declared down (sessions 7, 9)");
-    let refused = admin(&["--store", &store, "frontend", "declare-down", "fe-a", "--i-made-sure"]).await;
+    let refused = admin(&[
+        "--store",
+        &store,
+        "frontend",
+        "declare-down",
+        "fe-a",
+        "--i-made-sure",
+    ])
+    .await;
     assert_eq!(refused.unwrap_err().kind, ExitKind::Refused);
-    let text = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"]).await.unwrap();
+    let text = admin(&["--store", &store, "frontend", "withdraw-down", "fe-a"])
+        .await
+        .unwrap();
     assert_eq!(text, "fe-a: no longer declared down (sessions 7, 9)");
-    let text = admin(&["--store", &store, "frontend", "drain", "fe-a"]).await.unwrap();
+    let text = admin(&["--store", &store, "frontend", "drain", "fe-a"])
+        .await
+        .unwrap();
     assert_eq!(text, "fe-a: draining");
-    let text = admin(&["--store", &store, "frontend", "undrain", "fe-a"]).await.unwrap();
+    let text = admin(&["--store", &store, "frontend", "undrain", "fe-a"])
+        .await
+        .unwrap();
     assert_eq!(text, "fe-a: was not draining");
 }
 
@@ -205,12 +357,17 @@ async fn pools_show_usage_and_reopen_times() {
         normalized_lines(&text)[1],
         "lan-na 0% 40 1.8e19 1.8e19 shrinking, 256 closed (first reopens in 1h, last after operator action)"
     );
-    let wide = admin(&["--store", &store, "pools", "--wide"]).await.unwrap();
+    let wide = admin(&["--store", &store, "pools", "--wide"])
+        .await
+        .unwrap();
     assert!(
-        normalized_lines(&wide)[1].ends_with(" main 512 18446744073709550848 40 ACTIVE fe-a 480 - -"),
+        normalized_lines(&wide)[1]
+            .ends_with(" main 512 18446744073709550848 40 ACTIVE fe-a 480 - -"),
         "{wide}"
     );
-    let json = admin(&["--store", &store, "--output", "json", "pools"]).await.unwrap();
+    let json = admin(&["--store", &store, "--output", "json", "pools"])
+        .await
+        .unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json[0]["closed_for_ms"][0], 3_600_000);
     assert_eq!(json[0]["available"], "18446744073709551576");
@@ -228,26 +385,78 @@ async fn fo_810_conflicts_and_events_are_listed() {
             "5 0ms ago two-addresses 2001:db8::2 0001 - 2001:db8::3 fe-b"
         ]
     );
-    let json = admin(&["--store", &store, "--output", "json", "conflicts", "--after", "4"]).await.unwrap();
+    let json = admin(&[
+        "--store",
+        &store,
+        "--output",
+        "json",
+        "conflicts",
+        "--after",
+        "4",
+    ])
+    .await
+    .unwrap();
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!((json[0]["number"].as_u64(), json[0]["lost_duid"].is_null()), (Some(5), true));
+    assert_eq!(
+        (json[0]["number"].as_u64(), json[0]["lost_duid"].is_null()),
+        (Some(5), true)
+    );
     let text = admin(&["--store", &store, "events"]).await.unwrap();
-    assert_eq!(normalized_lines(&text)[1], "1 1m 1s ago pair COMMUNICATIONS-INTERRUPTED fe-b is not heard");
+    assert_eq!(
+        normalized_lines(&text)[1],
+        "1 1m 1s ago pair COMMUNICATIONS-INTERRUPTED fe-b is not heard"
+    );
 }
 
 #[tokio::test]
 async fn sv_401_reconfigure_takes_exactly_one_target() {
     let store = serve(Node::default()).await.to_string();
-    let line = ["--store", &store, "reconfigure", "--link", "lan", "--message", "information-request"];
+    let line = [
+        "--store",
+        &store,
+        "reconfigure",
+        "--link",
+        "lan",
+        "--message",
+        "information-request",
+    ];
     let text = admin(&line).await.unwrap();
-    assert_eq!(text, "Reconfigure request 7: asking the clients of 3 leases to send Information-request");
-    let line =
-        ["--store", &store, "--output", "json", "reconfigure", "--duid", "00:01:1b", "--message", "renew"];
+    assert_eq!(
+        text,
+        "Reconfigure request 7: asking the clients of 3 leases to send Information-request"
+    );
+    let line = [
+        "--store",
+        &store,
+        "--output",
+        "json",
+        "reconfigure",
+        "--duid",
+        "00:01:1b",
+        "--message",
+        "renew",
+    ];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();
-    assert_eq!((json["number"].as_u64(), json["leases"].as_u64()), (Some(8), Some(1)));
-    for wrong in [&["--message", "renew"][..], &["--all", "--link", "lan", "--message", "renew"], &["--all"]]
-    {
-        let line = [&["admin", "--insecure-loopback", "--store", &store, "reconfigure"], wrong].concat();
+    assert_eq!(
+        (json["number"].as_u64(), json["leases"].as_u64()),
+        (Some(8), Some(1))
+    );
+    for wrong in [
+        &["--message", "renew"][..],
+        &["--all", "--link", "lan", "--message", "renew"],
+        &["--all"],
+    ] {
+        let line = [
+            &[
+                "admin",
+                "--insecure-loopback",
+                "--store",
+                &store,
+                "reconfigure",
+            ],
+            wrong,
+        ]
+        .concat();
         assert!(Cli::try_parse_from(line).is_err(), "{wrong:?}");
     }
 }
@@ -258,13 +467,31 @@ async fn sv_381_registrations_are_paged() {
     let text = admin(&["--store", &store, "registrations"]).await.unwrap();
     assert_eq!(
         normalized_lines(&text)[1..],
-        ["2001:db8::1 lan 00031b 1m fe-a", "2001:db8::2 lan 00031b 1m -"]
+        [
+            "2001:db8::1 lan 00031b 1m fe-a",
+            "2001:db8::2 lan 00031b 1m -"
+        ]
     );
-    let line =
-        ["--store", &store, "--output", "json", "registrations", "--duid", "0001abcd", "--link", "wan"];
+    let line = [
+        "--store",
+        &store,
+        "--output",
+        "json",
+        "registrations",
+        "--duid",
+        "0001abcd",
+        "--link",
+        "wan",
+    ];
     let json: serde_json::Value = serde_json::from_str(&admin(&line).await.unwrap()).unwrap();
-    assert_eq!((&json[1]["duid"], &json[1]["link"]), (&"0001abcd".into(), &"wan".into()));
-    assert_eq!((&json[0]["valid_for_ms"], &json[0]["valid_until_ms"]), (&60_000.into(), &1_060_000.into()));
+    assert_eq!(
+        (&json[1]["duid"], &json[1]["link"]),
+        (&"0001abcd".into(), &"wan".into())
+    );
+    assert_eq!(
+        (&json[0]["valid_for_ms"], &json[0]["valid_until_ms"]),
+        (&60_000.into(), &1_060_000.into())
+    );
     assert!(json[1]["frontend"].is_null());
 }
 
@@ -276,9 +503,18 @@ fn client_text_is_escaped() {
     for text in [&json, &human] {
         assert!(text.is_ascii() && !text.contains('\u{1b}'), "{text}");
     }
-    assert!(json.contains("\"duid\":\"00011b5b\",\"ia\":\"na\",\"iaid\":7"), "{json}");
-    assert!(json.contains("\"valid_for_ms\":3780000") && json.contains("\"acked_until_ms\":null"), "{json}");
-    assert!(human.contains("preferred 1m 30s, valid infinite"), "{human}");
+    assert!(
+        json.contains("\"duid\":\"00011b5b\",\"ia\":\"na\",\"iaid\":7"),
+        "{json}"
+    );
+    assert!(
+        json.contains("\"valid_for_ms\":3780000") && json.contains("\"acked_until_ms\":null"),
+        "{json}"
+    );
+    assert!(
+        human.contains("preferred 1m 30s, valid infinite"),
+        "{human}"
+    );
 }
 
 #[tokio::test]
@@ -286,11 +522,15 @@ async fn failed_backup_leaves_directory_unchanged() {
     let store = serve(Node::default()).await.to_string();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("backup");
-    for (before, expected) in
-        [("LHSTORE\nof yesterday", "checksum mismatch"), ("[admin]", "is not a readable backup")]
-    {
+    for (before, expected) in [
+        ("LHSTORE\nof yesterday", "checksum mismatch"),
+        ("[admin]", "is not a readable backup"),
+    ] {
         std::fs::write(&file, before).unwrap();
-        let text = admin(&["--store", &store, "backup", file.to_str().unwrap()]).await.unwrap_err().message;
+        let text = admin(&["--store", &store, "backup", file.to_str().unwrap()])
+            .await
+            .unwrap_err()
+            .message;
         assert!(text.contains(expected), "{text}");
         assert_eq!(std::fs::read_to_string(&file).unwrap(), before);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);

@@ -12,9 +12,13 @@ async fn unconfirmed_override_explains_risk() {
         ["frontend", "remove", "fe-b"],
         ["frontend", "declare-down", "fe-b"],
     ] {
-        let failure = admin(&[&["--store", &store], &line[..]].concat()).await.unwrap_err();
+        let failure = admin(&[&["--store", &store], &line[..]].concat())
+            .await
+            .unwrap_err();
         assert_eq!(failure.kind, ExitKind::Usage);
-        assert!(failure.message.contains("assigned twice") && failure.message.contains("--i-made-sure"));
+        assert!(
+            failure.message.contains("assigned twice") && failure.message.contains("--i-made-sure")
+        );
     }
 }
 
@@ -24,44 +28,92 @@ fn past_times_and_uncounted_reserves_are_labelled() {
     info.lease.as_mut().unwrap().acked_until_ms = 914_000;
     assert!(view::format_details(&view::LeaseRow::new(&info), true).contains("until 1m 26s ago"));
     for (granted, is_shown) in [(512u128, true), (0, false)] {
-        let pool = v1::PoolInfo { granted: granted.to_be_bytes().to_vec(), ..Default::default() };
-        let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
-        assert_eq!(pools::format_table(&views, true).contains("not counted"), is_shown);
+        let pool = v1::PoolInfo {
+            granted: granted.to_be_bytes().to_vec(),
+            ..Default::default()
+        };
+        let views = pools::views(&v1::ListPoolsAnswer {
+            pools: vec![pool],
+            cluster_time_ms: 0,
+        });
+        assert_eq!(
+            pools::format_table(&views, true).contains("not counted"),
+            is_shown
+        );
     }
 }
 
 #[test]
 fn frontends_are_not_shown_as_down_when_their_state_is_unknown() {
-    let mut response = v1::StatusAnswer { relationships: vec![Default::default()], ..Default::default() };
+    let mut response = v1::StatusAnswer {
+        relationships: vec![Default::default()],
+        ..Default::default()
+    };
     for (state, is_unknown) in [("UNKNOWN", true), ("PARTNER-DOWN", false)] {
         response.relationships[0].state = state.into();
-        assert_eq!(status::format_table(&StatusView::new(&response), false).contains("unknown"), is_unknown);
+        assert_eq!(
+            status::format_table(&StatusView::new(&response), false).contains("unknown"),
+            is_unknown
+        );
     }
 }
 
 #[test]
 fn earlier_sessions_are_listed_only_in_the_wide_table() {
-    let old = v1::FrontendInfo { name: "fe-a".into(), epoch: 1, ..Default::default() };
-    let sessions = [old.clone(), v1::FrontendInfo { epoch: 2, current: true, live: true, ..old }];
-    assert_eq!(normalized_lines(&frontends::format_table(&sessions, false))[1..], ["fe-a up 0 0 - -"]);
+    let old = v1::FrontendInfo {
+        name: "fe-a".into(),
+        epoch: 1,
+        ..Default::default()
+    };
+    let sessions = [
+        old.clone(),
+        v1::FrontendInfo {
+            epoch: 2,
+            current: true,
+            live: true,
+            ..old
+        },
+    ];
+    assert_eq!(
+        normalized_lines(&frontends::format_table(&sessions, false))[1..],
+        ["fe-a up 0 0 - -"]
+    );
     let wide = frontends::format_table(&sessions, true);
-    assert!(wide.contains("superseded") && wide.contains("epoch"), "{wide}");
+    assert!(
+        wide.contains("superseded") && wide.contains("epoch"),
+        "{wide}"
+    );
 }
 
 #[test]
 fn an_ended_lease_explains_its_quarantine() {
-    let mut info = v1::LeaseInfo { frontend: String::new(), quarantine_until_ms: u64::MAX, ..info() };
+    let mut info = v1::LeaseInfo {
+        frontend: String::new(),
+        quarantine_until_ms: u64::MAX,
+        ..info()
+    };
     info.lease.as_mut().unwrap().epoch = 0;
     let lease = view::LeaseRow::new(&info);
     let text = view::format_details(&lease, false);
-    assert!(text.contains("the store or an operator") && text.contains("old lease expires"), "{text}");
+    assert!(
+        text.contains("the store or an operator") && text.contains("old lease expires"),
+        "{text}"
+    );
 }
 
 #[test]
 fn pool_shows_why_it_accepts_no_new_clients() {
-    let pool = v1::PoolInfo { renew_only: true, waits_after_restore: true, ..Default::default() };
-    let views = pools::views(&v1::ListPoolsAnswer { pools: vec![pool], cluster_time_ms: 0 });
+    let pool = v1::PoolInfo {
+        renew_only: true,
+        waits_after_restore: true,
+        ..Default::default()
+    };
+    let views = pools::views(&v1::ListPoolsAnswer {
+        pools: vec![pool],
+        cluster_time_ms: 0,
+    });
     assert!(
-        pools::format_table(&views, false).contains("no new clients (renew_only), on hold after a restore")
+        pools::format_table(&views, false)
+            .contains("no new clients (renew_only), on hold after a restore")
     );
 }

@@ -69,7 +69,8 @@ macro_rules! codes {
     };
 }
 
-const ENLARGE: &str = "enlarge the pool or add another to its link, then run `leasehold network apply FILE`";
+const ENLARGE: &str =
+    "enlarge the pool or add another to its link, then run `leasehold network apply FILE`";
 const EDIT: &str = "edit the frontend's file and restart it while the store is reachable, or edit the network \
                     file and run `leasehold network apply FILE`";
 const INVESTIGATE: &str = "see `leasehold events` and the log of the affected process for details";

@@ -40,7 +40,12 @@ impl Finding {
     pub fn description(&self) -> String {
         let mut lines = vec![brief(&self.problem)];
         if self.details.len() > 1 {
-            lines.extend(self.details.iter().take(DETAILS_SHOWN).map(|detail| brief(detail)));
+            lines.extend(
+                self.details
+                    .iter()
+                    .take(DETAILS_SHOWN)
+                    .map(|detail| brief(detail)),
+            );
         }
         if self.details.len() > DETAILS_SHOWN {
             lines.push(format!("and {} more", self.details.len() - DETAILS_SHOWN));
@@ -50,7 +55,11 @@ impl Finding {
 
     /// The description and the remedy.
     pub fn text(&self) -> String {
-        let label = if self.needs_action() { "remedy" } else { "note" };
+        let label = if self.needs_action() {
+            "remedy"
+        } else {
+            "note"
+        };
         let remedy = Vec::from_iter(self.remedy.lines().map(brief)).join("\n    ");
         format!("{}\n  {label}: {remedy}", self.description())
     }
@@ -63,7 +72,12 @@ pub fn sections(information: &[String], actions: &[String], all_clear: &str) -> 
         (!findings.is_empty()).then(|| format!("{heading}:\n\n{}", findings.join("\n\n")))
     };
     let last = section("Needs action", actions).unwrap_or_else(|| all_clear.to_owned());
-    Vec::from_iter(section("For information", information).into_iter().chain([last])).join("\n\n")
+    Vec::from_iter(
+        section("For information", information)
+            .into_iter()
+            .chain([last]),
+    )
+    .join("\n\n")
 }
 
 /// Collects the results of the rules.
@@ -89,9 +103,21 @@ impl Problems {
                 [only] => only.clone(),
                 all => format!("{} {}", all.len(), code.plural()),
             };
-            let advice = self.advice.get(&code).into_iter().flatten().map(String::as_str);
+            let advice = self
+                .advice
+                .get(&code)
+                .into_iter()
+                .flatten()
+                .map(String::as_str);
             let remedy = Vec::from_iter(advice.chain([code.remedy()])).join("\n");
-            Finding { code, severity: code.severity(), check: code.check(), problem, details, remedy }
+            Finding {
+                code,
+                severity: code.severity(),
+                check: code.check(),
+                problem,
+                details,
+                remedy,
+            }
         };
         self.details.into_iter().map(finding).collect()
     }

@@ -25,12 +25,18 @@ pub fn assess(cluster: &Snapshot) -> Vec<Finding> {
     let status = &cluster.status;
     for warning in Warning::received(&status.coded_warnings, &status.warnings) {
         // The rules below report these in more detail.
-        if !matches!(warning.code(), WarningCode::NodesUnreachable | WarningCode::PoolFull) {
+        if !matches!(
+            warning.code(),
+            WarningCode::NodesUnreachable | WarningCode::PoolFull
+        ) {
             problems.add(warning.code().into(), warning.text);
         }
     }
     for warning in &cluster.profile {
-        problems.add(warning.code().into(), format!("this profile: {}", warning.text));
+        problems.add(
+            warning.code().into(),
+            format!("this profile: {}", warning.text),
+        );
     }
     processes::quorum(cluster, &mut problems);
     processes::clocks(cluster, &mut problems);

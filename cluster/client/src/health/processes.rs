@@ -12,7 +12,12 @@ use super::snapshot::Snapshot;
 pub const CLOCK_SKEW_MAX_MS: u64 = 10_000;
 
 pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
-    let down = Vec::from_iter(cluster.voters().filter(|node| !node.reachable).map(|node| node.name.as_str()));
+    let down = Vec::from_iter(
+        cluster
+            .voters()
+            .filter(|node| !node.reachable)
+            .map(|node| node.name.as_str()),
+    );
     let all = cluster.voters().count();
     let (up, quorum) = (all - down.len(), all / 2 + 1);
     let mut count = format!("{up} of {all} store nodes are up");
@@ -20,28 +25,37 @@ pub(super) fn quorum(cluster: &Snapshot, problems: &mut Problems) {
         count += &format!(" (unreachable: {})", down.join(", "));
     }
     let (code, text) = match up.checked_sub(quorum) {
-        None if all > 0 => {
-            (Code::NoLeader, format!("the store has no quorum: {count}, and {quorum} are needed"))
-        }
+        None if all > 0 => (
+            Code::NoLeader,
+            format!("the store has no quorum: {count}, and {quorum} are needed"),
+        ),
         _ if cluster.status.leader.is_empty() => {
             (Code::NoLeader, format!("the store has no leader: {count}"))
         }
-        Some(0) if up < all => {
-            (Code::NodesUnreachable, format!("{count}: one more failure will lose quorum"))
-        }
-        Some(margin) if up < all => {
-            (Code::NodesUnreachable, format!("{count}: the store can lose {margin} more"))
-        }
-        _ if all == 2 => {
-            (Code::TwoVoters, "the store has two nodes and loses quorum if either fails".to_owned())
-        }
+        Some(0) if up < all => (
+            Code::NodesUnreachable,
+            format!("{count}: one more failure will lose quorum"),
+        ),
+        Some(margin) if up < all => (
+            Code::NodesUnreachable,
+            format!("{count}: the store can lose {margin} more"),
+        ),
+        _ if all == 2 => (
+            Code::TwoVoters,
+            "the store has two nodes and loses quorum if either fails".to_owned(),
+        ),
         _ => return,
     };
     problems.add(code, text);
 }
 
-fn reports(status: &v1::StatusAnswer) -> impl Iterator<Item = (&v1::HeardProcess, &v1::ProcessInfo)> {
-    status.processes.iter().filter_map(|process| Some((process, process.info.as_ref()?)))
+fn reports(
+    status: &v1::StatusAnswer,
+) -> impl Iterator<Item = (&v1::HeardProcess, &v1::ProcessInfo)> {
+    status
+        .processes
+        .iter()
+        .filter_map(|process| Some((process, process.info.as_ref()?)))
 }
 
 fn is_store(process: &v1::HeardProcess) -> bool {
@@ -52,26 +66,46 @@ fn is_store(process: &v1::HeardProcess) -> bool {
 pub(super) fn clocks(cluster: &Snapshot, problems: &mut Problems) {
     let clocks = cluster.clocks.clone().unwrap_or_else(|| {
         // A frontend that hangs stays connected for a while, and its last report ages.
-        let is_heard = |name: &str| cluster.frontends.iter().any(|f| f.name == name && f.heard == Some(true));
+        let is_heard = |name: &str| {
+            cluster
+                .frontends
+                .iter()
+                .any(|f| f.name == name && f.heard == Some(true))
+        };
         reports(&cluster.status)
-            .filter(|(process, info)| info.unix_ms > 0 && (is_store(process) || is_heard(&process.name)))
+            .filter(|(process, info)| {
+                info.unix_ms > 0 && (is_store(process) || is_heard(&process.name))
+            })
             .map(|(process, info)| (process.name.clone(), i128::from(info.unix_ms)))
             .collect()
     });
     let mut times = Vec::from_iter(clocks.iter().map(|(_, time)| *time));
     times.sort_unstable();
-    let Some(&median) = times.get(times.len() / 2) else { return };
-    let agreeing = times.iter().filter(|time| time.abs_diff(median) <= CLOCK_SKEW_MAX_MS.into()).count();
+    let Some(&median) = times.get(times.len() / 2) else {
+        return;
+    };
+    let agreeing = times
+        .iter()
+        .filter(|time| time.abs_diff(median) <= CLOCK_SKEW_MAX_MS.into())
+        .count();
     // Without a majority, as with two machines, either side may be the wrong one.
     let others = match clocks.iter().find(|(_, time)| *time == median) {
-        Some((name, _)) if agreeing * 2 <= times.len() => format!("that of {name}, and either may be wrong"),
+        Some((name, _)) if agreeing * 2 <= times.len() => {
+            format!("that of {name}, and either may be wrong")
+        }
         _ => "most others".to_owned(),
     };
     for (name, time) in clocks {
         let skew_ms = u64::try_from(time.abs_diff(median)).unwrap_or(u64::MAX);
         if skew_ms > CLOCK_SKEW_MAX_MS {
-            let (skew, side) = (format_millis(skew_ms), if time > median { "ahead of" } else { "behind" });
-            problems.add(Code::ClockWrong, format!("the clock of {name} is {skew} {side} {others}"));
+            let (skew, side) = (
+                format_millis(skew_ms),
+                if time > median { "ahead of" } else { "behind" },
+            );
+            problems.add(
+                Code::ClockWrong,
+                format!("the clock of {name} is {skew} {side} {others}"),
+            );
         }
     }
 }
@@ -87,14 +121,23 @@ pub(super) fn trust(status: &v1::StatusAnswer, problems: &mut Problems) {
         });
         let refused = Vec::from_iter(refused.map(|(other, _)| other.name.as_str())).join(", ");
         if !refused.is_empty() {
-            problems.add(Code::CaUntrusted, format!("{name} does not trust the CA of {refused}"));
+            problems.add(
+                Code::CaUntrusted,
+                format!("{name} does not trust the CA of {refused}"),
+            );
         }
         // After a rotation, the old CA key would still grant access to such a node.
-        let unused = info.trusted.iter().filter(|ca| known().all(|(_, other)| other.authority != **ca));
+        let unused = info
+            .trusted
+            .iter()
+            .filter(|ca| known().all(|(_, other)| other.authority != **ca));
         let unused = Vec::from_iter(unused.map(String::as_str)).join(" and ");
         // Only the leader has the reports of all processes.
         if !unused.is_empty() && status.node == status.leader {
-            problems.add(Code::CaUnused, format!("{name} also trusts {unused}, which no node uses"));
+            problems.add(
+                Code::CaUnused,
+                format!("{name} also trusts {unused}, which no node uses"),
+            );
         }
     }
 }

@@ -10,7 +10,12 @@ use super::finding::Problems;
 use super::snapshot::Snapshot;
 use crate::model::{count, in_use};
 
-pub(super) fn frontends(Snapshot { status, frontends, .. }: &Snapshot, problems: &mut Problems) {
+pub(super) fn frontends(
+    Snapshot {
+        status, frontends, ..
+    }: &Snapshot,
+    problems: &mut Problems,
+) {
     if status.network_version == 0 {
         problems.add(Code::NoNetwork, "there is no network configuration");
     }
@@ -18,14 +23,29 @@ pub(super) fn frontends(Snapshot { status, frontends, .. }: &Snapshot, problems:
         problems.add(Code::RestoreHold, "new clients are on hold after a restore");
     }
     // RECOVER is transient, and UNKNOWN only means that this node is not the leader.
-    for r in status.relationships.iter().filter(|r| !["NORMAL", "RECOVER", "UNKNOWN"].contains(&&*r.state)) {
-        let partners = [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)];
-        let (drained, others): (Vec<_>, Vec<_>) =
-            partners.into_iter().filter(|(name, _)| !name.is_empty()).partition(|(name, _)| {
-                frontends.iter().any(|session| session.name == **name && session.draining)
+    for r in status
+        .relationships
+        .iter()
+        .filter(|r| !["NORMAL", "RECOVER", "UNKNOWN"].contains(&&*r.state))
+    {
+        let partners = [
+            (&r.primary, r.primary_live),
+            (&r.secondary, r.secondary_live),
+        ];
+        let (drained, others): (Vec<_>, Vec<_>) = partners
+            .into_iter()
+            .filter(|(name, _)| !name.is_empty())
+            .partition(|(name, _)| {
+                frontends
+                    .iter()
+                    .any(|session| session.name == **name && session.draining)
             });
         let is_planned = !drained.is_empty() && others.iter().all(|(_, is_live)| *is_live);
-        let code = if is_planned { Code::FrontendDrained } else { Code::FrontendDown };
+        let code = if is_planned {
+            Code::FrontendDrained
+        } else {
+            Code::FrontendDown
+        };
         problems.add(code, format!("{} is {}: {}", r.name, r.state, r.reason));
         for (name, _) in drained {
             problems.advise(
@@ -51,7 +71,12 @@ fn available(pool: &v1::PoolInfo) -> u128 {
 
 /// Lists the worst pools first.
 pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
-    let mut pools = Vec::from_iter(cluster.pools.iter().filter(|pool| !pool.retired && !pool.renew_only));
+    let mut pools = Vec::from_iter(
+        cluster
+            .pools
+            .iter()
+            .filter(|pool| !pool.retired && !pool.renew_only),
+    );
     pools.sort_by_key(|pool| percent(available(pool), pool));
     for pool in pools.iter().filter(|pool| is_low(available(pool), pool)) {
         let (code, state) = match available(pool) {
@@ -59,8 +84,14 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
             _ => (Code::PoolNearlyFull, "over 90% full"),
         };
         let size = count(&pool.slots);
-        problems
-            .add(code, format!("pool {} is {state}: {} of {size} in use", pool.name, size - available(pool)));
+        problems.add(
+            code,
+            format!(
+                "pool {} is {state}: {} of {size} in use",
+                pool.name,
+                size - available(pool)
+            ),
+        );
     }
     pools.retain(|pool| count(&pool.closed) > 0);
     pools.sort_by_key(|pool| Reverse(percent(count(&pool.closed), pool)));
@@ -68,8 +99,10 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
         closed_ranges(pool, cluster.status.cluster_time_ms, problems);
     }
     // An operator can shorten the wait only for these sessions.
-    for session in
-        cluster.frontends.iter().filter(|s| s.ranges_closed > 0 && !s.proven_gone && !s.declared_down)
+    for session in cluster
+        .frontends
+        .iter()
+        .filter(|s| s.ranges_closed > 0 && !s.proven_gone && !s.declared_down)
     {
         let name = &session.name;
         let advice = format!(
@@ -86,23 +119,35 @@ fn closed_ranges(pool: &v1::PoolInfo, now_ms: u64, problems: &mut Problems) {
     let wait = format_millis(pool.closed_last_ms.saturating_sub(now_ms));
     let (code, until) = match pool.closed_last_ms {
         u64::MAX => (Code::RangesStuck, "until an operator reopens it".to_owned()),
-        _ if is_blocked(pool) => {
-            (Code::RangesBlocking, format!("for up to {wait}, leaving little for new clients"))
-        }
+        _ if is_blocked(pool) => (
+            Code::RangesBlocking,
+            format!("for up to {wait}, leaving little for new clients"),
+        ),
         _ => (Code::RangesClosed, format!("for up to {wait}")),
     };
     let share = match percent(count(&pool.closed), pool) {
         0 => "less than 1".to_owned(),
         share => share.to_string(),
     };
-    problems.add(code, format!("{share}% of pool {} is closed after a crash, {until}", pool.name));
+    problems.add(
+        code,
+        format!(
+            "{share}% of pool {} is closed after a crash, {until}",
+            pool.name
+        ),
+    );
 }
 
 /// Whether a pool that is not nearly full has little room outside its closed ranges.
 fn is_blocked(pool: &v1::PoolInfo) -> bool {
     // The store counts reserves only in small pools. Ranges that are not granted may be full of leases, which shows
     // as a reserve that is not refilled.
-    let left = match pool.shares.iter().map(|share| share.free).reduce(u64::saturating_add) {
+    let left = match pool
+        .shares
+        .iter()
+        .map(|share| share.free)
+        .reduce(u64::saturating_add)
+    {
         Some(0) => 0,
         Some(reserve) => count(&pool.free).saturating_add(reserve.into()),
         None => count(&pool.slots).saturating_sub(count(&pool.closed)),

@@ -19,15 +19,36 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub async fn fetch(access: &StoreAccess, stale: bool) -> Result<Self, AdminError> {
-        let status = access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
+        let status = access
+            .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
+            .await?;
         let stale = stale || status.leader.is_empty();
         let request = v1::ListStoreNodesRequest { stale };
-        let nodes = access.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
-        let request = v1::ListFrontendsRequest { stale, latest: false };
-        let frontends = access.call(async |mut store| store.list_frontends(request).await).await?.frontends;
+        let nodes = access
+            .call(async |mut store| store.list_store_nodes(request).await)
+            .await?
+            .nodes;
+        let request = v1::ListFrontendsRequest {
+            stale,
+            latest: false,
+        };
+        let frontends = access
+            .call(async |mut store| store.list_frontends(request).await)
+            .await?
+            .frontends;
         let request = v1::ListPoolsRequest { stale };
-        let pools = access.call(async |mut store| store.list_pools(request).await).await?.pools;
-        Ok(Self { status, nodes, frontends, pools, profile: access.security().warnings(), clocks: None })
+        let pools = access
+            .call(async |mut store| store.list_pools(request).await)
+            .await?
+            .pools;
+        Ok(Self {
+            status,
+            nodes,
+            frontends,
+            pools,
+            profile: access.security().warnings(),
+            clocks: None,
+        })
     }
 
     /// The store nodes that count towards quorum.

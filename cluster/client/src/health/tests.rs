@@ -16,34 +16,57 @@ fn healthy() -> Snapshot {
             ..Default::default()
         }),
     };
-    let node = |name: &str| v1::StoreNodeInfo { name: name.into(), reachable: true, ..Default::default() };
-    let main = v1::RelationshipStatus { primary: "fe".into(), state: "NORMAL".into(), ..Default::default() };
+    let node = |name: &str| v1::StoreNodeInfo {
+        name: name.into(),
+        reachable: true,
+        ..Default::default()
+    };
+    let main = v1::RelationshipStatus {
+        primary: "fe".into(),
+        state: "NORMAL".into(),
+        ..Default::default()
+    };
     Snapshot {
         status: v1::StatusAnswer {
             node: "s1".into(),
             leader: "s1".into(),
             network_version: 1,
             relationships: vec![main],
-            processes: [("store", "s1"), ("store", "s2"), ("store", "s3"), ("frontend", "fe")]
-                .map(process)
-                .into(),
+            processes: [
+                ("store", "s1"),
+                ("store", "s2"),
+                ("store", "s3"),
+                ("frontend", "fe"),
+            ]
+            .map(process)
+            .into(),
             ..Default::default()
         },
         nodes: ["s1", "s2", "s3"].map(node).into(),
-        frontends: vec![v1::FrontendInfo { name: "fe".into(), heard: Some(true), ..Default::default() }],
+        frontends: vec![v1::FrontendInfo {
+            name: "fe".into(),
+            heard: Some(true),
+            ..Default::default()
+        }],
         ..Snapshot::default()
     }
 }
 
 /// A pool of 100 addresses.
 fn pool(leased: u64, closed: u128) -> v1::PoolInfo {
-    let leases = |state: v1::LeaseState, count| v1::StateCount { state: state.into(), count };
+    let leases = |state: v1::LeaseState, count| v1::StateCount {
+        state: state.into(),
+        count,
+    };
     v1::PoolInfo {
         name: "lan".into(),
         slots: 100_u128.to_be_bytes().to_vec(),
         closed: closed.to_be_bytes().to_vec(),
         closed_last_ms: 60_000,
-        leases: vec![leases(v1::LeaseState::Active, leased), leases(v1::LeaseState::Free, 9)],
+        leases: vec![
+            leases(v1::LeaseState::Active, leased),
+            leases(v1::LeaseState::Free, 9),
+        ],
         ..Default::default()
     }
 }
@@ -56,40 +79,83 @@ fn report(cluster: &mut Snapshot, at: usize) -> &mut v1::ProcessInfo {
 fn expect(cluster: &Snapshot, codes: &[Code], expected: &str) {
     let findings = assess(cluster);
     let text: String = findings.iter().map(Finding::text).collect();
-    assert_eq!(Vec::from_iter(findings.iter().map(|finding| finding.code)), codes, "{text}");
+    assert_eq!(
+        Vec::from_iter(findings.iter().map(|finding| finding.code)),
+        codes,
+        "{text}"
+    );
     assert!(text.contains(expected), "{text}");
 }
 
 #[test]
 fn a_crash_with_hundreds_of_pools_is_one_note() {
     let pools = (0..400).map(|number| pool(2, 10 + number / 10)).collect();
-    let [finding] = &assess(&Snapshot { pools, ..healthy() })[..] else { panic!("expected one finding") };
+    let [finding] = &assess(&Snapshot { pools, ..healthy() })[..] else {
+        panic!("expected one finding")
+    };
     assert_eq!(
-        (finding.severity, finding.details.len(), finding.text().lines().count()),
+        (
+            finding.severity,
+            finding.details.len(),
+            finding.text().lines().count()
+        ),
         (Severity::Info, 400, 6)
     );
     assert!(
-        finding.text().starts_with("400 pools have closed ranges after a frontend crash\n    49% of pool")
+        finding
+            .text()
+            .starts_with("400 pools have closed ranges after a frontend crash\n    49% of pool")
     );
 }
 
 #[test]
 fn pools_need_action_when_less_than_a_tenth_is_left() {
     let with = |pool| {
-        let mut cluster = Snapshot { pools: vec![pool], ..healthy() };
+        let mut cluster = Snapshot {
+            pools: vec![pool],
+            ..healthy()
+        };
         cluster.frontends[0].ranges_closed = 1;
         cluster
     };
     expect(&with(pool(90, 0)), &[], "");
     expect(&with(pool(91, 0)), &[Code::PoolNearlyFull], "91 of 100");
-    expect(&with(pool(100, 95)), &[Code::PoolFull, Code::RangesClosed], "pool lan is full");
-    expect(&with(v1::PoolInfo { renew_only: true, ..pool(100, 95) }), &[], "");
-    expect(&with(pool(50, 90)), &[Code::RangesClosed], "for up to 1m");
-    expect(&with(pool(0, 91)), &[Code::RangesBlocking], "declare-down fe`");
-    let shares = vec![v1::PoolShare { free: 9, ..Default::default() }];
-    expect(&with(v1::PoolInfo { shares, ..pool(41, 50) }), &[Code::RangesBlocking], "50% of pool lan");
     expect(
-        &with(v1::PoolInfo { closed_last_ms: u64::MAX, ..pool(0, 1) }),
+        &with(pool(100, 95)),
+        &[Code::PoolFull, Code::RangesClosed],
+        "pool lan is full",
+    );
+    expect(
+        &with(v1::PoolInfo {
+            renew_only: true,
+            ..pool(100, 95)
+        }),
+        &[],
+        "",
+    );
+    expect(&with(pool(50, 90)), &[Code::RangesClosed], "for up to 1m");
+    expect(
+        &with(pool(0, 91)),
+        &[Code::RangesBlocking],
+        "declare-down fe`",
+    );
+    let shares = vec![v1::PoolShare {
+        free: 9,
+        ..Default::default()
+    }];
+    expect(
+        &with(v1::PoolInfo {
+            shares,
+            ..pool(41, 50)
+        }),
+        &[Code::RangesBlocking],
+        "50% of pool lan",
+    );
+    expect(
+        &with(v1::PoolInfo {
+            closed_last_ms: u64::MAX,
+            ..pool(0, 1)
+        }),
         &[Code::RangesStuck],
         "declare-down",
     );
@@ -114,7 +180,11 @@ fn the_remedy_for_a_missing_frontend_depends_on_the_cause() {
 fn an_old_report_is_not_a_wrong_clock() {
     let mut cluster = healthy();
     report(&mut cluster, 3).unix_ms -= 60_000;
-    expect(&cluster, &[Code::ClockWrong], "the clock of fe is 1m behind");
+    expect(
+        &cluster,
+        &[Code::ClockWrong],
+        "the clock of fe is 1m behind",
+    );
     cluster.frontends[0].heard = Some(false);
     expect(&cluster, &[], "");
 }
@@ -126,7 +196,10 @@ fn without_a_majority_no_clock_is_taken_to_be_right() {
         report(&mut cluster, at).unix_ms += 60_000;
     }
     let details = &assess(&cluster)[0].details;
-    assert_eq!(details[0], "the clock of s3 is 1m behind that of s1, and either may be wrong");
+    assert_eq!(
+        details[0],
+        "the clock of s3 is 1m behind that of s1, and either may be wrong"
+    );
 }
 
 #[test]
@@ -137,22 +210,36 @@ fn detects_unused_and_untrusted_cas() {
     }
     expect(&cluster, &[Code::CaUnused], "s3 also trusts new");
     report(&mut cluster, 2).authority = "new".into();
-    expect(&cluster, &[Code::CaUntrusted], "s2 does not trust the CA of s3");
+    expect(
+        &cluster,
+        &[Code::CaUntrusted],
+        "s2 does not trust the CA of s3",
+    );
 }
 
 #[test]
 fn reports_warnings_of_older_and_later_releases_as_plain_text() {
     let mut cluster = healthy();
     cluster.status.warnings = vec!["something new".into(), "not all frontends run 2.0.0".into()];
-    expect(&cluster, &[Code::UpgradeIncomplete, Code::Other], "something new\n  remedy");
-    cluster.status.coded_warnings =
-        vec![Warning { code: 999, text: "a\nb\u{1b}".into(), ..Default::default() }];
+    expect(
+        &cluster,
+        &[Code::UpgradeIncomplete, Code::Other],
+        "something new\n  remedy",
+    );
+    cluster.status.coded_warnings = vec![Warning {
+        code: 999,
+        text: "a\nb\u{1b}".into(),
+        ..Default::default()
+    }];
     expect(&cluster, &[Code::Other], r"a\u000ab\u001b");
 }
 
 #[test]
 fn every_code_is_documented() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/guides/monitoring.md");
+    let page = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/guides/monitoring.md"
+    );
     let page = std::fs::read_to_string(page).unwrap();
     for code in Code::ALL {
         assert!(page.contains(&format!("`{}`", code.name())), "{code:?}");

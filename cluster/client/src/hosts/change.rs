@@ -42,18 +42,28 @@ pub struct Refusal {
 
 impl Refusal {
     pub(super) fn new(line: Option<usize>, name: &str, reason: &str) -> Self {
-        Self { line, name: non_empty(&output::brief(name)), reason: output::brief(reason) }
+        Self {
+            line,
+            name: non_empty(&output::brief(name)),
+            reason: output::brief(reason),
+        }
     }
 
     pub fn text(&self) -> String {
-        self.name.as_ref().map_or_else(|| self.reason.clone(), |name| format!("{name}: {}", self.reason))
+        self.name.as_ref().map_or_else(
+            || self.reason.clone(),
+            |name| format!("{name}: {}", self.reason),
+        )
     }
 }
 
 impl Changes {
     /// For a change to one host, which the summary then names.
     pub fn for_host(name: String) -> Self {
-        Self { host: Some(name), ..Self::default() }
+        Self {
+            host: Some(name),
+            ..Self::default()
+        }
     }
 
     /// Counts the results, and returns the items that were refused, each with the reason.
@@ -70,7 +80,9 @@ impl Changes {
                 HostChange::Changed => self.changed += 1,
                 HostChange::Unchanged => self.unchanged += 1,
                 HostChange::Removed => self.removed += 1,
-                HostChange::Refused | HostChange::Unspecified => refused.push((item, result.refusal)),
+                HostChange::Refused | HostChange::Unspecified => {
+                    refused.push((item, result.refusal))
+                }
             }
         }
         refused
@@ -106,11 +118,18 @@ impl Changes {
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
-        let subject = self.host.as_ref().map_or_else(|| "Hosts".to_owned(), |name| format!("Host {name}"));
+        let subject = self
+            .host
+            .as_ref()
+            .map_or_else(|| "Hosts".to_owned(), |name| format!("Host {name}"));
         match &self.waits {
             _ if counts.is_empty() => "The file contains no host reservations.".to_owned(),
             Some(waits) if self.accepted() > 0 => {
-                format!("{subject}: {}.\n{}", counts.join(", "), waits::summary(waits))
+                format!(
+                    "{subject}: {}.\n{}",
+                    counts.join(", "),
+                    waits::summary(waits)
+                )
             }
             _ => format!("{subject}: {}.", counts.join(", ")),
         }
@@ -121,8 +140,9 @@ impl Changes {
 pub async fn host_warnings(access: &StoreAccess, host: &v1::Host) -> Vec<String> {
     let mut warnings = Vec::from_iter(duid_warning(host));
     if host.hostname.contains('.')
-        && let Ok(wire) =
-            access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await
+        && let Ok(wire) = access
+            .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
+            .await
         && let (Ok(network), Ok(host)) = (Network::from_wire(&wire), Host::try_from(host))
         && let Some(problem) = network.hostname_problem(&host)
     {

@@ -11,9 +11,15 @@ use super::records::Records;
 /// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
 /// title listed first wins.
 pub(super) const COLUMNS: [(&str, &str); 17] = [
-    ("name", "name host devicename device computername computer clientname"),
+    (
+        "name",
+        "name host devicename device computername computer clientname",
+    ),
     ("link", "link linkname"),
-    ("duid", "duid clientduid dhcpv6duid clientid clientidentifier uniqueid"),
+    (
+        "duid",
+        "duid clientduid dhcpv6duid clientid clientidentifier uniqueid",
+    ),
     (
         "link_layer",
         "linklayer linklayeraddress macaddress mac macaddr macadresse hardwareaddress hwaddress hwaddr physicaladdress ethernetaddress ethernet lladdr primarymacaddress primarymac macaddresses macs",
@@ -25,7 +31,10 @@ pub(super) const COLUMNS: [(&str, &str); 17] = [
         "addresses",
         "addresses ipv6addresses ipv6address ipv6addr ipv6adresse ipv6 ip6 clientipv6address primaryipv6 primaryip6 fixedaddress6 fixedaddress ipaddresses ipaddress ipaddr ipadresse ip address",
     ),
-    ("prefixes", "prefixes delegatedprefixes delegatedprefix fixedprefix6 ipv6prefixes ipv6prefix prefix pd"),
+    (
+        "prefixes",
+        "prefixes delegatedprefixes delegatedprefix fixedprefix6 ipv6prefixes ipv6prefix prefix pd",
+    ),
     ("hostname", "hostname fqdn dnsname"),
     ("preferred_lifetime", "preferredlifetime"),
     ("valid_lifetime", "validlifetime leasetime"),
@@ -60,11 +69,30 @@ pub(super) enum Tool {
 
 /// Sets of titles that identify a tool.
 const SIGNATURES: [(Tool, &[&str]); 4] = [
-    (Tool::Infoblox, &["headeripv6fixedaddress", "headeripv6hostaddress", "status type usage"]),
-    (Tool::Windows, &["clientduid iaid ipaddress", "clientduid addressstate", "uniqueid iaid"]),
+    (
+        Tool::Infoblox,
+        &[
+            "headeripv6fixedaddress",
+            "headeripv6hostaddress",
+            "status type usage",
+        ],
+    ),
+    (
+        Tool::Windows,
+        &[
+            "clientduid iaid ipaddress",
+            "clientduid addressstate",
+            "uniqueid iaid",
+        ],
+    ),
     (
         Tool::PhpIpam,
-        &["ipstate", "ipaddress hostname section", "ipaddress hostname device", "ipaddr subnetid"],
+        &[
+            "ipstate",
+            "ipaddress hostname section",
+            "ipaddress hostname device",
+            "ipaddr subnetid",
+        ],
     ),
     (
         Tool::NetBox,
@@ -97,10 +125,26 @@ impl Tool {
 }
 
 /// Words in the titles of columns whose addresses are not the host's.
-const NON_HOST_WORDS: [&str; 9] =
-    ["subnet", "network", "scope", "gateway", "router", "relay", "dns", "nameserver", "dhcpserver"];
+const NON_HOST_WORDS: [&str; 9] = [
+    "subnet",
+    "network",
+    "scope",
+    "gateway",
+    "router",
+    "relay",
+    "dns",
+    "nameserver",
+    "dhcpserver",
+];
 /// Words that override [`NON_HOST_WORDS`]: the addresses in `Routed subnet` do belong to the host.
-const HOST_WORDS: [&str; 6] = ["routed", "delegated", "fixed", "static", "reserved", "assigned"];
+const HOST_WORDS: [&str; 6] = [
+    "routed",
+    "delegated",
+    "fixed",
+    "static",
+    "reserved",
+    "assigned",
+];
 
 /// How many lines are searched for the header.
 const LINES_MAX: usize = 100;
@@ -121,14 +165,19 @@ pub(super) struct Header {
 /// Each of the first lines split by each possible separator, as (offset, separator, cells).
 pub(super) fn first_rows(text: &str) -> impl Iterator<Item = (usize, u8, StringRecord)> {
     let named = text.trim_start_matches('"').as_bytes().get(..5);
-    let named = named.filter(|start| start[..4].eq_ignore_ascii_case(b"sep=") && start[4].is_ascii());
+    let named =
+        named.filter(|start| start[..4].eq_ignore_ascii_case(b"sep=") && start[4].is_ascii());
     let separators = named.map_or(&b",;\t|"[..], |start| &start[4..]);
-    let starts = std::iter::once(0).chain(text.match_indices('\n').map(|(at, _)| at + 1)).take(LINES_MAX);
+    let starts = std::iter::once(0)
+        .chain(text.match_indices('\n').map(|(at, _)| at + 1))
+        .take(LINES_MAX);
     starts.flat_map(move |at| {
         let window = &text[at..text.floor_char_boundary(at + 2 * HEADER_BYTES_MAX)];
         separators.iter().filter_map(move |separator| {
             let mut record = StringRecord::new();
-            let raw = Records::new(window, 0, *separator).read(&mut record)?.ok()?;
+            let raw = Records::new(window, 0, *separator)
+                .read(&mut record)?
+                .ok()?;
             (raw.len() <= HEADER_BYTES_MAX).then_some((at, *separator, record))
         })
     })
@@ -147,15 +196,25 @@ pub(super) fn normalize(title: &str) -> String {
 /// The key for a normalised title, and the title's rank among those of the key.
 fn meaning(title: &str, tool: Option<Tool>) -> Option<(&'static str, usize)> {
     let find = |title: &str| {
-        let mut columns = tool.map_or(&[][..], Tool::columns).iter().chain(&COLUMNS).chain(&QUALIFIERS);
-        columns.find_map(|(key, titles)| Some((*key, titles.split(' ').position(|known| known == title)?)))
+        let mut columns = tool
+            .map_or(&[][..], Tool::columns)
+            .iter()
+            .chain(&COLUMNS)
+            .chain(&QUALIFIERS);
+        columns.find_map(|(key, titles)| {
+            Some((*key, titles.split(' ').position(|known| known == title)?))
+        })
     };
     // NetBox and phpIPAM keep DUIDs in custom fields.
     let custom = || {
         let (key, _) = find(title.strip_prefix("cf").or(title.strip_prefix("custom"))?)?;
         matches!(key, "duid" | "link_layer" | "iaid").then_some((key, usize::MAX))
     };
-    if title.is_empty() { None } else { find(title).or_else(custom) }
+    if title.is_empty() {
+        None
+    } else {
+        find(title).or_else(custom)
+    }
 }
 
 impl Header {
@@ -180,9 +239,18 @@ impl Header {
                 "no header found; expected a row of column names near the top, such as `name,mac,address`, \
                  that includes `duid`, `mac`, `interface_id`, `remote_id` or `subscriber_id`",
             )?;
-        let is_duplicate = |key: &str| header.keys.iter().filter(|other| **other == Some(key)).count() > 1;
+        let is_duplicate = |key: &str| {
+            header
+                .keys
+                .iter()
+                .filter(|other| **other == Some(key))
+                .count()
+                > 1
+        };
         match COLUMNS.iter().find(|(key, _)| is_duplicate(key)) {
-            Some((key, _)) => Err(format!("found two columns for `{key}`; merge them or rename one")),
+            Some((key, _)) => Err(format!(
+                "found two columns for `{key}`; merge them or rename one"
+            )),
             None => Ok((at, separator, header)),
         }
     }
@@ -190,22 +258,39 @@ impl Header {
     pub(super) fn new(record: &StringRecord) -> Self {
         let titles: Vec<String> = record.iter().map(normalize).collect();
         let has = |title: &str| titles.iter().any(|other| other == title);
-        let tool = SIGNATURES.iter().find(|(_, sets)| sets.iter().any(|set| set.split(' ').all(has)));
+        let tool = SIGNATURES
+            .iter()
+            .find(|(_, sets)| sets.iter().any(|set| set.split(' ').all(has)));
         let tool = tool.map(|(tool, _)| *tool);
         // phpIPAM's `device` is the switch to which the host is connected.
         let is_switch = |title: &str| tool == Some(Tool::PhpIpam) && title == "device";
-        let meanings: Vec<_> =
-            titles.iter().map(|title| if is_switch(title) { None } else { meaning(title, tool) }).collect();
+        let meanings: Vec<_> = titles
+            .iter()
+            .map(|title| {
+                if is_switch(title) {
+                    None
+                } else {
+                    meaning(title, tool)
+                }
+            })
+            .collect();
         let mut best = BTreeMap::new();
         for &(key, rank) in meanings.iter().flatten() {
-            best.entry(key).and_modify(|best| *best = rank.min(*best)).or_insert(rank);
+            best.entry(key)
+                .and_modify(|best| *best = rank.min(*best))
+                .or_insert(rank);
         }
         let keys: Vec<_> = meanings
             .iter()
-            .map(|meaning| meaning.filter(|(key, rank)| best[key] == *rank).map(|(key, _)| key))
+            .map(|meaning| {
+                meaning
+                    .filter(|(key, rank)| best[key] == *rank)
+                    .map(|(key, _)| key)
+            })
             .collect();
-        let is_guess =
-            |title: &str| tool != Some(Tool::Infoblox) && AMBIGUOUS.split(' ').any(|known| known == title);
+        let is_guess = |title: &str| {
+            tool != Some(Tool::Infoblox) && AMBIGUOUS.split(' ').any(|known| known == title)
+        };
         let guesses = keys
             .iter()
             .zip(&titles)
@@ -213,27 +298,47 @@ impl Header {
             .filter_map(|(key, _)| *key)
             .collect();
         let has_address_column = best.contains_key("addresses") || best.contains_key("prefixes");
-        let has_word = |at: usize, words: &[&str]| words.iter().any(|word| titles[at].contains(word));
+        let has_word =
+            |at: usize, words: &[&str]| words.iter().any(|word| titles[at].contains(word));
         let is_non_host =
             |at| has_address_column && has_word(at, &NON_HOST_WORDS) && !has_word(at, &HOST_WORDS);
-        let unexplained = (0..keys.len()).filter(|at| keys[*at].is_none() && !is_non_host(*at)).collect();
-        Self { titles: record.iter().map(str::to_owned).collect(), keys, guesses, tool, unexplained }
+        let unexplained = (0..keys.len())
+            .filter(|at| keys[*at].is_none() && !is_non_host(*at))
+            .collect();
+        Self {
+            titles: record.iter().map(str::to_owned).collect(),
+            keys,
+            guesses,
+            tool,
+            unexplained,
+        }
     }
 
     /// The title of an ignored column whose cell in this row may be an address or prefix of the host.
     pub(super) fn ignored_address_column(&self, row: &StringRecord) -> Option<&str> {
         let is_address = |cell: &str| {
-            let first = cell.trim().split([' ', ',', ';', '\n', '/']).next().unwrap_or_default();
-            first.parse::<std::net::Ipv6Addr>().is_ok_and(|address| !address.is_unicast_link_local())
+            let first = cell
+                .trim()
+                .split([' ', ',', ';', '\n', '/'])
+                .next()
+                .unwrap_or_default();
+            first
+                .parse::<std::net::Ipv6Addr>()
+                .is_ok_and(|address| !address.is_unicast_link_local())
         };
         let mut columns = self.unexplained.iter().take_while(|at| **at < row.len());
-        columns.find(|at| is_address(&row[**at])).map(|at| self.titles[*at].trim())
+        columns
+            .find(|at| is_address(&row[**at]))
+            .map(|at| self.titles[*at].trim())
     }
 
     /// A warning if a line above the header looks like a host, as when the header was sorted with the rows.
     pub(super) fn hosts_above(&self, above: &str, separator: u8) -> Option<String> {
         let is_host = |line: &str| {
-            let cells: Vec<&str> = line.split(char::from(separator)).take(self.keys.len() + 1).collect();
+            let cells: Vec<&str> = line
+                .split(char::from(separator))
+                .take(self.keys.len() + 1)
+                .collect();
             let identifies_client = |(key, cell): (&Option<&str>, &&str)| {
                 key.is_some_and(|key| IDENTIFIER_KEYS.contains(&key))
                     && cell.contains(|c: char| c.is_ascii_digit())
@@ -251,7 +356,10 @@ impl Header {
 
     /// A warning for each ignored column that may be misspelt, and one for all the others.
     pub(super) fn ignored(&self) -> Vec<String> {
-        let missing = COLUMNS.iter().map(|(key, _)| *key).filter(|key| !self.keys.contains(&Some(key)));
+        let missing = COLUMNS
+            .iter()
+            .map(|(key, _)| *key)
+            .filter(|key| !self.keys.contains(&Some(key)));
         let missing: Vec<&str> = missing.collect();
         let (mut warnings, mut others) = (Vec::new(), Vec::new());
         let columns = self.titles.iter().map(|title| title.trim()).zip(&self.keys);
@@ -262,7 +370,11 @@ impl Header {
             }
         }
         if !others.is_empty() {
-            let noun = if others.len() == 1 { "column" } else { "columns" };
+            let noun = if others.len() == 1 {
+                "column"
+            } else {
+                "columns"
+            };
             warnings.push(format!("ignoring {noun} `{}`", others.join("`, `")));
         }
         warnings

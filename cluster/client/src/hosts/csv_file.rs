@@ -36,7 +36,10 @@ pub fn read(path: &Path) -> Result<(String, bool), String> {
         File::open(path).and_then(|mut file| read_all(&mut file))
     };
     if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > BYTES_MAX {
-        return Err(format!("the file exceeds {} MiB; split it and import each part", BYTES_MAX >> 20));
+        return Err(format!(
+            "the file exceeds {} MiB; split it and import each part",
+            BYTES_MAX >> 20
+        ));
     }
     spreadsheet_text(&bytes)
 }
@@ -73,18 +76,23 @@ impl<'t> HostReader<'t> {
     /// The arguments are the result of [`read`].
     pub(super) fn new(text: &'t str, is_guessed: bool) -> Result<Self, String> {
         let mut rows = RowReader::default();
-        let guess =
-            is_guessed.then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
+        let guess = is_guessed
+            .then(|| "the file is not valid Unicode; reading it as Windows-1252".to_owned());
         rows.warnings.about_file(guess);
         let objects = json::Objects::find(text)?;
         let (at, separator, layout) = if objects.is_some() {
-            (text.len(), b',', Layout::Table(Header::new(&StringRecord::new())))
+            (
+                text.len(),
+                b',',
+                Layout::Table(Header::new(&StringRecord::new())),
+            )
         } else if let Some((at, separator)) = infoblox::find(text) {
             rows.disabled_hosts = infoblox::disabled_hosts(Records::new(text, at, separator));
             (at, separator, Layout::Infoblox(BTreeMap::new()))
         } else {
             let (at, separator, header) = Header::find(text)?;
-            rows.warnings.about_file(header.hosts_above(&text[..at], separator));
+            rows.warnings
+                .about_file(header.hosts_above(&text[..at], separator));
             rows.warnings.about_file(header.ignored());
             (at, separator, Layout::Table(header))
         };
@@ -95,7 +103,8 @@ impl<'t> HostReader<'t> {
             record: StringRecord::new(),
             separator,
             has_own_name: matches!(&layout, Layout::Table(header) if header.has_own_name()),
-            merger: (!matches!(layout, Layout::Table(Header { tool: None, .. }))).then(Merger::default),
+            merger: (!matches!(layout, Layout::Table(Header { tool: None, .. })))
+                .then(Merger::default),
             layout,
             rows,
             unnamed: Vec::new(),
@@ -106,7 +115,9 @@ impl<'t> HostReader<'t> {
 
     /// Whether the file is JSON with more than this many objects.
     pub(super) fn has_more_objects_than(&self, count: usize) -> bool {
-        self.objects.clone().is_some_and(|mut objects| objects.nth(count).is_some())
+        self.objects
+            .clone()
+            .is_some_and(|mut objects| objects.nth(count).is_some())
     }
 
     /// Without a network, all rows of a client in another tool's export are assumed to be on one link.
@@ -121,7 +132,10 @@ impl<'t> HostReader<'t> {
 
     /// The next row that has an explicit name or cannot be imported, with the reason. [`Self::remaining_rows`] has the
     /// others.
-    pub(super) fn next_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Option<String>)> {
+    pub(super) fn next_row(
+        &mut self,
+        notation: &mut HostNotation,
+    ) -> Option<(Row, Option<String>)> {
         while let Some((mut row, read)) = self.read_row(notation) {
             match (read, &mut self.merger) {
                 (Ok(false), _) => {}
@@ -135,15 +149,18 @@ impl<'t> HostReader<'t> {
                 }
                 (Ok(true), Some(merger)) => {
                     if let Some(first) = merger.add(row, self.rows.network) {
-                        let message =
-                            format_args!("merging this row into line {first}, which has the same client");
+                        let message = format_args!(
+                            "merging this row into line {first}, which has the same client"
+                        );
                         self.rows.warnings.about_row("merged", message);
                     }
                 }
                 (Err(Omission::Invalid(why)), _) => return Some((row, Some(why))),
                 (Err(Omission::Skipped(why)), _) => {
                     self.skipped += 1;
-                    self.rows.warnings.about_row(why, format_args!("skipping a row that {why}"));
+                    self.rows
+                        .warnings
+                        .about_row(why, format_args!("skipping a row that {why}"));
                 }
             }
         }
@@ -174,14 +191,28 @@ impl<'t> HostReader<'t> {
                         header
                     }
                 };
-                self.rows.fill(&mut host, self.object_header.insert(header), &cells, notation).map(|()| true)
+                self.rows
+                    .fill(
+                        &mut host,
+                        self.object_header.insert(header),
+                        &cells,
+                        notation,
+                    )
+                    .map(|()| true)
             })
         } else {
             let raw = self.records.read(&mut self.record)?;
             self.rows.warnings.line = self.records.line;
-            raw.map_err(Omission::Invalid).and_then(|raw| self.fill(&mut host, raw, notation))
+            raw.map_err(Omission::Invalid)
+                .and_then(|raw| self.fill(&mut host, raw, notation))
         };
-        Some((Row { line: Some(self.rows.warnings.line), host }, read))
+        Some((
+            Row {
+                line: Some(self.rows.warnings.line),
+                host,
+            },
+            read,
+        ))
     }
 
     /// Reads the current record, whose text is `raw`. Returns `false` for a blank row, a comment or a header.
@@ -192,7 +223,11 @@ impl<'t> HostReader<'t> {
         notation: &mut HostNotation,
     ) -> Result<bool, Omission> {
         let record = &self.record;
-        let filled = record.iter().filter(|cell| !trimmed(cell).is_empty()).take(2).count();
+        let filled = record
+            .iter()
+            .filter(|cell| !trimmed(cell).is_empty())
+            .take(2)
+            .count();
         let is_comment = raw.starts_with('#');
         let is_header = matches!(&self.layout, Layout::Table(header) if *record == header.titles);
         if filled == 0 || is_header || is_comment && filled == 1 {
@@ -216,13 +251,18 @@ impl<'t> HostReader<'t> {
                     }
                     return Ok(false);
                 }
-                (name, false) if infoblox::is_reservation(&name) => {
-                    headers.get(&name).ok_or_else(|| format!("missing `header-{name}` above this row"))?
+                (name, false) if infoblox::is_reservation(&name) => headers
+                    .get(&name)
+                    .ok_or_else(|| format!("missing `header-{name}` above this row"))?,
+                _ => {
+                    return Err(Omission::Skipped(
+                        "is not an IPv6 fixed address or host address",
+                    ));
                 }
-                _ => return Err(Omission::Skipped("is not an IPv6 fixed address or host address")),
             },
         };
-        let is_whole_row = |line: &str| line.split(char::from(self.separator)).count() >= header.keys.len();
+        let is_whole_row =
+            |line: &str| line.split(char::from(self.separator)).count() >= header.keys.len();
         if lines > 1 && raw.lines().all(is_whole_row) {
             self.rows.warnings.about_row(
                 "rows",
@@ -232,15 +272,25 @@ impl<'t> HostReader<'t> {
                 ),
             );
         }
-        self.rows.fill(host, header, record, notation).map(|()| true)
+        self.rows
+            .fill(host, header, record, notation)
+            .map(|()| true)
     }
 
     /// Derives or corrects names if necessary.
     fn correct_names(&mut self, row: &mut Row) -> Result<(), String> {
-        let (host, line, warnings) = (&mut row.host, row.line.unwrap_or(0), &mut self.rows.warnings);
+        let (host, line, warnings) = (
+            &mut row.host,
+            row.line.unwrap_or(0),
+            &mut self.rows.warnings,
+        );
         warnings.line = line;
         if let Some(name) = names::derived(host) {
-            let given = if host.name.is_empty() { &host.hostname } else { &host.name };
+            let given = if host.name.is_empty() {
+                &host.hostname
+            } else {
+                &host.name
+            };
             if !given.eq_ignore_ascii_case(&name) {
                 warnings.about_row(
                     "derived",
@@ -252,8 +302,13 @@ impl<'t> HostReader<'t> {
             }
             host.name = name;
         }
-        if let Some(corrected) = correct_hostname(&host.hostname).filter(|name| *name != host.hostname) {
-            let message = format_args!("`{}` is not a valid DNS name, using `{corrected}`", host.hostname);
+        if let Some(corrected) =
+            correct_hostname(&host.hostname).filter(|name| *name != host.hostname)
+        {
+            let message = format_args!(
+                "`{}` is not a valid DNS name, using `{corrected}`",
+                host.hostname
+            );
             warnings.about_row("corrected", message);
             host.hostname = corrected;
         }
@@ -264,9 +319,13 @@ impl<'t> HostReader<'t> {
     /// Rejects a duplicate name.
     fn register(&mut self, row: Row) -> (Row, Option<String>) {
         let known = self.names.len();
-        let first = *self.names.entry(row.host.name.clone()).or_insert(row.line.unwrap_or(0));
+        let first = *self
+            .names
+            .entry(row.host.name.clone())
+            .or_insert(row.line.unwrap_or(0));
         let is_duplicate = self.names.len() == known;
-        let duplicate = || format!("line {first} already uses this name; merge the two rows or rename one");
+        let duplicate =
+            || format!("line {first} already uses this name; merge the two rows or rename one");
         (row, is_duplicate.then(duplicate))
     }
 
@@ -310,7 +369,9 @@ fn has_closed_quotes(row: &str, separator: u8) -> bool {
     let mut after_closing = row.split('"').step_by(2).skip(1);
     row.matches('"').count().is_multiple_of(2)
         && after_closing.all(|part| {
-            part.bytes().next().is_none_or(|next| next == separator || next.is_ascii_whitespace())
+            part.bytes()
+                .next()
+                .is_none_or(|next| next == separator || next.is_ascii_whitespace())
         })
 }
 
@@ -324,7 +385,11 @@ pub fn cells(notation: &HostNotation, host: v1::Host) -> [String; COLUMNS.len()]
     let values = notation.values(host);
     titles().map(|key| {
         let value = values.iter().find(|(known, _)| *known == key);
-        spreadsheet_cell(value.map(|(_, value)| host_cell(key, value)).unwrap_or_default())
+        spreadsheet_cell(
+            value
+                .map(|(_, value)| host_cell(key, value))
+                .unwrap_or_default(),
+        )
     })
 }
 
@@ -341,19 +406,36 @@ pub fn spreadsheet_cell(cell: String) -> String {
 pub async fn notation(access: &StoreAccess, stale: bool) -> Result<HostNotation, Failure> {
     let request = v1::ShowNetworkRequest { stale, version: 0 };
     Ok(HostNotation::new(
-        &access.call(async |mut store| store.show_network(request).await).await?.definitions,
+        &access
+            .call(async |mut store| store.show_network(request).await)
+            .await?
+            .definitions,
     ))
 }
 
 /// Reads all hosts from a CSV file, failing on the first error.
-pub fn read_hosts(file: &Path, definitions: &[v1::OptionDefinition]) -> Result<Vec<v1::Host>, String> {
+pub fn read_hosts(
+    file: &Path,
+    definitions: &[v1::OptionDefinition],
+) -> Result<Vec<v1::Host>, String> {
     let file_error = |why| format!("{}: {why}", file.display());
     let (text, is_guessed) = read(file).map_err(file_error)?;
-    let (mut reader, mut notation) =
-        (HostReader::new(&text, is_guessed).map_err(file_error)?, HostNotation::new(definitions));
+    let (mut reader, mut notation) = (
+        HostReader::new(&text, is_guessed).map_err(file_error)?,
+        HostNotation::new(definitions),
+    );
     let host = |(row, error): (Row, Option<String>)| match error {
         None => Ok(*row.host),
-        Some(why) => Err(format!("{}:{}: {}", file.display(), row.line.unwrap_or(0), brief(&why))),
+        Some(why) => Err(format!(
+            "{}:{}: {}",
+            file.display(),
+            row.line.unwrap_or(0),
+            brief(&why)
+        )),
     };
-    reader.all_rows(&mut notation).into_iter().map(host).collect()
+    reader
+        .all_rows(&mut notation)
+        .into_iter()
+        .map(host)
+        .collect()
 }

@@ -51,8 +51,17 @@ pub struct ImportReport {
 
 impl ImportReport {
     pub fn text(&self) -> String {
-        let changes: String = self.changes.iter().flatten().map(|change| change.text() + "\n").collect();
-        let note = if self.dry_run { " Nothing was changed (--dry-run)." } else { "" };
+        let changes: String = self
+            .changes
+            .iter()
+            .flatten()
+            .map(|change| change.text() + "\n")
+            .collect();
+        let note = if self.dry_run {
+            " Nothing was changed (--dry-run)."
+        } else {
+            ""
+        };
         format!("{changes}{}{note}", self.totals.summary())
     }
 }
@@ -72,7 +81,9 @@ struct Import<'a> {
 
 /// A failure that concerns the whole file.
 pub fn file_error(file: Option<&Path>, why: &str) -> Failure {
-    let place = file.map(|file| format!("{}: ", file.display())).unwrap_or_default();
+    let place = file
+        .map(|file| format!("{}: ", file.display()))
+        .unwrap_or_default();
     Failure::new(ExitKind::Configuration, place + why)
 }
 
@@ -83,21 +94,36 @@ pub async fn import(
     is_guessed: bool,
     options: &ImportOptions<'_>,
 ) -> Result<ImportReport, Failure> {
-    let ImportOptions { file, dry_run, copied_max, .. } = *options;
+    let ImportOptions {
+        file,
+        dry_run,
+        copied_max,
+        ..
+    } = *options;
     let mut reader = HostReader::new(text, is_guessed).map_err(|why| file_error(file, &why))?;
     // No valid host is this short, so such a file would only be refused row by row.
     let objects_max = (text.len() / HOST_BYTES_MIN).max(LISTED_MAX);
     if reader.has_more_objects_than(objects_max) {
-        return Err(file_error(file, "most of the file's objects are too short to be host reservations"));
+        return Err(file_error(
+            file,
+            "most of the file's objects are too short to be host reservations",
+        ));
     }
-    let wire =
-        access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
+    let wire = access
+        .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
+        .await?;
     let network = Network::from_wire(&wire).map_err(|_| {
-        Failure::other("cannot read the network configuration; use the same Leasehold release as the store")
+        Failure::other(
+            "cannot read the network configuration; use the same Leasehold release as the store",
+        )
     })?;
     reader.set_network(&network);
     let mut notation = HostNotation::new(&wire.definitions);
-    let preview = if dry_run { Some(Preview::load(access, wire, copied_max).await?) } else { None };
+    let preview = if dry_run {
+        Some(Preview::load(access, wire, copied_max).await?)
+    } else {
+        None
+    };
     let inventory = match &options.sync {
         Some(sync) => Some(Inventory::load(access, sync).await?),
         None => None,
@@ -105,7 +131,9 @@ pub async fn import(
     let lines = text.bytes().filter(|byte| *byte == b'\n').count();
     let bar = file.map_or_else(ProgressBar::hidden, |_| ProgressBar::new(lines as u64));
     let bar = bar.with_finish(ProgressFinish::AndClear);
-    if let Ok(style) = ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left") {
+    if let Ok(style) =
+        ProgressStyle::with_template("{bar:24} {human_pos} of {human_len} rows, {eta} left")
+    {
         bar.set_style(style);
     }
     let mut import = Import {
@@ -119,7 +147,13 @@ pub async fn import(
         conflicts: Vec::new(),
     };
     let sent = import.put_all(&mut reader, &mut notation).await;
-    let Import { mut totals, preview, inventory, bar, .. } = import;
+    let Import {
+        mut totals,
+        preview,
+        inventory,
+        bar,
+        ..
+    } = import;
     drop(bar);
     if let Err(error) = sent {
         let (mut failure, accepted) = (Failure::from(error), totals.accepted());
@@ -137,7 +171,10 @@ pub async fn import(
             return Err(file_error(file, why));
         }
         if !absent.is_empty() {
-            warnings.push(Warning::new(None, "no host was removed, because some rows were refused"));
+            warnings.push(Warning::new(
+                None,
+                "no host was removed, because some rows were refused",
+            ));
         }
     }
     totals.skipped = reader.skipped;
@@ -146,7 +183,12 @@ pub async fn import(
     if let Some(changes) = &mut changes {
         changes.sort_by_key(|change| change.line);
     }
-    Ok(ImportReport { totals, dry_run, changes, warnings })
+    Ok(ImportReport {
+        totals,
+        dry_run,
+        changes,
+        warnings,
+    })
 }
 
 impl Import<'_> {
@@ -159,8 +201,12 @@ impl Import<'_> {
         if let Some(file) = self.options.file
             && self.totals.refused_count <= PRINTED_MAX
         {
-            let (file, line) = (file.display(), line.map(|line| format!(":{line}")).unwrap_or_default());
-            self.bar.suspend(|| output::eprint(format_args!("{file}{line}: {}", refusal.text())));
+            let (file, line) = (
+                file.display(),
+                line.map(|line| format!(":{line}")).unwrap_or_default(),
+            );
+            self.bar
+                .suspend(|| output::eprint(format_args!("{file}{line}: {}", refusal.text())));
         }
         self.totals.refused.push(refusal);
     }
@@ -171,13 +217,17 @@ impl Import<'_> {
         reader: &mut HostReader<'_>,
         notation: &mut HostNotation,
     ) -> Result<(), AdminError> {
-        self.put(std::iter::from_fn(|| reader.next_row(notation))).await?;
+        self.put(std::iter::from_fn(|| reader.next_row(notation)))
+            .await?;
         if let Some(mut names) = reader.unique_names() {
             let visit = |info: v1::HostInfo| {
                 if let Some(host) = &info.host {
                     names.add_existing(
                         host,
-                        self.options.sync.as_ref().is_some_and(|sync| sync.source == host.inventory),
+                        self.options
+                            .sync
+                            .as_ref()
+                            .is_some_and(|sync| sync.source == host.inventory),
                     );
                 }
                 true
@@ -192,7 +242,8 @@ impl Import<'_> {
             let conflicts = std::mem::take(&mut self.conflicts);
             self.bar.inc_length(conflicts.len() as u64);
             // In reverse order: if each host moves to the address of the next one, one pass is enough.
-            self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None))).await?;
+            self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None)))
+                .await?;
         }
         self.conflicts.sort_by_key(|(row, _)| row.line);
         for (row, reason) in std::mem::take(&mut self.conflicts) {
@@ -212,11 +263,18 @@ impl Import<'_> {
         };
         let refuse_lease_loss = self.options.refuse_lease_loss;
         for names in Vec::from_iter(absent).chunks(HOSTS_PER_COMMAND) {
-            let request =
-                || v1::RemoveHostsRequest { names: names.to_vec(), expected: None, refuse_lease_loss };
+            let request = || v1::RemoveHostsRequest {
+                names: names.to_vec(),
+                expected: None,
+                refuse_lease_loss,
+            };
             let response = match &mut self.preview {
                 Some(preview) => preview.remove(names),
-                None => self.access.call(async |mut store| store.remove_hosts(request()).await).await?,
+                None => {
+                    self.access
+                        .call(async |mut store| store.remove_hosts(request()).await)
+                        .await?
+                }
             };
             for (name, reason) in self.totals.count(names, response) {
                 self.refuse(None, name, &format!("not removed: {reason}"));
@@ -226,7 +284,10 @@ impl Import<'_> {
     }
 
     /// Reads each chunk while the store applies the previous one. Only one is in flight, because their order matters.
-    async fn put(&mut self, rows: impl Iterator<Item = (Row, Option<String>)>) -> Result<(), AdminError> {
+    async fn put(
+        &mut self,
+        rows: impl Iterator<Item = (Row, Option<String>)>,
+    ) -> Result<(), AdminError> {
         let (access, refuse_lease_loss, mut rows) =
             (self.access, self.options.refuse_lease_loss, rows.fuse());
         let mut next = self.read_chunk(&mut rows).await;
@@ -243,7 +304,11 @@ impl Import<'_> {
                 match previewed {
                     Some(response) => Ok(response),
                     None if chunk.is_empty() => Ok(v1::ChangeHostsAnswer::default()),
-                    None => access.call(async |mut store| store.put_hosts(request()).await).await,
+                    None => {
+                        access
+                            .call(async |mut store| store.put_hosts(request()).await)
+                            .await
+                    }
                 }
             };
             let response;
@@ -254,13 +319,18 @@ impl Import<'_> {
     }
 
     /// The valid rows of the next chunk. Invalid ones are neither written to the Raft log nor kept for a retry.
-    async fn read_chunk(&mut self, rows: impl Iterator<Item = (Row, Option<String>)>) -> Option<Vec<Row>> {
+    async fn read_chunk(
+        &mut self,
+        rows: impl Iterator<Item = (Row, Option<String>)>,
+    ) -> Option<Vec<Row>> {
         let (mut chunk, mut bytes) = (Vec::new(), 0);
         for (at, (mut row, error)) in rows.enumerate() {
             if at.is_multiple_of(ROWS_PER_YIELD) {
                 tokio::task::yield_now().await;
             }
-            if let Some(reason) = error.or_else(|| self.inventory.as_mut()?.claim(&mut row.host).err()) {
+            if let Some(reason) =
+                error.or_else(|| self.inventory.as_mut()?.claim(&mut row.host).err())
+            {
                 self.refuse(row.line, &row.host.name, &reason);
                 continue;
             }

@@ -17,7 +17,9 @@ const TYPES: [&str; 2] = ["ipv6fixedaddress", "ipv6hostaddress"];
 pub(super) fn row_type(record: &StringRecord) -> (String, bool) {
     let first = trimmed(record.get(0).unwrap_or_default()).to_ascii_lowercase();
     match first.strip_prefix("header-") {
-        Some(name) if record.as_slice().len() + record.len() <= HEADER_BYTES_MAX => (name.to_owned(), true),
+        Some(name) if record.as_slice().len() + record.len() <= HEADER_BYTES_MAX => {
+            (name.to_owned(), true)
+        }
         _ => (first, false),
     }
 }
@@ -30,7 +32,8 @@ pub(super) fn is_reservation(row_type: &str) -> bool {
 pub(super) fn find(text: &str) -> Option<(usize, u8)> {
     first_rows(text).find_map(|(at, separator, record)| {
         let (name, is_header) = row_type(&record);
-        (is_header && record.len() > 1 && name.chars().all(char::is_alphanumeric)).then_some((at, separator))
+        (is_header && record.len() > 1 && name.chars().all(char::is_alphanumeric))
+            .then_some((at, separator))
     })
 }
 
@@ -41,8 +44,8 @@ pub(super) fn disabled_hosts(mut records: Records<'_>) -> HashSet<String> {
         match row_type(&record) {
             (name, _) if name != "hostrecord" => {}
             (_, true) => {
-                columns =
-                    ["fqdn", "disabled"].map(|key| record.iter().position(|title| normalize(title) == key));
+                columns = ["fqdn", "disabled"]
+                    .map(|key| record.iter().position(|title| normalize(title) == key));
             }
             (_, false) => {
                 let [name, disabled] = columns.map(|at| record.get(at?).map(trimmed));

@@ -36,16 +36,30 @@ impl<'t> Objects<'t> {
     /// Accepts a listing, an array, or a sequence of objects. Returns `None` if the text does not look like JSON.
     pub(super) fn find(text: &'t str) -> Result<Option<Self>, String> {
         let start = text.trim_start();
-        if !start.strip_prefix('[').unwrap_or(start).trim_start().starts_with(['{', ']']) {
+        if !start
+            .strip_prefix('[')
+            .unwrap_or(start)
+            .trim_start()
+            .starts_with(['{', ']'])
+        {
             return Ok(None);
         }
         // Checked in advance, so that nothing is imported from a truncated file.
         let mut values = Deserializer::from_str(text).into_iter::<IgnoredAny>();
-        values.try_for_each(|value| value.map(drop)).map_err(|error| format!("invalid JSON: {error}"))?;
-        let listing = serde_json::from_str::<Listing<'t>>(start).ok().map(|listing| listing.hosts.get());
-        let rest = listing.filter(|hosts| hosts.starts_with('[')).unwrap_or(start);
+        values
+            .try_for_each(|value| value.map(drop))
+            .map_err(|error| format!("invalid JSON: {error}"))?;
+        let listing = serde_json::from_str::<Listing<'t>>(start)
+            .ok()
+            .map(|listing| listing.hosts.get());
+        let rest = listing
+            .filter(|hosts| hosts.starts_with('['))
+            .unwrap_or(start);
         let before = &text[..rest.as_ptr().addr() - text.as_ptr().addr()];
-        Ok(Some(Self { rest, line: 1 + before.matches('\n').count() }))
+        Ok(Some(Self {
+            rest,
+            line: 1 + before.matches('\n').count(),
+        }))
     }
 
     fn advance(&mut self, len: usize) -> &'t str {
@@ -61,7 +75,10 @@ impl<'t> Iterator for Objects<'t> {
 
     fn next(&mut self) -> Option<Self::Item> {
         // The syntax is valid, so the punctuation of arrays can be skipped.
-        self.advance(self.rest.find(|c: char| !c.is_whitespace() && !"[,]".contains(c))?);
+        self.advance(
+            self.rest
+                .find(|c: char| !c.is_whitespace() && !"[,]".contains(c))?,
+        );
         let value = <&RawValue>::deserialize(&mut Deserializer::from_str(self.rest)).ok()?;
         Some((self.line, self.advance(value.get().len())))
     }
@@ -82,7 +99,9 @@ pub fn set_value(
 ) -> Result<(), String> {
     match value {
         Value::Null => Ok(()),
-        Value::Array(items) => items.iter().try_for_each(|item| set_value(notation, host, key, item)),
+        Value::Array(items) => items
+            .iter()
+            .try_for_each(|item| set_value(notation, host, key, item)),
         Value::String(text) if text.is_empty() => Ok(()),
         Value::String(text) => notation.set(host, key, text),
         _ => notation.set(host, key, &cell(key, value)?),
@@ -94,13 +113,16 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
     if object.len() > OBJECT_BYTES_MAX {
         return Err(format!("the object exceeds {} MiB", OBJECT_BYTES_MAX >> 20).into());
     }
-    let mut fields: BTreeMap<String, Value> = serde_json::from_str(object)
-        .map_err(|_| r#"expected an object such as {"name": "printer", "mac": "52:54:00:12:34:56"}"#)?;
+    let mut fields: BTreeMap<String, Value> = serde_json::from_str(object).map_err(
+        |_| r#"expected an object such as {"name": "printer", "mac": "52:54:00:12:34:56"}"#,
+    )?;
     if fields.len() > KEYS_MAX {
         return Err(format!("the object has more than {KEYS_MAX} keys").into());
     }
     // In an inventory, a state says whether the machine is in service. Ours says nothing about that.
-    if fields.get("state").is_some_and(|state| HostState::deserialize(state).is_ok())
+    if fields
+        .get("state")
+        .is_some_and(|state| HostState::deserialize(state).is_ok())
         && fields.contains_key("source")
     {
         fields.remove("state");
@@ -118,7 +140,10 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
     // A listing repeats the first of `link_layers` as `link_layer`.
     if let Some(all) = fields.remove("link_layers") {
         let first = all[0].clone();
-        if fields.insert("link_layer".to_owned(), all).is_some_and(|repeated| repeated != first) {
+        if fields
+            .insert("link_layer".to_owned(), all)
+            .is_some_and(|repeated| repeated != first)
+        {
             return Err("`link_layer` and `link_layers` disagree; remove one of them".into());
         }
     }

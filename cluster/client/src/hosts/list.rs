@@ -13,12 +13,18 @@ pub async fn for_each(
 ) -> Result<(), AdminError> {
     let (counter, mut read) = (Counter::new("hosts read"), 0);
     loop {
-        let chunk = access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        let chunk = access
+            .call(async |mut store| store.list_hosts(request.clone()).await)
+            .await?;
         read += chunk.hosts.len() as u64;
         if access.is_interactive() {
             counter.set(read);
         }
-        if !chunk.hosts.into_iter().filter(|info| request.selects(info)).all(&mut visit)
+        if !chunk
+            .hosts
+            .into_iter()
+            .filter(|info| request.selects(info))
+            .all(&mut visit)
             || chunk.next.is_none()
         {
             return Ok(());

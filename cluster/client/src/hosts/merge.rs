@@ -21,14 +21,22 @@ pub(super) struct Merger {
 impl Merger {
     /// Returns the line of the earlier row with which `row` was merged. That row's settings take precedence.
     pub(super) fn add(&mut self, row: Row, network: Option<&Network>) -> Option<usize> {
-        let at = *self.by_client.entry(client(&row.host, network)).or_insert(self.rows.len());
+        let at = *self
+            .by_client
+            .entry(client(&row.host, network))
+            .or_insert(self.rows.len());
         let Some(Row { line, host }) = self.rows.get_mut(at) else {
             self.rows.push_back(row);
             return None;
         };
         let later = *row.host;
         for fixed in later.fixed {
-            if !host.fixed.iter().take(COMPARED_MAX).any(|known| *known == fixed) {
+            if !host
+                .fixed
+                .iter()
+                .take(COMPARED_MAX)
+                .any(|known| *known == fixed)
+            {
                 host.fixed.push(fixed);
             }
         }
@@ -69,7 +77,24 @@ pub(super) fn client(host: &v1::Host, network: Option<&Network>) -> Vec<u8> {
         _ => None,
     };
     let link = link.map_or(&host.link, |link| &link.name).clone();
-    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, iaid, .. } = host.clone();
-    v1::Host { link, duid, link_layer, interface_id, remote_id, subscriber_id, iaid, ..Default::default() }
-        .encode_to_vec()
+    let v1::Host {
+        duid,
+        link_layer,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        iaid,
+        ..
+    } = host.clone();
+    v1::Host {
+        link,
+        duid,
+        link_layer,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        iaid,
+        ..Default::default()
+    }
+    .encode_to_vec()
 }

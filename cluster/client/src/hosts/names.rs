@@ -15,12 +15,16 @@ pub(crate) fn derived(host: &v1::Host) -> Option<String> {
     if FrontendId::new(&host.name).is_ok() {
         return None;
     }
-    let given = [&host.name, &host.hostname].into_iter().find(|name| name.contains(char::is_alphanumeric));
+    let given = [&host.name, &host.hostname]
+        .into_iter()
+        .find(|name| name.contains(char::is_alphanumeric));
     let Some(given) = given.map(|name| without_accents(&name.to_lowercase())) else {
         let iaid = host.iaid.map(|iaid| format!("-{iaid}")).unwrap_or_default();
         return Some(from_identifiers(host) + &iaid);
     };
-    let words = given.split(|c: char| !c.is_ascii_alphanumeric() && c != '.').filter(|word| !word.is_empty());
+    let words = given
+        .split(|c: char| !c.is_ascii_alphanumeric() && c != '.')
+        .filter(|word| !word.is_empty());
     let words = words.collect::<Vec<_>>().join("-");
     let name = words.trim_matches(['.', '-']);
     // Append a hash to keep names distinct when characters are dropped.
@@ -38,7 +42,8 @@ pub(super) fn qualified(name: &str, client: &[u8]) -> String {
 
 /// The part of a name that [`qualified`] keeps.
 pub(super) fn stem(name: &str) -> &str {
-    let is_hash = |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_hash =
+        |text: &str| text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     match name.rsplit_once('-') {
         Some((stem, hash)) if is_hash(hash) => stem,
         _ => &name[..name.floor_char_boundary(STEM_MAX)],
@@ -49,26 +54,49 @@ pub(super) fn stem(name: &str) -> &str {
 fn without_accents(name: &str) -> String {
     const LETTERS: &str =
         "aàáâãäåāăą cçćč dď eèéêëēėęě gğ iìíîïīı lłľ nñńň oòóôõöøő rř sśšşș tťţț uùúûüūůű yýÿ zźżž";
-    let base = |c: char| LETTERS.split(' ').find(|forms| forms.contains(c))?.chars().next();
-    let letters = name.chars().filter(|c| !('\u{300}'..='\u{36f}').contains(c));
+    let base = |c: char| {
+        LETTERS
+            .split(' ')
+            .find(|forms| forms.contains(c))?
+            .chars()
+            .next()
+    };
+    let letters = name
+        .chars()
+        .filter(|c| !('\u{300}'..='\u{36f}').contains(c));
     letters
-        .map(|c| if c.is_ascii() { c } else { base(c).unwrap_or(c) })
+        .map(|c| {
+            if c.is_ascii() {
+                c
+            } else {
+                base(c).unwrap_or(c)
+            }
+        })
         .collect::<String>()
         .replace('ß', "ss")
 }
 
 fn from_identifiers(host: &v1::Host) -> String {
     let machine = hex(host.link_layer.get(2..).unwrap_or(&host.duid));
-    let location = [host.link.as_bytes(), &host.interface_id, &host.remote_id, &host.subscriber_id];
+    let location = [
+        host.link.as_bytes(),
+        &host.interface_id,
+        &host.remote_id,
+        &host.subscriber_id,
+    ];
     if machine.len() <= STEM_MAX && location.iter().all(|field| field.is_empty()) {
         format!("host-{machine}")
     } else {
-        format!("host-{:016x}", hash(&format!("{machine}/{}", location.map(hex).join("/"))))
+        format!(
+            "host-{:016x}",
+            hash(&format!("{machine}/{}", location.map(hex).join("/")))
+        )
     }
 }
 
 /// FNV-1a, because the standard library's hash may change between Rust versions.
 fn hash(text: &str) -> u64 {
-    text.bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
+    text.bytes().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+    })
 }

@@ -6,7 +6,9 @@ use leasehold_config::{HostNotation, host_cell};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, LogIndex};
 use leasehold_proto::v1::{self, HostChange};
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
+use leasehold_store_core::machine::{
+    Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -35,11 +37,20 @@ impl Difference {
     pub(super) fn text(&self) -> String {
         let field = |Field { key, old, new }: &Field| {
             let [old, new] = [old, new].map(|value| value.as_deref().unwrap_or("none"));
-            if self.change == "add" { format!("{key} {new}") } else { format!("{key} {old} → {new}") }
+            if self.change == "add" {
+                format!("{key} {new}")
+            } else {
+                format!("{key} {old} → {new}")
+            }
         };
         let fields: Vec<String> = self.fields.iter().map(field).collect();
         let colon = if fields.is_empty() { "" } else { ": " };
-        sanitize(&format!("{} {}{colon}{}", self.change, self.name, fields.join(", ")))
+        sanitize(&format!(
+            "{} {}{colon}{}",
+            self.change,
+            self.name,
+            fields.join(", ")
+        ))
     }
 }
 
@@ -56,7 +67,11 @@ impl Preview {
         hosts_max: usize,
     ) -> Result<Self, Failure> {
         let notation = HostNotation::new(&network.definitions);
-        let mut preview = Self { machine: Machine::default(), notation, differences: Vec::new() };
+        let mut preview = Self {
+            machine: Machine::default(),
+            notation,
+            differences: Vec::new(),
+        };
         let cluster = "preview".into();
         preview.apply(Command::Bootstrap(Bootstrap {
             id: ClusterId(1),
@@ -66,10 +81,14 @@ impl Preview {
             restored: None,
         }));
         let (network, about) = (Box::new(network), v1::VersionNote::default());
-        if let Some(Outcome::NetworkRefused(why)) =
-            preview.apply(Command::ApplyNetwork { expected_version: 0, network, about })
-        {
-            return Err(Failure::other(format!("cannot load the network configuration: {why}")));
+        if let Some(Outcome::NetworkRefused(why)) = preview.apply(Command::ApplyNetwork {
+            expected_version: 0,
+            network,
+            about,
+        }) {
+            return Err(Failure::other(format!(
+                "cannot load the network configuration: {why}"
+            )));
         }
         let (mut hosts, mut count) = (Vec::new(), 0);
         let copy = |info: v1::HostInfo| {
@@ -78,7 +97,10 @@ impl Preview {
             }
             hosts.extend(info.host);
             if hosts.len() == HOSTS_PER_COMMAND {
-                preview.apply(Command::PutHosts { hosts: std::mem::take(&mut hosts), replace: false });
+                preview.apply(Command::PutHosts {
+                    hosts: std::mem::take(&mut hosts),
+                    replace: false,
+                });
             }
             count += 1;
             count <= hosts_max
@@ -90,13 +112,19 @@ impl Preview {
             );
             return Err(Failure::new(ExitKind::Refused, message));
         }
-        preview.apply(Command::PutHosts { hosts, replace: false });
+        preview.apply(Command::PutHosts {
+            hosts,
+            replace: false,
+        });
         Ok(preview)
     }
 
     fn apply(&mut self, command: Command) -> Option<Outcome> {
         let index = LogIndex(self.machine.applied().0 + 1);
-        self.machine.apply(index, &CommandBatch::new(ClusterTime::ZERO, vec![command])).outcomes.pop()
+        self.machine
+            .apply(index, &CommandBatch::new(ClusterTime::ZERO, vec![command]))
+            .outcomes
+            .pop()
     }
 
     /// Like [`Self::put`], for a removal.
@@ -111,13 +139,18 @@ impl Preview {
             fields: Vec::new(),
         };
         self.differences.extend(names.iter().map(difference));
-        v1::ChangeHostsAnswer { results, waiting: Vec::new() }
+        v1::ChangeHostsAnswer {
+            results,
+            waiting: Vec::new(),
+        }
     }
 
     /// Returns the response that the store would send, and records the differences.
     pub(super) fn put(&mut self, rows: &[Row]) -> v1::ChangeHostsAnswer {
-        let before: Vec<_> =
-            rows.iter().map(|row| self.machine.host_named(&row.host.name).cloned()).collect();
+        let before: Vec<_> = rows
+            .iter()
+            .map(|row| self.machine.host_named(&row.host.name).cloned())
+            .collect();
         let mut hosts = Row::hosts(rows);
         for (host, old) in hosts.iter_mut().zip(&before) {
             if let Some(old) = old
@@ -126,7 +159,10 @@ impl Preview {
                 host.inventory.clone_from(&old.settings().inventory);
             }
         }
-        let Some(Outcome::Hosts(results)) = self.apply(Command::PutHosts { hosts, replace: true }) else {
+        let Some(Outcome::Hosts(results)) = self.apply(Command::PutHosts {
+            hosts,
+            replace: true,
+        }) else {
             return v1::ChangeHostsAnswer::default();
         };
         for ((row, old), result) in rows.iter().zip(before).zip(&results) {
@@ -135,11 +171,16 @@ impl Preview {
                 HostChange::Changed => "change",
                 _ => continue,
             };
-            let values = [old.as_ref(), self.machine.host_named(&row.host.name)]
-                .map(|host| host.map(|host| self.notation.values(host.as_ref().into())).unwrap_or_default());
+            let values = [old.as_ref(), self.machine.host_named(&row.host.name)].map(|host| {
+                host.map(|host| self.notation.values(host.as_ref().into()))
+                    .unwrap_or_default()
+            });
             let fields = COLUMNS.iter().filter_map(|&(key, _)| {
                 let [old, new] = values.each_ref().map(|values| {
-                    values.iter().find(|(known, _)| *known == key).map(|(_, value)| host_cell(key, value))
+                    values
+                        .iter()
+                        .find(|(known, _)| *known == key)
+                        .map(|(_, value)| host_cell(key, value))
                 });
                 (old != new && key != "name").then_some(Field { key, old, new })
             });
@@ -150,6 +191,9 @@ impl Preview {
                 fields: fields.collect(),
             });
         }
-        v1::ChangeHostsAnswer { results, waiting: Vec::new() }
+        v1::ChangeHostsAnswer {
+            results,
+            waiting: Vec::new(),
+        }
     }
 }

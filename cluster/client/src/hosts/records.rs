@@ -24,12 +24,19 @@ impl<'t> Records<'t> {
             .has_headers(false)
             .flexible(true)
             .from_reader(text.as_bytes()[start..].take(ROW_BYTES_MAX));
-        Self { text, start, reader, at: 0, line: 1 }
+        Self {
+            text,
+            start,
+            reader,
+            at: 0,
+            line: 1,
+        }
     }
 
     fn offset(&self) -> usize {
         let read = usize::try_from(self.reader.position().byte()).unwrap_or(usize::MAX);
-        self.text.floor_char_boundary(self.start.saturating_add(read))
+        self.text
+            .floor_char_boundary(self.start.saturating_add(read))
     }
 
     /// Reads the next row into `record` and returns its text. No row follows an error.
@@ -41,7 +48,10 @@ impl<'t> Records<'t> {
         // The CSV reader's line numbers are wrong after empty lines and with CRLF.
         let raw = self.text[from..self.offset()].trim_start_matches(['\r', '\n']);
         let start = self.offset() - raw.len();
-        self.line += self.text[self.at..start].bytes().filter(|byte| *byte == b'\n').count();
+        self.line += self.text[self.at..start]
+            .bytes()
+            .filter(|byte| *byte == b'\n')
+            .count();
         self.at = start;
         if self.reader.get_ref().limit() == 0 {
             *self.reader.get_mut().get_mut() = &[];
@@ -55,5 +65,7 @@ impl<'t> Records<'t> {
 }
 
 pub(super) fn trimmed(cell: &str) -> &str {
-    cell.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}'))
+    cell.trim_matches(|c: char| {
+        c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}' | '\u{1a}')
+    })
 }

@@ -19,7 +19,9 @@ use super::warnings::Warnings;
 /// Larger hosts are not sent, because the store would refuse the whole chunk.
 const HOST_BYTES_MAX: usize = 64 << 10;
 /// Cell contents that mean "no value".
-const PLACEHOLDERS: [&str; 9] = ["-", "--", "\u{2013}", "\u{2014}", "n/a", "#n/a", "na", "none", "null"];
+const PLACEHOLDERS: [&str; 9] = [
+    "-", "--", "\u{2013}", "\u{2014}", "n/a", "#n/a", "na", "none", "null",
+];
 /// States of addresses that must not be assigned. `Offline` and `Inactive` only mean that a host is switched off.
 const RETIRED: [&str; 4] = ["disabled", "deprecated", "retired", "slaac"];
 
@@ -60,23 +62,39 @@ struct Cells<'r>(Vec<Cell<'r>>);
 
 impl<'r> Cells<'r> {
     fn new(header: &'r Header, record: &'r StringRecord) -> Result<Self, String> {
-        if record.iter().skip(header.keys.len()).any(|cell| !trimmed(cell).is_empty()) {
+        if record
+            .iter()
+            .skip(header.keys.len())
+            .any(|cell| !trimmed(cell).is_empty())
+        {
             return Err("the row has more cells than the header; quote any cell that contains the separator"
                 .to_owned());
         }
         let mut cells = Vec::new();
         for ((key, title), cell) in header.keys.iter().zip(&header.titles).zip(record) {
-            let Some((key, text)) = key.and_then(|key| Some((key, value(key, cell)?))) else { continue };
+            let Some((key, text)) = key.and_then(|key| Some((key, value(key, cell)?))) else {
+                continue;
+            };
             if text.len() > HOST_BYTES_MAX {
-                return Err(format!("{key}: `{text}` exceeds {} KiB", HOST_BYTES_MAX >> 10));
+                return Err(format!(
+                    "{key}: `{text}` exceeds {} KiB",
+                    HOST_BYTES_MAX >> 10
+                ));
             }
-            cells.push(Cell { key, title: title.trim(), text: with_unit(key, title, text)? });
+            cells.push(Cell {
+                key,
+                title: title.trim(),
+                text: with_unit(key, title, text)?,
+            });
         }
         Ok(Self(cells))
     }
 
     fn get(&self, key: &str) -> Option<&str> {
-        self.0.iter().find(|cell| cell.key == key).map(|cell| &*cell.text)
+        self.0
+            .iter()
+            .find(|cell| cell.key == key)
+            .map(|cell| &*cell.text)
     }
 
     fn has_any(&self, keys: &[&str]) -> bool {
@@ -84,14 +102,21 @@ impl<'r> Cells<'r> {
     }
 
     fn is(&self, key: &str, word: &str) -> bool {
-        self.get(key).is_some_and(|text| text.eq_ignore_ascii_case(word))
+        self.get(key)
+            .is_some_and(|text| text.eq_ignore_ascii_case(word))
     }
 
     fn flag(&self, key: &str) -> Result<Option<bool>, String> {
         let read = |Cell { title, text, .. }: &Cell<'_>| {
-            flag(text).ok_or_else(|| format!("column `{title}`: expected `true` or `false`, not `{text}`"))
+            flag(text).ok_or_else(|| {
+                format!("column `{title}`: expected `true` or `false`, not `{text}`")
+            })
         };
-        self.0.iter().find(|cell| cell.key == key).map(read).transpose()
+        self.0
+            .iter()
+            .find(|cell| cell.key == key)
+            .map(read)
+            .transpose()
     }
 
     fn remove(&mut self, key: &str) {
@@ -102,7 +127,11 @@ impl<'r> Cells<'r> {
         match self.0.iter_mut().find(|cell| cell.key == key) {
             _ if text.is_empty() => self.remove(key),
             Some(cell) => cell.text = text.into(),
-            None => self.0.push(Cell { key, title: key, text: text.into() }),
+            None => self.0.push(Cell {
+                key,
+                title: key,
+                text: text.into(),
+            }),
         }
     }
 }
@@ -127,12 +156,16 @@ impl RowReader<'_> {
         let mut cells = Cells::new(header, record)?;
         if cells.flag("disabled")? == Some(true)
             || cells.flag("enabled")? == Some(false)
-            || cells.get("parent").is_some_and(|name| self.disabled_hosts.contains(&name.to_lowercase()))
+            || cells
+                .get("parent")
+                .is_some_and(|name| self.disabled_hosts.contains(&name.to_lowercase()))
         {
             return Err(Omission::Skipped("is disabled"));
         }
         if RETIRED.iter().any(|state| cells.is("status", state)) {
-            return Err(Omission::Skipped("has the status disabled, deprecated, retired or SLAAC"));
+            return Err(Omission::Skipped(
+                "has the status disabled, deprecated, retired or SLAAC",
+            ));
         }
         if cells.is("kind", "lease") {
             return Err(Omission::Skipped("is a dynamic lease"));
@@ -144,7 +177,9 @@ impl RowReader<'_> {
             _ => {}
         }
         self.adapt_addresses(&mut cells, header);
-        cells.0.retain(|cell| COLUMNS.iter().any(|(key, _)| *key == cell.key));
+        cells
+            .0
+            .retain(|cell| COLUMNS.iter().any(|(key, _)| *key == cell.key));
         if header.tool.is_some() && cells.is("link_layer", "00:00:00:00:00:00") {
             cells.remove("link_layer");
         }
@@ -166,9 +201,16 @@ impl RowReader<'_> {
         }
         if cells.get("duid").and(cells.get("link_layer")).is_some() {
             cells.remove("link_layer");
-            self.warnings.about_row("both", "the row has both a DUID and a hardware address; using the DUID");
+            self.warnings.about_row(
+                "both",
+                "the row has both a DUID and a hardware address; using the DUID",
+            );
         }
-        for Cell { key, title, .. } in cells.0.iter().filter(|cell| header.guesses.contains(&cell.key)) {
+        for Cell { key, title, .. } in cells
+            .0
+            .iter()
+            .filter(|cell| header.guesses.contains(&cell.key))
+        {
             self.warnings.about_row(
                 key,
                 format_args!(
@@ -185,23 +227,34 @@ impl RowReader<'_> {
         } else if cells.is("address_type", "address") {
             cells.remove("prefixes");
         }
-        if cells.get("match_option").is_some_and(|text| text.to_lowercase().starts_with("mac")) {
+        if cells
+            .get("match_option")
+            .is_some_and(|text| text.to_lowercase().starts_with("mac"))
+        {
             cells.remove("duid");
         }
         if let Some(servers) = cells.get("dns_servers") {
             cells.set(
                 "options",
-                format!("dns_servers = {}", toml::Value::from(Vec::from_iter(items(servers)))),
+                format!(
+                    "dns_servers = {}",
+                    toml::Value::from(Vec::from_iter(items(servers)))
+                ),
             );
         }
         // The parent is a host record, or the network of a fixed address.
-        let Some(parent) = cells.get("parent").map(str::to_owned) else { return Ok(()) };
+        let Some(parent) = cells.get("parent").map(str::to_owned) else {
+            return Ok(());
+        };
         if cells.is("type", "ipv6hostaddress") {
             if cells.flag("in_dns")? != Some(false) {
                 cells.set("hostname", parent.clone());
             }
             cells.set("name", parent);
-        } else if let Some(link) = self.network.and_then(|network| network.link_at(parent.parse().ok()?)) {
+        } else if let Some(link) = self
+            .network
+            .and_then(|network| network.link_at(parent.parse().ok()?))
+        {
             cells.set("link", link.name.clone());
         }
         Ok(())
@@ -209,13 +262,17 @@ impl RowReader<'_> {
 
     /// `Name` is either the client's DNS name or free text.
     fn adapt_windows(&mut self, cells: &mut Cells<'_>) {
-        let name = cells.get("name").filter(|name| name.contains('.') && !name.contains(' '));
+        let name = cells
+            .get("name")
+            .filter(|name| name.contains('.') && !name.contains(' '));
         if let Some(name) = name
             && cells.get("hostname").is_none()
         {
             let name = name.to_owned();
-            self.warnings
-                .about_row("fqdn", format_args!("guessing that `{name}` is also the host's DNS name"));
+            self.warnings.about_row(
+                "fqdn",
+                format_args!("guessing that `{name}` is also the host's DNS name"),
+            );
             cells.set("hostname", name);
         }
     }
@@ -225,7 +282,9 @@ impl RowReader<'_> {
         let is_reservable = |item: &&str| {
             let address = item.split('/').next().unwrap_or_default();
             address.parse::<Ipv4Addr>().is_err()
-                && !address.parse().is_ok_and(|address: Ipv6Addr| address.is_unicast_link_local())
+                && !address
+                    .parse()
+                    .is_ok_and(|address: Ipv6Addr| address.is_unicast_link_local())
         };
         for key in ["addresses", "prefixes"] {
             let Some(text) = cells.get(key) else { continue };
@@ -233,7 +292,10 @@ impl RowReader<'_> {
             let adapted = kept.map(|item| match (key, cells.get("prefix_length")) {
                 ("addresses", _) => without_subnet_length(item).unwrap_or(item).to_owned(),
                 (_, Some(length)) if !item.contains('/') => {
-                    format!("{item}/{:.8}", length.trim_start_matches('/').trim_end_matches(".0"))
+                    format!(
+                        "{item}/{:.8}",
+                        length.trim_start_matches('/').trim_end_matches(".0")
+                    )
                 }
                 _ => item.to_owned(),
             });
@@ -247,7 +309,9 @@ impl RowReader<'_> {
         {
             self.warnings.about_row(
                 "subnet",
-                format_args!("assuming that `{prefix}` is the host's subnet, not a prefix to delegate"),
+                format_args!(
+                    "assuming that `{prefix}` is the host's subnet, not a prefix to delegate"
+                ),
             );
             cells.remove("prefixes");
         }
@@ -259,8 +323,11 @@ impl RowReader<'_> {
         cells: &Cells<'_>,
         notation: &mut HostNotation,
     ) -> Result<(), Omission> {
-        let errors: Vec<String> =
-            cells.0.iter().filter_map(|cell| notation.set(host, cell.key, &cell.text).err()).collect();
+        let errors: Vec<String> = cells
+            .0
+            .iter()
+            .filter_map(|cell| notation.set(host, cell.key, &cell.text).err())
+            .collect();
         if !errors.is_empty() {
             return Err(errors.join("; ").into());
         }
@@ -271,15 +338,21 @@ impl RowReader<'_> {
                     .into(),
             );
         }
-        if cells.0.iter().all(|cell| cell.key.ends_with("_id") || cell.key.ends_with("_lifetime")) {
+        if cells
+            .0
+            .iter()
+            .all(|cell| cell.key.ends_with("_id") || cell.key.ends_with("_lifetime"))
+        {
             return Err(
                 "the row has no name, link, address or option and looks like a total or a comment; if \
                  it is a reservation, add a name"
                     .into(),
             );
         }
-        if let Some(Cell { text, .. }) =
-            cells.0.iter().find(|cell| cell.key.ends_with("_id") && has_float_suffix(&cell.text))
+        if let Some(Cell { text, .. }) = cells
+            .0
+            .iter()
+            .find(|cell| cell.key.ends_with("_id") && has_float_suffix(&cell.text))
         {
             let message = format!(
                 "`{text}` may be a number to which a spreadsheet added `.0`; the relay must send exactly \
@@ -301,13 +374,16 @@ impl RowReader<'_> {
 fn adapt_netbox(cells: &mut Cells<'_>) {
     match (cells.get("machine"), cells.get("name")) {
         (Some(machine), Some(interface)) => cells.set("name", format!("{machine}-{interface}")),
-        (Some(machine), None) if cells.get("hostname").is_none() => cells.set("name", machine.to_owned()),
+        (Some(machine), None) if cells.get("hostname").is_none() => {
+            cells.set("name", machine.to_owned())
+        }
         _ => {}
     }
 }
 
 fn items(list: &str) -> impl Iterator<Item = &str> {
-    list.split(|c: char| c.is_whitespace() || ",;|".contains(c)).filter(|item| !item.is_empty())
+    list.split(|c: char| c.is_whitespace() || ",;|".contains(c))
+        .filter(|item| !item.is_empty())
 }
 
 /// The address in `2001:db8::5/64`. `None` if no host bit is set, because a prefix may then be meant.
@@ -326,19 +402,29 @@ pub(super) fn flag(text: &str) -> Option<bool> {
 }
 
 fn has_float_suffix(text: &str) -> bool {
-    text.strip_suffix(".0").is_some_and(|whole| whole.bytes().all(|byte| byte.is_ascii_digit()))
+    text.strip_suffix(".0")
+        .is_some_and(|whole| whole.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 /// The value of a cell, without padding and without the marks that make a spreadsheet treat it as text.
 fn value<'c>(key: &str, cell: &'c str) -> Option<&'c str> {
     let cell = trimmed(cell);
-    let quoted =
-        cell.strip_prefix('=').unwrap_or(cell).strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-    let text = quoted.filter(|inside| !inside.contains('"')).or(cell.strip_prefix('\'')).unwrap_or(cell);
+    let quoted = cell
+        .strip_prefix('=')
+        .unwrap_or(cell)
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'));
+    let text = quoted
+        .filter(|inside| !inside.contains('"'))
+        .or(cell.strip_prefix('\''))
+        .unwrap_or(cell);
     // In a column of names, a word like `none` may be a real value.
-    let is_text_column =
-        key.ends_with("name") || key.ends_with("_id") || matches!(key, "link" | "classes" | "description");
-    let is_placeholder = PLACEHOLDERS.iter().any(|word| cell.eq_ignore_ascii_case(word))
+    let is_text_column = key.ends_with("name")
+        || key.ends_with("_id")
+        || matches!(key, "link" | "classes" | "description");
+    let is_placeholder = PLACEHOLDERS
+        .iter()
+        .any(|word| cell.eq_ignore_ascii_case(word))
         && !(is_text_column && cell.starts_with(char::is_alphabetic));
     (!text.is_empty() && !is_placeholder).then_some(text)
 }
@@ -351,5 +437,6 @@ pub(super) fn duid_warning(host: &v1::Host) -> Option<String> {
             "DUID `{duid}` looks like a hardware address; use --mac or the `mac` column instead"
         ));
     }
-    duid.format_warning().map(|warning| format!("DUID `{duid}` {warning}"))
+    duid.format_warning()
+        .map(|warning| format!("DUID `{duid}` {warning}"))
 }

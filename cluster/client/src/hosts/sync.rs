@@ -25,9 +25,17 @@ pub(super) struct Inventory<'a> {
 }
 
 impl<'a> Inventory<'a> {
-    pub(super) async fn load(access: &StoreAccess, options: &'a SyncOptions) -> Result<Self, Failure> {
-        FrontendId::new(&options.source).map_err(|error| Failure::usage(format!("--sync: {error}")))?;
-        let mut inventory = Self { options, absent: BTreeSet::new(), others: HashMap::new() };
+    pub(super) async fn load(
+        access: &StoreAccess,
+        options: &'a SyncOptions,
+    ) -> Result<Self, Failure> {
+        FrontendId::new(&options.source)
+            .map_err(|error| Failure::usage(format!("--sync: {error}")))?;
+        let mut inventory = Self {
+            options,
+            absent: BTreeSet::new(),
+            others: HashMap::new(),
+        };
         let visit = |info: v1::HostInfo| {
             match (source_of(&info), info.host) {
                 ("store", Some(host)) if host.inventory == options.source => {
@@ -54,7 +62,9 @@ impl<'a> Inventory<'a> {
             } else {
                 format!("belongs to `{other}`")
             };
-            return Err(format!("a host with this name exists and {owner}; rename the row, or use --adopt"));
+            return Err(format!(
+                "a host with this name exists and {owner}; rename the row, or use --adopt"
+            ));
         }
         self.absent.remove(&host.name);
         host.inventory.clone_from(&self.options.source);

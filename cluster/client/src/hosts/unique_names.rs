@@ -28,13 +28,22 @@ pub(super) struct UniqueNames<'n> {
 }
 
 fn addresses(host: &v1::Host) -> impl Iterator<Item = Vec<u8>> {
-    let suffixes = host.suffixes.iter().map(|suffix| format!("{} {suffix:?}", host.link).into_bytes());
-    host.fixed.iter().map(Message::encode_to_vec).chain(suffixes)
+    let suffixes = host
+        .suffixes
+        .iter()
+        .map(|suffix| format!("{} {suffix:?}", host.link).into_bytes());
+    host.fixed
+        .iter()
+        .map(Message::encode_to_vec)
+        .chain(suffixes)
 }
 
 impl<'n> UniqueNames<'n> {
     pub(super) fn new(rows: &[Row], network: Option<&'n Network>) -> Self {
-        let stems = rows.iter().map(|row| names::stem(&row.host.name).to_owned()).collect();
+        let stems = rows
+            .iter()
+            .map(|row| names::stem(&row.host.name).to_owned())
+            .collect();
         Self {
             network,
             stems,
@@ -47,7 +56,8 @@ impl<'n> UniqueNames<'n> {
 
     pub(super) fn add_existing(&mut self, host: &v1::Host, is_managed: bool) {
         if is_managed {
-            self.managed.insert(merge::client(host, self.network), host.name.clone());
+            self.managed
+                .insert(merge::client(host, self.network), host.name.clone());
         }
         let stem = names::stem(&host.name);
         if !self.stems.contains(stem) {
@@ -55,15 +65,26 @@ impl<'n> UniqueNames<'n> {
         }
         let client = merge::client(host, self.network);
         for address in addresses(host) {
-            self.by_address.insert((stem.to_owned(), address), (host.name.clone(), client.clone()));
+            self.by_address.insert(
+                (stem.to_owned(), address),
+                (host.name.clone(), client.clone()),
+            );
         }
-        self.by_client.insert((stem.to_owned(), client), host.name.clone());
+        self.by_client
+            .insert((stem.to_owned(), client), host.name.clone());
         self.taken.insert(host.name.clone());
     }
 
     /// The name of each row. `is_explicit` tells whether another row of the file sets a name.
-    pub(super) fn choose(mut self, rows: &[Row], is_explicit: impl Fn(&str) -> bool) -> Vec<String> {
-        let clients: Vec<_> = rows.iter().map(|row| merge::client(&row.host, self.network)).collect();
+    pub(super) fn choose(
+        mut self,
+        rows: &[Row],
+        is_explicit: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
+        let clients: Vec<_> = rows
+            .iter()
+            .map(|row| merge::client(&row.host, self.network))
+            .collect();
         let listed: HashSet<_> = clients.iter().collect();
         let mut order = Vec::from_iter(0..rows.len());
         order.sort_by_key(|at| (&clients[*at], &rows[*at].host.name));
@@ -72,7 +93,10 @@ impl<'n> UniqueNames<'n> {
         for at in order {
             let (host, client) = (&rows[at].host, &clients[at]);
             let key = |bytes| (names::stem(&host.name).to_owned(), bytes);
-            let mut existing = self.by_client.get(&key(client.clone())).or(self.managed.get(client));
+            let mut existing = self
+                .by_client
+                .get(&key(client.clone()))
+                .or(self.managed.get(client));
             for address in addresses(host) {
                 // The same name and address with another client is a machine with a new network card.
                 if existing.is_none()
@@ -84,11 +108,14 @@ impl<'n> UniqueNames<'n> {
                 }
             }
             let repeated = previous.filter(|other| {
-                clients[*other] == *client && names::stem(&rows[*other].host.name) == names::stem(&host.name)
+                clients[*other] == *client
+                    && names::stem(&rows[*other].host.name) == names::stem(&host.name)
             });
             chosen[at] = match repeated.map(|other| &chosen[other]).or(existing) {
                 Some(name) if !is_explicit(name) => name.clone(),
-                _ if !is_explicit(&host.name) && self.taken.insert(host.name.clone()) => host.name.clone(),
+                _ if !is_explicit(&host.name) && self.taken.insert(host.name.clone()) => {
+                    host.name.clone()
+                }
                 _ => {
                     // A host keeps its suffix when its network card moves to another machine.
                     let mut name = names::qualified(&host.name, client);

@@ -14,9 +14,14 @@ const UNSUPPORTED_ENCODINGS: [&str; 5] = ["base64", "base32", "binary", "octal",
 
 /// Applies the unit or encoding from the column title to a cell. Fails if its meaning is ambiguous.
 pub(super) fn with_unit<'c>(key: &str, title: &str, cell: &'c str) -> Result<Cow<'c, str>, String> {
-    let Some((_, annotation)) = title.split_once(['(', '[']) else { return Ok(cell.into()) };
+    let Some((_, annotation)) = title.split_once(['(', '[']) else {
+        return Ok(cell.into());
+    };
     let annotation = annotation.to_lowercase();
-    let annotation = annotation.trim_end().trim_end_matches([')', ']', '.']).trim();
+    let annotation = annotation
+        .trim_end()
+        .trim_end_matches([')', ']', '.'])
+        .trim();
     let annotation = annotation.strip_prefix("in ").unwrap_or(annotation);
     let read = match key.rsplit_once('_') {
         Some((which, "lifetime")) => lifetime(which, annotation, cell),
@@ -28,14 +33,23 @@ pub(super) fn with_unit<'c>(key: &str, title: &str, cell: &'c str) -> Result<Cow
 
 /// `which`: `preferred` or `valid`.
 fn lifetime<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c, str>, String> {
-    if annotation.contains(if which == "valid" { "preferred" } else { "valid" }) {
-        return Err("ambiguous name; rename it to `preferred_lifetime` or `valid_lifetime`".to_owned());
+    if annotation.contains(if which == "valid" {
+        "preferred"
+    } else {
+        "valid"
+    }) {
+        return Err(
+            "ambiguous name; rename it to `preferred_lifetime` or `valid_lifetime`".to_owned(),
+        );
     }
     let number = cell.strip_suffix(".0").unwrap_or(cell);
     if annotation == which || !number.bytes().all(|byte| byte.is_ascii_digit()) {
         return Ok(cell.into());
     }
-    match UNITS.iter().find(|(_, names)| names.split(' ').any(|name| name == annotation)) {
+    match UNITS
+        .iter()
+        .find(|(_, names)| names.split(' ').any(|name| name == annotation))
+    {
         Some((unit, _)) => Ok(format!("{number}{unit}").into()),
         None => Err(format!(
             "unknown unit for {cell}; add one to the cell (`12h`) or to the column name (`(hours)`)"
@@ -50,20 +64,33 @@ fn identifier<'c>(which: &str, annotation: &str, cell: &'c str) -> Result<Cow<'c
         _ => ("", cell),
     };
     let has_hex_prefix = item.to_ascii_lowercase().starts_with("0x");
-    let is_text = annotation == "string" || ["text", "ascii"].iter().any(|word| annotation.contains(word));
+    let is_text = annotation == "string"
+        || ["text", "ascii"]
+            .iter()
+            .any(|word| annotation.contains(word));
     let is_hexadecimal = annotation.contains("hex") && !has_hex_prefix;
     // In `00:00:00:09:0a`, the enterprise number is part of the hex bytes.
     let is_mixed = is_hexadecimal && (is_text || which == "remote" && item.contains(':'));
     if is_mixed
         || is_text && has_hex_prefix
-        || UNSUPPORTED_ENCODINGS.iter().any(|word| annotation.contains(word))
+        || UNSUPPORTED_ENCODINGS
+            .iter()
+            .any(|word| annotation.contains(word))
     {
-        let form = if which == "remote" { "`9:port-1` or `9:0x0a0b`" } else { "`port-1` or `0x0a0b`" };
+        let form = if which == "remote" {
+            "`9:port-1` or `9:0x0a0b`"
+        } else {
+            "`port-1` or `0x0a0b`"
+        };
         return Err(format!(
             "cannot determine the encoding of `{cell}`; remove the bracketed text from the column name \
              and use the form {form}"
         ));
     }
     let bytes = || item.replace([':', '-', '.', ' '], "");
-    Ok(if is_hexadecimal { format!("{enterprise}0x{}", bytes()).into() } else { cell.into() })
+    Ok(if is_hexadecimal {
+        format!("{enterprise}0x{}", bytes()).into()
+    } else {
+        cell.into()
+    })
 }

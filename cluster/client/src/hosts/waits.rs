@@ -44,12 +44,19 @@ struct ObstacleView {
 }
 
 fn longest<'o>(obstacles: impl IntoIterator<Item = &'o ObstacleView>) -> Option<u64> {
-    obstacles.into_iter().try_fold(0, |longest, obstacle| Some(obstacle.at_most_ms?.max(longest)))
+    obstacles.into_iter().try_fold(0, |longest, obstacle| {
+        Some(obstacle.at_most_ms?.max(longest))
+    })
 }
 
 impl WaitView {
     pub fn new(info: v1::WaitInfo) -> Self {
-        let obstacle = |v1::ObstacleInfo { kind, who, heard, at_most_ms }| ObstacleView {
+        let obstacle = |v1::ObstacleInfo {
+                            kind,
+                            who,
+                            heard,
+                            at_most_ms,
+                        }| ObstacleView {
             kind,
             who: non_empty(&who),
             heard,
@@ -59,8 +66,12 @@ impl WaitView {
         Self {
             reserved: info.prefix.as_ref().map(prefix_text).unwrap_or_default(),
             host: non_empty(&info.host),
-            holder_duid: Duid::new(&info.holder_duid).ok().map(|duid| duid.to_string()),
-            contender_duid: Duid::new(&info.contender_duid).ok().map(|duid| duid.to_string()),
+            holder_duid: Duid::new(&info.holder_duid)
+                .ok()
+                .map(|duid| duid.to_string()),
+            contender_duid: Duid::new(&info.contender_duid)
+                .ok()
+                .map(|duid| duid.to_string()),
             served: info.holder_is_host,
             at_most_ms: longest(&waits_for),
             waits_for,
@@ -75,7 +86,9 @@ impl WaitView {
         let when = match longest(self.waits_for.iter().filter(|obstacle| !obstacle.heard)) {
             Some(0) => "shortly".to_owned(),
             Some(ms) => format!("within {}", format_millis(ms)),
-            None => "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned(),
+            None => {
+                "only after `leasehold frontend declare-down` or `leasehold lease free`".to_owned()
+            }
         };
         if let Some(contender) = &self.contender_duid {
             let holder = match self.waits_for.first().and_then(|lease| lease.who.as_ref()) {
@@ -102,7 +115,11 @@ impl WaitView {
         if !reasons.is_empty() {
             line += &format!(": waiting for {}", reasons.join(", and for "));
         }
-        if self.waits_for.iter().any(|obstacle| obstacle.kind == "lease") {
+        if self
+            .waits_for
+            .iter()
+            .any(|obstacle| obstacle.kind == "lease")
+        {
             line += ". If that client has left permanently, run `leasehold lease free` on its lease \
                      (this risks a duplicate assignment if the lease is still in use)";
         }
@@ -131,11 +148,15 @@ impl ObstacleView {
 
 /// Fetches all pending reservation changes.
 pub async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::WaitInfo>, AdminError> {
-    let mut request = v1::ListReservationWaitsRequest { stale, ..Default::default() };
+    let mut request = v1::ListReservationWaitsRequest {
+        stale,
+        ..Default::default()
+    };
     let mut waits = Vec::new();
     loop {
-        let chunk =
-            access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await?;
+        let chunk = access
+            .call(async |mut store| store.list_reservation_waits(request.clone()).await)
+            .await?;
         waits.extend(chunk.waits);
         request.after = chunk.next;
         if request.after.is_none() {
@@ -146,16 +167,23 @@ pub async fn all(access: &StoreAccess, stale: bool) -> Result<Vec<v1::WaitInfo>,
 
 /// Waits briefly for the frontends to acknowledge, then returns the reservations in `among` that are still pending. A
 /// failed query returns `None` rather than an error, since the change itself succeeded.
-pub async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix>) -> Option<Vec<WaitView>> {
+pub async fn after_change(
+    access: &StoreAccess,
+    mut among: Vec<v1::Prefix>,
+) -> Option<Vec<WaitView>> {
     among.sort_by(|a, b| (&a.address, a.length_bits).cmp(&(&b.address, b.length_bits)));
     among.dedup();
     let start = Instant::now();
     loop {
         let mut waits = Vec::new();
         for chunk in among.chunks(HOSTS_PER_COMMAND) {
-            let request = v1::ListReservationWaitsRequest { among: chunk.to_vec(), ..Default::default() };
-            let response =
-                access.call(async |mut store| store.list_reservation_waits(request.clone()).await).await;
+            let request = v1::ListReservationWaitsRequest {
+                among: chunk.to_vec(),
+                ..Default::default()
+            };
+            let response = access
+                .call(async |mut store| store.list_reservation_waits(request.clone()).await)
+                .await;
             if let Err(error) = &response
                 && access.is_interactive()
             {
@@ -166,8 +194,9 @@ pub async fn after_change(access: &StoreAccess, mut among: Vec<v1::Prefix>) -> O
             }
             waits.extend(response.ok()?.waits);
         }
-        let is_brief =
-            |wait: &v1::WaitInfo| wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard);
+        let is_brief = |wait: &v1::WaitInfo| {
+            wait.obstacles.is_empty() || wait.obstacles.iter().any(|o| o.heard)
+        };
         if !waits.iter().any(is_brief) || start.elapsed() >= TIMEOUT {
             return Some(waits.into_iter().map(WaitView::new).collect());
         }
@@ -182,7 +211,9 @@ pub fn summary(waits: &[WaitView]) -> String {
     match waits.len() - lines.len() {
         _ if waits.is_empty() => lines.push("Reservation changes are in effect.".to_owned()),
         0 => {}
-        more => lines.push(format!("and {more} more; run `leasehold hosts --waiting` to list them all")),
+        more => lines.push(format!(
+            "and {more} more; run `leasehold hosts --waiting` to list them all"
+        )),
     }
     lines.join("\n")
 }

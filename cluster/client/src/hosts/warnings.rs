@@ -15,7 +15,10 @@ pub struct Warning {
 
 impl Warning {
     pub(super) fn new(line: Option<usize>, message: &str) -> Self {
-        Self { line, message: brief(message) }
+        Self {
+            line,
+            message: brief(message),
+        }
     }
 }
 
@@ -54,7 +57,10 @@ impl Warnings {
 
     pub(super) fn about_row(&mut self, kind: &'static str, message: impl Display) {
         let first = || (Warning::new(Some(self.line), &message.to_string()), 0);
-        self.rows.entry(kind).and_modify(|(_, more)| *more += 1).or_insert_with(first);
+        self.rows
+            .entry(kind)
+            .and_modify(|(_, more)| *more += 1)
+            .or_insert_with(first);
     }
 
     pub(super) fn to_vec(&self) -> Vec<Warning> {

@@ -21,8 +21,12 @@ pub fn parse_quarantine_ms(text: &str) -> Result<u64, String> {
 }
 
 pub async fn end(access: &StoreAccess, address: Ipv6Addr) -> Result<v1::LeaseInfo, AdminError> {
-    let request = v1::EndLeaseRequest { address: address.octets().to_vec() };
-    access.call(async |mut store| store.end_lease(request.clone()).await).await
+    let request = v1::EndLeaseRequest {
+        address: address.octets().to_vec(),
+    };
+    access
+        .call(async |mut store| store.end_lease(request.clone()).await)
+        .await
 }
 
 /// Without `for_ms`, the quarantine lasts for the pool's `decline_quarantine`.
@@ -31,12 +35,23 @@ pub async fn quarantine(
     address: Ipv6Addr,
     for_ms: Option<u64>,
 ) -> Result<v1::LeaseInfo, AdminError> {
-    let request =
-        v1::QuarantineLeaseRequest { address: address.octets().to_vec(), for_ms: for_ms.unwrap_or(0) };
-    access.call(async |mut store| store.quarantine_lease(request.clone()).await).await
+    let request = v1::QuarantineLeaseRequest {
+        address: address.octets().to_vec(),
+        for_ms: for_ms.unwrap_or(0),
+    };
+    access
+        .call(async |mut store| store.quarantine_lease(request.clone()).await)
+        .await
 }
 
-pub async fn unquarantine(access: &StoreAccess, address: Ipv6Addr) -> Result<v1::LeaseInfo, AdminError> {
-    let request = v1::UnquarantineLeaseRequest { address: address.octets().to_vec() };
-    access.call(async |mut store| store.unquarantine_lease(request.clone()).await).await
+pub async fn unquarantine(
+    access: &StoreAccess,
+    address: Ipv6Addr,
+) -> Result<v1::LeaseInfo, AdminError> {
+    let request = v1::UnquarantineLeaseRequest {
+        address: address.octets().to_vec(),
+    };
+    access
+        .call(async |mut store| store.unquarantine_lease(request.clone()).await)
+        .await
 }

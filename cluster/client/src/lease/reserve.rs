@@ -18,27 +18,50 @@ pub async fn reserve(
 ) -> Result<(String, v1::ChangeHostsAnswer), Failure> {
     let (lease, record) = (ClientLease::from(&info), info.lease.unwrap_or_default());
     if record.state() != v1::LeaseState::Active {
-        let message = format!("the lease of {} has ended; add a host reservation instead", lease.address);
+        let message = format!(
+            "the lease of {} has ended; add a host reservation instead",
+            lease.address
+        );
         return Err(Failure::new(ExitKind::Refused, message));
     }
     let duid = record.binding.unwrap_or_default().duid;
-    let new = v1::Host { link: lease.link.clone(), duid, ..Default::default() };
+    let new = v1::Host {
+        link: lease.link.clone(),
+        duid,
+        ..Default::default()
+    };
     let expected = existing(access, &lease).await?;
     let mut host = match expected.clone() {
         Some(old) => old,
-        None => v1::Host { name: free_name(access, name.clone(), &lease, &new).await?, ..new },
+        None => v1::Host {
+            name: free_name(access, name.clone(), &lease, &new).await?,
+            ..new
+        },
     };
-    let missing =
-        record.prefix.filter(|prefix| !host.fixed.contains(prefix) && !host.resolved.contains(prefix));
+    let missing = record
+        .prefix
+        .filter(|prefix| !host.fixed.contains(prefix) && !host.resolved.contains(prefix));
     // A reservation for a port or for all links also serves other clients or links.
     let is_shared = host.link.is_empty() || host.duid.is_empty() && host.link_layer.is_empty();
     if missing.is_some() && is_shared || name.is_some_and(|name| name != host.name) {
-        let message = format!("the client matches host `{}`; edit that reservation instead", host.name);
+        let message = format!(
+            "the client matches host `{}`; edit that reservation instead",
+            host.name
+        );
         return Err(Failure::new(ExitKind::Refused, message));
     }
     let Some(prefix) = missing else {
-        let unchanged = v1::HostResult { change: v1::HostChange::Unchanged.into(), ..Default::default() };
-        return Ok((host.name, v1::ChangeHostsAnswer { results: vec![unchanged], waiting: Vec::new() }));
+        let unchanged = v1::HostResult {
+            change: v1::HostChange::Unchanged.into(),
+            ..Default::default()
+        };
+        return Ok((
+            host.name,
+            v1::ChangeHostsAnswer {
+                results: vec![unchanged],
+                waiting: Vec::new(),
+            },
+        ));
     };
     host.fixed.push(prefix);
     let request = v1::PutHostsRequest {
@@ -48,7 +71,12 @@ pub async fn reserve(
         expected,
         keep_inventory: false,
     };
-    Ok((host.name, access.call(async |mut store| store.put_hosts(request.clone()).await).await?))
+    Ok((
+        host.name,
+        access
+            .call(async |mut store| store.put_hosts(request.clone()).await)
+            .await?,
+    ))
 }
 
 /// The reservation that the client matches. A new one would override it, and so take away its addresses and options.
@@ -61,7 +89,8 @@ async fn existing(access: &StoreAccess, lease: &ClientLease) -> Result<Option<v1
         ("remote_id", lease.remote_id.as_ref()),
         ("interface_id", lease.interface_id.as_ref()),
     ];
-    let (mut client, mut notation, mut found) = (v1::Host::default(), HostNotation::new(&[]), Vec::new());
+    let (mut client, mut notation, mut found) =
+        (v1::Host::default(), HostNotation::new(&[]), Vec::new());
     for (key, text) in identifiers {
         // No reservation can have a value that is invalid or this long.
         let Some(text) =
@@ -69,7 +98,11 @@ async fn existing(access: &StoreAccess, lease: &ClientLease) -> Result<Option<v1
         else {
             continue;
         };
-        let request = v1::SearchRequest { text: text.clone(), limit: 1000, ..Default::default() };
+        let request = v1::SearchRequest {
+            text: text.clone(),
+            limit: 1000,
+            ..Default::default()
+        };
         found.extend(search(access, &request).await?.results);
     }
     let fits = |wanted: &[u8], seen: &[u8]| wanted.is_empty() || wanted == seen;
@@ -87,7 +120,13 @@ async fn existing(access: &StoreAccess, lease: &ClientLease) -> Result<Option<v1
             && fits(&host.remote_id, &client.remote_id)
             && fits(&host.interface_id, &client.interface_id)
     });
-    Ok(matching.min_by_key(|host| (host.duid.is_empty(), host.link_layer.is_empty(), host.link.is_empty())))
+    Ok(matching.min_by_key(|host| {
+        (
+            host.duid.is_empty(),
+            host.link_layer.is_empty(),
+            host.link.is_empty(),
+        )
+    }))
 }
 
 /// Clients choose their own names, so those need not be unique.
@@ -97,14 +136,38 @@ async fn free_name(
     lease: &ClientLease,
     host: &v1::Host,
 ) -> Result<String, Failure> {
-    let hostname = lease.fqdn.as_ref().and_then(|name| name.split('.').next()).unwrap_or_default().to_owned();
-    let readable = derived_name(&v1::Host { hostname, link: String::new(), ..host.clone() });
-    let names = if given.is_some() { [given, None] } else { [readable, derived_name(host)] };
+    let hostname = lease
+        .fqdn
+        .as_ref()
+        .and_then(|name| name.split('.').next())
+        .unwrap_or_default()
+        .to_owned();
+    let readable = derived_name(&v1::Host {
+        hostname,
+        link: String::new(),
+        ..host.clone()
+    });
+    let names = if given.is_some() {
+        [given, None]
+    } else {
+        [readable, derived_name(host)]
+    };
     for name in names.into_iter().flatten() {
-        let request = v1::ListHostsRequest { names: vec![name.clone()], ..Default::default() };
-        if access.call(async |mut store| store.list_hosts(request.clone()).await).await?.hosts.is_empty() {
+        let request = v1::ListHostsRequest {
+            names: vec![name.clone()],
+            ..Default::default()
+        };
+        if access
+            .call(async |mut store| store.list_hosts(request.clone()).await)
+            .await?
+            .hosts
+            .is_empty()
+        {
             return Ok(name);
         }
     }
-    Err(Failure::new(ExitKind::Refused, "another host has this name; choose a different one"))
+    Err(Failure::new(
+        ExitKind::Refused,
+        "another host has this name; choose a different one",
+    ))
 }

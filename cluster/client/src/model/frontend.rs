@@ -52,14 +52,31 @@ impl From<&v1::FrontendInfo> for FrontendState {
             Info { epoch: 0, .. } => Self::NeverSeen,
             Info { removed: true, .. } => Self::Removed,
             Info { closed: true, .. } => Self::Stopped,
-            Info { declared_down: true, .. } => Self::DeclaredDown,
-            Info { proven_gone: true, .. } => Self::Terminated,
+            Info {
+                declared_down: true,
+                ..
+            } => Self::DeclaredDown,
+            Info {
+                proven_gone: true, ..
+            } => Self::Terminated,
             Info { current: false, .. } => Self::Superseded,
             Info { ended: true, .. } => Self::Ended,
-            Info { draining: true, heard: Some(false), .. } => Self::Down,
-            Info { draining: true, ranges_granted: 0, .. } => Self::Drained,
+            Info {
+                draining: true,
+                heard: Some(false),
+                ..
+            } => Self::Down,
+            Info {
+                draining: true,
+                ranges_granted: 0,
+                ..
+            } => Self::Drained,
             Info { draining: true, .. } => Self::Draining,
-            Info { live: false, heard: Some(true), .. } => Self::NotServing,
+            Info {
+                live: false,
+                heard: Some(true),
+                ..
+            } => Self::NotServing,
             Info { live: false, .. } => Self::Down,
             _ if !info.links_down.is_empty() => Self::LinkDown,
             _ => Self::Up,

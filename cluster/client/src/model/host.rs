@@ -98,7 +98,12 @@ impl HostReservation {
         };
         for (key, value) in notation.values(wire) {
             let text = value.as_str().map(str::to_owned);
-            let items = || host_cell(key, &value).split_whitespace().map(str::to_owned).collect();
+            let items = || {
+                host_cell(key, &value)
+                    .split_whitespace()
+                    .map(str::to_owned)
+                    .collect()
+            };
             match key {
                 "name" => host.name = text,
                 "link" => host.link = text,

@@ -58,30 +58,47 @@ impl Link {
             let (pools, state) = (Vec::new(), LinkState::NoPools);
             links.insert(
                 name.clone(),
-                Self { name: name.clone(), prefixes, pools, in_use: 0, usage_percent: 0, state },
+                Self {
+                    name: name.clone(),
+                    prefixes,
+                    pools,
+                    in_use: 0,
+                    usage_percent: 0,
+                    state,
+                },
             );
         }
         let (merged, mut link_of) = (merge_pools(pools), BTreeMap::new());
         // Pools that serve the same requests stand in for each other.
         let mut usage = BTreeMap::new();
         for pool in &network.pools {
-            let Some(link) = links.get_mut(&pool.link) else { continue };
+            let Some(link) = links.get_mut(&pool.link) else {
+                continue;
+            };
             link_of.insert(pool.name.as_str(), pool.link.as_str());
             link.pools.push(pool.name.clone());
-            let Some(info) = merged.get(pool.name.as_str()) else { continue };
+            let Some(info) = merged.get(pool.name.as_str()) else {
+                continue;
+            };
             link.in_use += u64::try_from(in_use(info)).unwrap_or(0);
             if !pool.renew_only {
-                let (used, size) =
-                    usage.entry((&pool.link, pool.length_bits, &pool.classes)).or_insert((0, 0));
+                let (used, size) = usage
+                    .entry((&pool.link, pool.length_bits, &pool.classes))
+                    .or_insert((0, 0));
                 (*used, *size) = (*used + in_use(info), *size + count(&info.slots));
             }
         }
         for ((name, ..), (used, size)) in usage {
-            links.entry(name.clone()).and_modify(|link| link.add_usage(used, size));
+            links
+                .entry(name.clone())
+                .and_modify(|link| link.add_usage(used, size));
         }
-        let relationships = BTreeMap::from_iter(status.relationships.iter().map(|pair| (&pair.name, pair)));
+        let relationships =
+            BTreeMap::from_iter(status.relationships.iter().map(|pair| (&pair.name, pair)));
         for part in pools.iter().filter(|pool| !pool.retired) {
-            if let Some(link) = link_of.get(configured_name(&part.name)).and_then(|name| links.get_mut(*name))
+            if let Some(link) = link_of
+                .get(configured_name(&part.name))
+                .and_then(|name| links.get_mut(*name))
                 && let Some(relationship) = relationships.get(&part.relationship)
             {
                 link.state = link.state.max(service(&link.name, relationship, frontends));
@@ -101,14 +118,23 @@ impl Link {
     }
 }
 
-fn service(link: &str, relationship: &v1::RelationshipStatus, frontends: &[v1::FrontendInfo]) -> LinkState {
+fn service(
+    link: &str,
+    relationship: &v1::RelationshipStatus,
+    frontends: &[v1::FrontendInfo],
+) -> LinkState {
     let serves = |name: &str| {
-        let is_this_link = |entry: &String| entry.split_once(':').is_some_and(|(name, _)| name == link);
+        let is_this_link =
+            |entry: &String| entry.split_once(':').is_some_and(|(name, _)| name == link);
         let mut sessions = frontends.iter().filter(|session| session.name == name);
-        sessions
-            .any(|session| session.live && !session.draining && !session.links_down.iter().any(is_this_link))
+        sessions.any(|session| {
+            session.live && !session.draining && !session.links_down.iter().any(is_this_link)
+        })
     };
-    match (serves(&relationship.primary), serves(&relationship.secondary)) {
+    match (
+        serves(&relationship.primary),
+        serves(&relationship.secondary),
+    ) {
         _ if relationship.state == "UNKNOWN" => LinkState::Unknown,
         (false, false) => LinkState::Down,
         (true, true) => LinkState::Up,

@@ -23,8 +23,23 @@ pub struct Node {
 
 impl From<&v1::StoreNodeInfo> for Node {
     fn from(info: &v1::StoreNodeInfo) -> Self {
-        let v1::StoreNodeInfo { name, address, raft_id, role, reachable, matched_index, version } =
-            info.clone();
-        Self { name, address, raft_id: raft_id.to_string(), role, reachable, matched_index, version }
+        let v1::StoreNodeInfo {
+            name,
+            address,
+            raft_id,
+            role,
+            reachable,
+            matched_index,
+            version,
+        } = info.clone();
+        Self {
+            name,
+            address,
+            raft_id: raft_id.to_string(),
+            role,
+            reachable,
+            matched_index,
+            version,
+        }
     }
 }

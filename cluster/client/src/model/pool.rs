@@ -32,12 +32,15 @@ pub struct Pool {
 
 impl From<&v1::PoolInfo> for Pool {
     fn from(info: &v1::PoolInfo) -> Self {
-        let [first, last] = [&info.first, &info.last].map(|end| convert::prefix(end.as_ref()?).ok());
+        let [first, last] =
+            [&info.first, &info.last].map(|end| convert::prefix(end.as_ref()?).ok());
         let (size, in_use) = (count(&info.slots), in_use(info));
         Self {
             name: info.name.clone(),
             link: non_empty(&info.link_name),
-            addresses: first.zip(last).map(|(first, last)| span_text(first.bits(), last.last_bits())),
+            addresses: first
+                .zip(last)
+                .map(|(first, last)| span_text(first.bits(), last.last_bits())),
             delegated_length: first.map(Prefix::len_bits).filter(|length| *length < 128),
             size: size.to_string(),
             in_use: in_use.to_string(),
@@ -49,7 +52,11 @@ impl From<&v1::PoolInfo> for Pool {
 fn span_text(first: u128, last: u128) -> String {
     match Prefix::new(first, (first ^ last).leading_zeros()) {
         Ok(whole) if whole.last_bits() == last => whole.to_string(),
-        _ => format!("{}-{}", Ipv6Addr::from_bits(first), Ipv6Addr::from_bits(last)),
+        _ => format!(
+            "{}-{}",
+            Ipv6Addr::from_bits(first),
+            Ipv6Addr::from_bits(last)
+        ),
     }
 }
 
@@ -63,7 +70,11 @@ pub fn count(bytes: &[u8]) -> u128 {
 #[must_use]
 pub fn in_use(pool: &v1::PoolInfo) -> u128 {
     let is_free = |state| matches!(state, v1::LeaseState::Free | v1::LeaseState::FreeBackup);
-    let leased = pool.leases.iter().filter(|of| !is_free(of.state())).map(|of| of.count);
+    let leased = pool
+        .leases
+        .iter()
+        .filter(|of| !is_free(of.state()))
+        .map(|of| of.count);
     leased.chain([pool.set_aside]).map(u128::from).sum()
 }
 
@@ -76,7 +87,10 @@ pub fn merge_pools(pools: &[v1::PoolInfo]) -> BTreeMap<&str, v1::PoolInfo> {
         merged
             .entry(name)
             .and_modify(|sum| add(sum, part))
-            .or_insert_with(|| v1::PoolInfo { name: name.to_owned(), ..part.clone() });
+            .or_insert_with(|| v1::PoolInfo {
+                name: name.to_owned(),
+                ..part.clone()
+            });
     }
     merged
 }
@@ -88,7 +102,10 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
         (&mut sum.closed, &part.closed),
         (&mut sum.free, &part.free),
     ] {
-        *sum = count(sum).saturating_add(count(part)).to_be_bytes().to_vec();
+        *sum = count(sum)
+            .saturating_add(count(part))
+            .to_be_bytes()
+            .to_vec();
     }
     let address = |end: &Option<v1::Prefix>| end.as_ref().map(|end| count(&end.address));
     if address(&part.first) < address(&sum.first) {
@@ -109,15 +126,24 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     sum.waits_after_restore |= part.waits_after_restore;
     sum.set_aside += part.set_aside;
     for leases in &part.leases {
-        match sum.leases.iter_mut().find(|known| known.state == leases.state) {
+        match sum
+            .leases
+            .iter_mut()
+            .find(|known| known.state == leases.state)
+        {
             Some(known) => known.count += leases.count,
             None => sum.leases.push(*leases),
         }
     }
     for share in &part.shares {
-        match sum.shares.iter_mut().find(|known| known.frontend == share.frontend) {
+        match sum
+            .shares
+            .iter_mut()
+            .find(|known| known.frontend == share.frontend)
+        {
             Some(known) => {
-                (known.granted, known.free) = (known.granted + share.granted, known.free + share.free)
+                (known.granted, known.free) =
+                    (known.granted + share.granted, known.free + share.free)
             }
             None => sum.shares.push(share.clone()),
         }
@@ -135,17 +161,32 @@ mod tests {
             first: Some(first.parse::<Prefix>().unwrap().into()),
             last: Some(last.parse::<Prefix>().unwrap().into()),
             slots: 128u128.to_be_bytes().to_vec(),
-            leases: vec![v1::StateCount { state: v1::LeaseState::Active.into(), count: active }],
+            leases: vec![v1::StateCount {
+                state: v1::LeaseState::Active.into(),
+                count: active,
+            }],
             ..Default::default()
         };
         let parts = [
             part("homes#1", "2001:db8:0:8000::/56", "2001:db8:0:ff00::/56", 5),
             part("homes#0", "2001:db8::/56", "2001:db8:0:7f00::/56", 1),
-            v1::PoolInfo { retired: true, ..part("homes", "2001:db8:9::1", "2001:db8:9::80", 9) },
+            v1::PoolInfo {
+                retired: true,
+                ..part("homes", "2001:db8:9::1", "2001:db8:9::80", 9)
+            },
         ];
         let pool = Pool::from(&merge_pools(&parts)["homes"]);
-        assert_eq!((pool.addresses.as_deref(), pool.delegated_length), (Some("2001:db8::/48"), Some(56)));
-        assert_eq!([pool.size, pool.in_use, pool.available], ["256", "6", "250"]);
-        assert_eq!(Pool::from(&parts[2]).addresses.unwrap(), "2001:db8:9::1-2001:db8:9::80");
+        assert_eq!(
+            (pool.addresses.as_deref(), pool.delegated_length),
+            (Some("2001:db8::/48"), Some(56))
+        );
+        assert_eq!(
+            [pool.size, pool.in_use, pool.available],
+            ["256", "6", "250"]
+        );
+        assert_eq!(
+            Pool::from(&parts[2]).addresses.unwrap(),
+            "2001:db8:9::1-2001:db8:9::80"
+        );
     }
 }

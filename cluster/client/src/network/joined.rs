@@ -12,8 +12,14 @@ pub async fn keep(
     active: Option<&v1::Network>,
     stale: bool,
 ) -> Result<Vec<String>, AdminError> {
-    let request = v1::ListFrontendsRequest { stale, latest: false };
-    let joined = match access.call(async |mut store| store.list_frontends(request).await).await {
+    let request = v1::ListFrontendsRequest {
+        stale,
+        latest: false,
+    };
+    let joined = match access
+        .call(async |mut store| store.list_frontends(request).await)
+        .await
+    {
         // The caller's own request reports a refusal more clearly.
         Err(AdminError::Refused { .. }) => Vec::new(),
         response => response?.joined,

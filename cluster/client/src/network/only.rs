@@ -11,13 +11,26 @@ use leasehold_proto::v1;
 
 /// Returns `old` with these parts of `new`: the relationship, its pools, the links on which only it has pools, and
 /// added option definitions. Changed global options are written into those links. Neither network has store ids.
-pub(super) fn merge(name: &str, old: &v1::Network, new: &v1::Network) -> Result<v1::Network, String> {
-    if old.relationships.iter().chain(&new.relationships).all(|r| r.name != name) {
+pub(super) fn merge(
+    name: &str,
+    old: &v1::Network,
+    new: &v1::Network,
+) -> Result<v1::Network, String> {
+    if old
+        .relationships
+        .iter()
+        .chain(&new.relationships)
+        .all(|r| r.name != name)
+    {
         let suggestion = did_you_mean(name, new.relationships.iter().map(|r| r.name.as_str()));
         return Err(format!("there is no [[relationship]] `{name}`{suggestion}"));
     }
     let (before, after) = (pools_of_others(old, name), pools_of_others(new, name));
-    if let Some(pool) = before.keys().chain(after.keys()).find(|pool| before.get(*pool) != after.get(*pool)) {
+    if let Some(pool) = before
+        .keys()
+        .chain(after.keys())
+        .find(|pool| before.get(*pool) != after.get(*pool))
+    {
         return Err(format!(
             "pool `{pool}` of another relationship would be added, removed, moved or renumbered; apply \
              that change without --only"
@@ -25,29 +38,53 @@ pub(super) fn merge(name: &str, old: &v1::Network, new: &v1::Network) -> Result<
     }
     let is_own = |pool: &String| !before.contains_key(pool);
     let is_own_link = |link: &String| {
-        let mut pools = old.pools.iter().chain(&new.pools).filter(|pool| pool.link == *link).peekable();
+        let mut pools = old
+            .pools
+            .iter()
+            .chain(&new.pools)
+            .filter(|pool| pool.link == *link)
+            .peekable();
         pools.peek().is_some() && pools.all(|pool| is_own(&pool.name))
     };
     let mut merged = old.clone();
-    replace_selected(&mut merged.relationships, &new.relationships, |r| &r.name, |other| other == name);
+    replace_selected(
+        &mut merged.relationships,
+        &new.relationships,
+        |r| &r.name,
+        |other| other == name,
+    );
     replace_selected(&mut merged.pools, &new.pools, |pool| &pool.name, is_own);
-    replace_selected(&mut merged.links, &new.links, |link| &link.name, is_own_link);
+    replace_selected(
+        &mut merged.links,
+        &new.links,
+        |link| &link.name,
+        is_own_link,
+    );
     replace_selected(
         &mut merged.definitions,
         &new.definitions,
         |d| &d.name,
         |name| old.definitions.iter().all(|d| d.name != *name),
     );
-    if stored_options(old.options.as_ref()).computed != stored_options(new.options.as_ref()).computed {
+    if stored_options(old.options.as_ref()).computed
+        != stored_options(new.options.as_ref()).computed
+    {
         return Err(
-            "a computed option in [options] would change; apply that change without --only".to_owned()
+            "a computed option in [options] would change; apply that change without --only"
+                .to_owned(),
         );
     }
-    let changed =
-        changed_options(&stored_options(old.options.as_ref()), &stored_options(new.options.as_ref()));
-    for link in merged.links.iter_mut().filter(|link| is_own_link(&link.name)) {
-        let mut options =
-            stored_options(link.options.as_ref()).inherit(&changed, old.merge_vendor_options != Some(false));
+    let changed = changed_options(
+        &stored_options(old.options.as_ref()),
+        &stored_options(new.options.as_ref()),
+    );
+    for link in merged
+        .links
+        .iter_mut()
+        .filter(|link| is_own_link(&link.name))
+    {
+        let mut options = stored_options(link.options.as_ref())
+            .inherit(&changed, old.merge_vendor_options != Some(false));
         options.values.sort_by_key(OptionValue::key);
         link.options = options.to_wire();
     }
@@ -64,9 +101,23 @@ fn pools_of_others<'n>(
         .iter()
         .flat_map(|r| r.pools.iter().map(|pool| (pool, r.name.as_str())))
         .collect();
-    let others = network.pools.iter().filter(|pool| owners.get(&pool.name) != Some(&name));
+    let others = network
+        .pools
+        .iter()
+        .filter(|pool| owners.get(&pool.name) != Some(&name));
     others
-        .map(|p| (&p.name, (owners.get(&p.name).copied(), &p.link, &p.first, &p.last, p.length_bits)))
+        .map(|p| {
+            (
+                &p.name,
+                (
+                    owners.get(&p.name).copied(),
+                    &p.link,
+                    &p.first,
+                    &p.last,
+                    p.length_bits,
+                ),
+            )
+        })
         .collect()
 }
 
@@ -80,7 +131,13 @@ fn replace_selected<T: Clone>(
     let mut selected = new.iter().filter(|item| is_selected(name(item))).cloned();
     *items = items
         .drain(..)
-        .filter_map(|item| if is_selected(name(&item)) { selected.next() } else { Some(item) })
+        .filter_map(|item| {
+            if is_selected(name(&item)) {
+                selected.next()
+            } else {
+                Some(item)
+            }
+        })
         .collect();
     items.extend(selected);
 }
@@ -89,7 +146,13 @@ fn replace_selected<T: Clone>(
 fn changed_options(old: &Options, new: &Options) -> Options {
     let is_changed = |value: &&OptionValue| {
         let is_same = |other: &&OptionValue| other.key() == value.key();
-        old.values.iter().filter(is_same).ne(new.values.iter().filter(is_same))
+        old.values
+            .iter()
+            .filter(is_same)
+            .ne(new.values.iter().filter(is_same))
     };
-    Options { values: new.values.iter().filter(is_changed).cloned().collect(), ..Options::NONE }
+    Options {
+        values: new.values.iter().filter(is_changed).cloned().collect(),
+        ..Options::NONE
+    }
 }

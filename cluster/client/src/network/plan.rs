@@ -53,7 +53,10 @@ impl Plan {
         note: String,
     ) -> Result<Self, Failure> {
         let mut warnings = Vec::new();
-        let mut source = v1::NetworkSource { version: 0, files: source };
+        let mut source = v1::NetworkSource {
+            version: 0,
+            files: source,
+        };
         if source.encoded_len() > SOURCE_BYTES_MAX {
             source.files.clear();
             let limit = SOURCE_BYTES_MAX >> 20;
@@ -74,20 +77,27 @@ impl Plan {
         };
         let mut left_out = Vec::new();
         if let Some(name) = only {
-            let refused =
-                |why: String| Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"));
+            let refused = |why: String| {
+                Failure::new(ExitKind::Configuration, format!("--only {name}: {why}"))
+            };
             let old = active.as_ref().ok_or_else(|| {
                 refused("there is no network configuration yet; apply the whole file".into())
             })?;
-            let part = only::merge(name, &as_file(old)?.config.to_wire(), &whole).map_err(refused)?;
+            let part =
+                only::merge(name, &as_file(old)?.config.to_wire(), &whole).map_err(refused)?;
             // If the merged configuration is invalid, the store reports the error.
-            if let (Ok(part), Ok(whole)) = (resolve_against(old, part.clone()), resolve_against(old, whole)) {
+            if let (Ok(part), Ok(whole)) = (
+                resolve_against(old, part.clone()),
+                resolve_against(old, whole),
+            ) {
                 left_out = differences(&part, &whole);
             }
             request.network = Some(part);
             // The file does not describe the merged configuration.
             request.source.clear();
-            request.note = format!("{} (only {name})", request.note).trim_start().to_owned();
+            request.note = format!("{} (only {name})", request.note)
+                .trim_start()
+                .to_owned();
             // The rest of the configuration was copied from this version, so it must still be active.
             if expected_version == 0 {
                 request.expected_version = old.version;
@@ -96,12 +106,18 @@ impl Plan {
         let wanted = request.network.clone().unwrap_or_default();
         let old_hosts = active.as_ref().map(resolved_hosts).unwrap_or_default();
         let reserved = changed_reservations(&old_hosts, &resolved_hosts(&wanted));
-        let planned = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
+        let planned = access
+            .call(async |mut store| store.apply_network(request.clone()).await)
+            .await?;
         if !planned.counts_changes && wanted.classes.iter().any(|class| !class.test.is_empty()) {
-            let message = "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
+            let message =
+                "the leader runs release 0.1.0, which drops class `test` keys; upgrade it first";
             return Err(Failure::new(ExitKind::Refused, message));
         }
-        let mut change = AppliedView { left_out, ..AppliedView::new(&planned, true) };
+        let mut change = AppliedView {
+            left_out,
+            ..AppliedView::new(&planned, true)
+        };
         let mut is_disruptive = !planned.changes.is_empty();
         let mut is_uncertain = false;
         if planned.unchanged {
@@ -111,8 +127,13 @@ impl Plan {
             match require_valid(Network::from_wire(old)).and_then(|old| Ok((old, new?))) {
                 Ok((old, new)) => {
                     change.details = compare(&old, &new);
-                    change.differences =
-                        Some(change.details.iter().map(|found| found.text.clone()).collect());
+                    change.differences = Some(
+                        change
+                            .details
+                            .iter()
+                            .map(|found| found.text.clone())
+                            .collect(),
+                    );
                     match unserved::check(access, &old, &new).await {
                         Ok(lines) => change.unserved = lines,
                         Err(error) => {
@@ -131,18 +152,32 @@ impl Plan {
                 }
             }
         }
-        if !planned.counts_changes && change.differences.as_ref().is_some_and(|lines| !lines.is_empty()) {
+        if !planned.counts_changes
+            && change
+                .differences
+                .as_ref()
+                .is_some_and(|lines| !lines.is_empty())
+        {
             warnings.push(OLD_LEADER_WARNING.to_owned());
             is_uncertain = true;
         }
         is_disruptive |= !planned.renumbered.is_empty();
-        change.takes_leases =
-            planned.takes_leases.unwrap_or(is_disruptive) || is_uncertain || !change.unserved.is_empty();
+        change.takes_leases = planned.takes_leases.unwrap_or(is_disruptive)
+            || is_uncertain
+            || !change.unserved.is_empty();
         is_disruptive |= change.takes_leases;
         warnings.extend(planned.warnings);
         let file_warnings = [file.warnings.clone(), unseen_frontends(access, file).await].concat();
         let based_on = active.map_or(0, |network| network.version);
-        Ok(Self { change, warnings, file_warnings, is_disruptive, based_on, request, reserved })
+        Ok(Self {
+            change,
+            warnings,
+            file_warnings,
+            is_disruptive,
+            based_on,
+            request,
+            reserved,
+        })
     }
 
     /// Applies the plan. If `confirmed_version` is set, fails unless that version is still active.
@@ -154,13 +189,28 @@ impl Plan {
     ) -> Result<AppliedView, Failure> {
         // A second request would only add a record to the audit log.
         if !self.change.is_changed() {
-            return Ok(AppliedView { dry_run: false, ..self.change });
+            return Ok(AppliedView {
+                dry_run: false,
+                ..self.change
+            });
         }
         let expected_version = confirmed_version.unwrap_or(self.request.expected_version);
-        let request =
-            v1::ApplyNetworkRequest { dry_run: false, expected_version, refuse_lease_loss, ..self.request };
-        let response = access.call(async |mut store| store.apply_network(request.clone()).await).await?;
-        let v1::ApplyNetworkAnswer { version, unchanged, source_changed, mut warnings, .. } = response;
+        let request = v1::ApplyNetworkRequest {
+            dry_run: false,
+            expected_version,
+            refuse_lease_loss,
+            ..self.request
+        };
+        let response = access
+            .call(async |mut store| store.apply_network(request.clone()).await)
+            .await?;
+        let v1::ApplyNetworkAnswer {
+            version,
+            unchanged,
+            source_changed,
+            mut warnings,
+            ..
+        } = response;
         warnings.retain(|warning| !self.warnings.contains(warning));
         let mut change = AppliedView {
             version,
@@ -190,17 +240,37 @@ fn changed_reservations(old: &[v1::Host], new: &[v1::Host]) -> Vec<v1::Prefix> {
 
 /// Whether a relationship gets another server DUID, so that its clients have to find the server again.
 fn changes_server(old: &Network, new: &Network) -> bool {
-    let duids: BTreeMap<_, _> = old.relationships.iter().map(|r| (&r.name, &r.server_duid)).collect();
-    new.relationships.iter().any(|r| duids.get(&r.name).is_some_and(|duid| **duid != r.server_duid))
+    let duids: BTreeMap<_, _> = old
+        .relationships
+        .iter()
+        .map(|r| (&r.name, &r.server_duid))
+        .collect();
+    new.relationships.iter().any(|r| {
+        duids
+            .get(&r.name)
+            .is_some_and(|duid| **duid != r.server_duid)
+    })
 }
 
 /// Warns about configured frontends that have never connected. Empty if the query fails.
 async fn unseen_frontends(access: &StoreAccess, file: &Checked<NetworkConfig>) -> Vec<ConfigError> {
-    let request = v1::ListFrontendsRequest { stale: false, latest: false };
-    let response = access.call(async |mut store| store.list_frontends(request).await).await;
+    let request = v1::ListFrontendsRequest {
+        stale: false,
+        latest: false,
+    };
+    let response = access
+        .call(async |mut store| store.list_frontends(request).await)
+        .await;
     // The list includes frontends that are configured but have no session yet.
     let has_session = |frontend: &v1::FrontendInfo| frontend.epoch != 0;
-    let seen =
-        response.map(|response| response.frontends.into_iter().filter(has_session).map(|f| f.name).collect());
-    seen.map(|seen| file.unseen_frontends(&seen)).unwrap_or_default()
+    let seen = response.map(|response| {
+        response
+            .frontends
+            .into_iter()
+            .filter(has_session)
+            .map(|f| f.name)
+            .collect()
+    });
+    seen.map(|seen| file.unseen_frontends(&seen))
+        .unwrap_or_default()
 }

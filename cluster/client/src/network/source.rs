@@ -11,14 +11,23 @@ pub fn source_files(file: &Checked<NetworkConfig>) -> Vec<v1::SourceFile> {
     file.source
         .files()
         .into_iter()
-        .map(|(name, text)| v1::SourceFile { name, text: text.to_owned() })
+        .map(|(name, text)| v1::SourceFile {
+            name,
+            text: text.to_owned(),
+        })
         .collect()
 }
 
 /// Fetches a version's files; 0 selects the active one.
-pub async fn fetch(access: &StoreAccess, version: u64, stale: bool) -> Result<v1::NetworkSource, AdminError> {
+pub async fn fetch(
+    access: &StoreAccess,
+    version: u64,
+    stale: bool,
+) -> Result<v1::NetworkSource, AdminError> {
     let request = v1::ShowNetworkRequest { stale, version };
-    access.call(async |mut store| store.show_network_source(request).await).await
+    access
+        .call(async |mut store| store.show_network_source(request).await)
+        .await
 }
 
 /// A version's files. Empty if it has none, or if the store runs an older release.
@@ -28,9 +37,13 @@ pub async fn stored(
     stale: bool,
 ) -> Result<Vec<v1::SourceFile>, AdminError> {
     match fetch(access, version, stale).await {
-        Err(AdminError::NotFound { .. } | AdminError::Refused { code: tonic::Code::Unimplemented, .. }) => {
-            Ok(Vec::new())
-        }
+        Err(
+            AdminError::NotFound { .. }
+            | AdminError::Refused {
+                code: tonic::Code::Unimplemented,
+                ..
+            },
+        ) => Ok(Vec::new()),
         result => result.map(|source| source.files),
     }
 }

@@ -16,19 +16,31 @@ pub(super) async fn check(
     new: &Network,
 ) -> Result<Vec<String>, AdminError> {
     let request = v1::ListFrontendsRequest::default();
-    let sessions = access.call(async |mut store| store.list_frontends(request).await).await?.frontends;
+    let sessions = access
+        .call(async |mut store| store.list_frontends(request).await)
+        .await?
+        .frontends;
     // Listing thousands of pools takes a busy store seconds, so do it only if their leases could matter.
     if lines(old, new, &sessions, &|_| 1).is_empty() {
         return Ok(Vec::new());
     }
     let request = v1::ListPoolsRequest::default();
-    let pools = access.call(async |mut store| store.list_pools(request).await).await?.pools;
+    let pools = access
+        .call(async |mut store| store.list_pools(request).await)
+        .await?
+        .pools;
     let mut active = BTreeMap::<&str, u64>::new();
     for pool in &pools {
-        let count = pool.leases.iter().find(|count| count.state() == v1::LeaseState::Active);
-        *active.entry(configured_name(&pool.name)).or_default() += count.map_or(0, |count| count.count);
+        let count = pool
+            .leases
+            .iter()
+            .find(|count| count.state() == v1::LeaseState::Active);
+        *active.entry(configured_name(&pool.name)).or_default() +=
+            count.map_or(0, |count| count.count);
     }
-    Ok(lines(old, new, &sessions, &|pool| active.get(pool).copied().unwrap_or(0)))
+    Ok(lines(old, new, &sessions, &|pool| {
+        active.get(pool).copied().unwrap_or(0)
+    }))
 }
 
 /// Maps the name of each pool to its relationship. Pools under `[auto]` have none.
@@ -53,7 +65,10 @@ fn lines(
     // down.
     let before = old.to_wire();
     let is_unconfigured = |name: &String| {
-        !before.relationships.iter().any(|r| r.primary == *name || r.secondary == *name)
+        !before
+            .relationships
+            .iter()
+            .any(|r| r.primary == *name || r.secondary == *name)
             && !before.auto.iter().any(|auto| auto.frontends.contains(name))
     };
     let open = sessions.iter().filter(|s| {
@@ -80,12 +95,17 @@ fn lines(
         let mut leases = 0;
         for pool in &old.pools {
             let next = successors.partition_point(|(_, last)| *last < pool.geometry.first_bits());
-            let has_successor =
-                successors.get(next).is_some_and(|(first, _)| *first <= pool.geometry.last_bits());
+            let has_successor = successors
+                .get(next)
+                .is_some_and(|(first, _)| *first <= pool.geometry.last_bits());
             // If a pool keeps its frontends, their outage is not caused by this change.
             let keeps_frontends = match served_before.get(pool.name.as_str()) {
                 Some(r) => is_kept(&r.primary) && is_kept(&r.secondary),
-                None => before.auto.iter().flat_map(|auto| &auto.frontends).all(is_kept),
+                None => before
+                    .auto
+                    .iter()
+                    .flat_map(|auto| &auto.frontends)
+                    .all(is_kept),
             };
             if has_successor && !keeps_frontends {
                 leases += active_in(&pool.name);
@@ -100,32 +120,48 @@ fn lines(
         })
     };
     let configured = wire.relationships.iter().filter_map(|r| {
-        let partners = [r.primary.as_str(), &r.secondary].into_iter().filter(|name| !name.is_empty());
-        line(&format!("relationship {}", r.name), partners.collect(), Some(&r.name))
+        let partners = [r.primary.as_str(), &r.secondary]
+            .into_iter()
+            .filter(|name| !name.is_empty());
+        line(
+            &format!("relationship {}", r.name),
+            partners.collect(),
+            Some(&r.name),
+        )
     });
-    let auto = wire
-        .auto
-        .as_ref()
-        .and_then(|auto| line("auto", auto.frontends.iter().map(String::as_str).collect(), None));
+    let auto = wire.auto.as_ref().and_then(|auto| {
+        line(
+            "auto",
+            auto.frontends.iter().map(String::as_str).collect(),
+            None,
+        )
+    });
     let mut active_on_link = BTreeMap::<LinkId, u64>::new();
     for pool in &old.pools {
         *active_on_link.entry(pool.link).or_default() += active_in(&pool.name);
     }
-    let restricted = new.links.iter().filter(|link| !link.classes.is_empty()).filter_map(|link| {
-        let was = old.link_named(&link.name)?;
-        let admits_fewer =
-            was.classes.is_empty() || was.classes.iter().any(|class| !link.classes.contains(class));
-        if !admits_fewer {
-            return None;
-        }
-        let leases = *active_on_link.get(&was.id)?;
-        (leases > 0).then(|| {
+    let restricted = new
+        .links
+        .iter()
+        .filter(|link| !link.classes.is_empty())
+        .filter_map(|link| {
+            let was = old.link_named(&link.name)?;
+            let admits_fewer = was.classes.is_empty()
+                || was
+                    .classes
+                    .iter()
+                    .any(|class| !link.classes.contains(class));
+            if !admits_fewer {
+                return None;
+            }
+            let leases = *active_on_link.get(&was.id)?;
+            (leases > 0).then(|| {
             format!(
                 "link {}: clients outside its classes can no longer renew (up to {leases} leases)",
                 link.name
             )
         })
-    });
+        });
     configured.chain(auto).chain(restricted).collect()
 }
 
@@ -141,7 +177,10 @@ mod tests {
                 "link = [{{ name = 'lan', prefixes = ['2001:db8::/64'] }}]\n\
                  pool = [{{ name = '{pool}', link = 'lan', addresses = '2001:db8::/64' }}]\n{servers}"
             );
-            NetworkConfig::check_text("n", &text).unwrap().config.network
+            NetworkConfig::check_text("n", &text)
+                .unwrap()
+                .config
+                .network
         };
         let pair = |second| {
             format!(
@@ -149,10 +188,22 @@ mod tests {
             )
         };
         let warning = |servers: &str, count: u64| {
-            let session =
-                v1::FrontendInfo { name: "fe-b".into(), current: true, live: true, ..Default::default() };
-            let crashed = v1::FrontendInfo { name: "fa".into(), live: false, ..session.clone() };
-            let drained = v1::FrontendInfo { name: "fb".into(), draining: true, ..session.clone() };
+            let session = v1::FrontendInfo {
+                name: "fe-b".into(),
+                current: true,
+                live: true,
+                ..Default::default()
+            };
+            let crashed = v1::FrontendInfo {
+                name: "fa".into(),
+                live: false,
+                ..session.clone()
+            };
+            let drained = v1::FrontendInfo {
+                name: "fb".into(),
+                draining: true,
+                ..session.clone()
+            };
             lines(
                 &network("p", "auto.frontends = ['fe-b', 'fa']"),
                 &network("q", servers),
@@ -162,11 +213,17 @@ mod tests {
             .concat()
         };
         assert!(
-            warning(&pair("fb"), 7).starts_with("relationship r: clients will have no server (7 leases)")
+            warning(&pair("fb"), 7)
+                .starts_with("relationship r: clients will have no server (7 leases)")
         );
-        assert!(warning("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server"));
+        assert!(
+            warning("auto.frontends = ['fb']", 7).starts_with("auto: clients will have no server")
+        );
         let same = network("q", &pair("fb"));
-        assert!(lines(&same, &same, &[], &|_| 7).is_empty(), "the frontends were already down");
+        assert!(
+            lines(&same, &same, &[], &|_| 7).is_empty(),
+            "the frontends were already down"
+        );
         assert_eq!(warning(&pair("fe-b"), 7) + &warning(&pair("fb"), 0), "");
     }
 }

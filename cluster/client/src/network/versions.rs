@@ -15,10 +15,15 @@ pub async fn fetch_version(
     stale: bool,
 ) -> Result<v1::Network, AdminError> {
     let request = v1::ShowNetworkRequest { stale, version };
-    let network = access.call(async |mut store| store.show_network(request).await).await?;
+    let network = access
+        .call(async |mut store| store.show_network(request).await)
+        .await?;
     if version != 0 && network.version != version {
-        let message = "the responding store node runs an older release that does not keep earlier versions";
-        return Err(AdminError::NotFound { message: message.to_owned() });
+        let message =
+            "the responding store node runs an older release that does not keep earlier versions";
+        return Err(AdminError::NotFound {
+            message: message.to_owned(),
+        });
     }
     Ok(network)
 }
@@ -30,7 +35,8 @@ pub fn as_text(stored: &v1::Network) -> Result<String, Failure> {
 
 /// A version as if it were read from a file.
 pub fn as_file(stored: &v1::Network) -> Result<Checked<NetworkConfig>, Failure> {
-    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?).map_err(config_error)
+    NetworkConfig::check_text(&format!("version {}", stored.version), &as_text(stored)?)
+        .map_err(config_error)
 }
 
 /// Converts validation errors in a configuration from the store into a [`Failure`].

@@ -56,7 +56,10 @@ impl AppliedView {
     /// The warnings and pending reservations that became known only by applying the change.
     pub fn late_notes(&self) -> impl Iterator<Item = String> {
         let waits = self.waits.as_deref().filter(|all| !all.is_empty());
-        self.late_warnings.iter().cloned().chain(waits.map(waits::summary))
+        self.late_warnings
+            .iter()
+            .cloned()
+            .chain(waits.map(waits::summary))
     }
 
     pub(super) fn new(response: &v1::ApplyNetworkAnswer, dry_run: bool) -> Self {
@@ -84,7 +87,13 @@ impl AppliedView {
 
 /// Describes the effects on clients, one per line.
 pub fn effects(view: &AppliedView) -> impl Iterator<Item = String> {
-    pool_changes(view).chain(view.renumbered.iter().chain(&view.displaced).chain(&view.unserved).cloned())
+    pool_changes(view).chain(
+        view.renumbered
+            .iter()
+            .chain(&view.displaced)
+            .chain(&view.unserved)
+            .cloned(),
+    )
 }
 
 /// A line for each pool whose clients will notice the change.

@@ -41,8 +41,14 @@ pub async fn each_line(
         if span_ms == 0 && broken_at.is_some() {
             return Ok(());
         }
-        let request = v1::TraceRequest { client: client.clone(), span_ms };
-        let why = match access.call(async |mut store| store.trace(request.clone()).await).await {
+        let request = v1::TraceRequest {
+            client: client.clone(),
+            span_ms,
+        };
+        let why = match access
+            .call(async |mut store| store.trace(request.clone()).await)
+            .await
+        {
             Ok(stream) => match follow(stream, &mut on_line).await? {
                 StreamEnd::Completed => return Ok(()),
                 StreamEnd::Broken(why) => why,
@@ -75,7 +81,12 @@ async fn follow(
         let response = match stream.message().await {
             Ok(Some(response)) => response,
             Ok(None) => return Ok(StreamEnd::Completed),
-            Err(status) if matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled) => {
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::Unavailable | Code::Unknown | Code::Cancelled
+                ) =>
+            {
                 return Ok(StreamEnd::Broken(status.message().to_owned()));
             }
             Err(status) => return Err(Failure::other(status.message())),

@@ -6,8 +6,16 @@ use leasehold_proto::v1::trace_answer::Body;
 use super::{Line, text};
 
 fn event() -> v1::TraceEvent {
-    let prefix = Some(v1::Prefix { address: vec![0x20; 16], length_bits: 128 });
-    let status = |code, text: &str| Some(v1::TraceStatus { code, text: text.to_owned() });
+    let prefix = Some(v1::Prefix {
+        address: vec![0x20; 16],
+        length_bits: 128,
+    });
+    let status = |code, text: &str| {
+        Some(v1::TraceStatus {
+            code,
+            text: text.to_owned(),
+        })
+    };
     v1::TraceEvent {
         frontend: "fe-a".into(),
         number: 9,
@@ -16,7 +24,10 @@ fn event() -> v1::TraceEvent {
         occasion: "judged-anew".into(),
         interface: "eth0".into(),
         source: [0xfe, 0x80].into_iter().chain([0; 13]).chain([1]).collect(),
-        relays: vec![v1::TraceRelay { interface_id: b"\x1b[2J".to_vec(), ..Default::default() }],
+        relays: vec![v1::TraceRelay {
+            interface_id: b"\x1b[2J".to_vec(),
+            ..Default::default()
+        }],
         message: "request".into(),
         transaction_id: vec![1, 2, 3],
         duid: vec![0, 1, 0xaa],
@@ -24,7 +35,10 @@ fn event() -> v1::TraceEvent {
         asked: vec![v1::TraceIa {
             kind: 1,
             iaid: 7,
-            leases: vec![v1::TraceLease { prefix: prefix.clone(), ..Default::default() }],
+            leases: vec![v1::TraceLease {
+                prefix: prefix.clone(),
+                ..Default::default()
+            }],
             ..Default::default()
         }],
         link: "lan".into(),
@@ -97,7 +111,10 @@ fn a_held_message_is_shown_without_codes() {
     held.decision = "kept".into();
     held.answer.clear();
     let text = text::block(&line(Body::Event(held)));
-    assert!(text.contains("decision  held: the partner is not live\n"), "{text}");
+    assert!(
+        text.contains("decision  held: the partner is not live\n"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -105,10 +122,25 @@ fn json_is_one_object_a_line_with_stable_names() {
     let json = serde_json::to_string(&line(Body::Event(event()))).unwrap();
     assert!(json.is_ascii() && !json.contains('\n'), "{json}");
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    assert_eq!((json["line"].as_str(), json["duid"].as_str()), (Some("event"), Some("0001aa")));
+    assert_eq!(
+        (json["line"].as_str(), json["duid"].as_str()),
+        (Some("event"), Some("0001aa"))
+    );
     assert_eq!(json["answered"][0]["leases"][0]["answer"]["what"], "new");
-    assert!(json["asked"][0]["leases"][0]["answer"].is_null(), "a requested lease has no `answer` field");
-    assert_eq!(json["wall_ms"].as_u64(), Some(86_400_000 * 20_000 + 3_661_042));
-    let dropped = line(Body::Dropped(v1::TraceDropped { by: String::new(), events: 3 }));
-    assert_eq!(serde_json::to_string(&dropped).unwrap(), r#"{"line":"dropped","by":"the store","events":3}"#);
+    assert!(
+        json["asked"][0]["leases"][0]["answer"].is_null(),
+        "a requested lease has no `answer` field"
+    );
+    assert_eq!(
+        json["wall_ms"].as_u64(),
+        Some(86_400_000 * 20_000 + 3_661_042)
+    );
+    let dropped = line(Body::Dropped(v1::TraceDropped {
+        by: String::new(),
+        events: 3,
+    }));
+    assert_eq!(
+        serde_json::to_string(&dropped).unwrap(),
+        r#"{"line":"dropped","by":"the store","events":3}"#
+    );
 }

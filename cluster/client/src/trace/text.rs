@@ -17,7 +17,10 @@ pub fn block(line: &Line) -> String {
             format!("-- trace started by leader {node}; no frontend is connected")
         }
         Line::Started { node, frontends } => {
-            format!("-- trace started by leader {node} on {}", frontends.join(", "))
+            format!(
+                "-- trace started by leader {node} on {}",
+                frontends.join(", ")
+            )
         }
         Line::Listening { frontend } => format!("-- {frontend} is tracing"),
         Line::Dropped { by, events } => format!("-- {by} dropped {events} trace events"),
@@ -55,7 +58,12 @@ fn event_block(event: &Event) -> String {
 }
 
 fn header(event: &Event) -> String {
-    let mut out = format!("{} {} #{}", time_of_day(event.wall_ms), event.frontend, event.number);
+    let mut out = format!(
+        "{} {} #{}",
+        time_of_day(event.wall_ms),
+        event.frontend,
+        event.number
+    );
     if let Some(follows) = event.follows {
         let _ = write!(out, " (after #{follows})");
     }
@@ -101,7 +109,11 @@ fn decision(event: &Event) -> String {
     }
     .to_owned();
     if let Some(answer) = &event.answer {
-        let rapid = if event.rapid_reply { " (rapid commit)" } else { "" };
+        let rapid = if event.rapid_reply {
+            " (rapid commit)"
+        } else {
+            ""
+        };
         let answer = match answer.as_str() {
             "advertise" => "an Advertise",
             "reply" => "a Reply",
@@ -130,8 +142,18 @@ fn decision(event: &Event) -> String {
 fn client(event: &Event) -> String {
     let mut parts = Vec::new();
     parts.extend(event.duid.as_ref().map(|duid| format!("duid {duid}")));
-    parts.extend(event.link_layer.as_ref().map(|mac| format!("link-layer {mac}")));
-    parts.extend(event.server_duid.as_ref().map(|duid| format!("to server {duid}")));
+    parts.extend(
+        event
+            .link_layer
+            .as_ref()
+            .map(|mac| format!("link-layer {mac}")),
+    );
+    parts.extend(
+        event
+            .server_duid
+            .as_ref()
+            .map(|duid| format!("to server {duid}")),
+    );
     if event.elapsed_ms > 0 {
         parts.push(format!("elapsed time {} ms", event.elapsed_ms));
     }
@@ -139,8 +161,9 @@ fn client(event: &Event) -> String {
 }
 
 fn relay_text(relay: &Relay) -> String {
-    let address =
-        |address: Option<std::net::Ipv6Addr>| address.map_or_else(|| "-".to_owned(), |a| a.to_string());
+    let address = |address: Option<std::net::Ipv6Addr>| {
+        address.map_or_else(|| "-".to_owned(), |a| a.to_string())
+    };
     let mut parts = vec![
         format!("link-address {}", address(relay.link_address)),
         format!("peer-address {}", address(relay.peer_address)),
@@ -181,9 +204,19 @@ fn requested(event: &Event) -> String {
 }
 
 fn link(event: &Event) -> String {
-    let Some(link) = &event.link else { return String::new() };
-    let by = event.link_by.as_ref().map(|by| format!(" (by {by})")).unwrap_or_default();
-    let server = event.relationship.as_ref().map(|r| format!(", relationship {r}")).unwrap_or_default();
+    let Some(link) = &event.link else {
+        return String::new();
+    };
+    let by = event
+        .link_by
+        .as_ref()
+        .map(|by| format!(" (by {by})"))
+        .unwrap_or_default();
+    let server = event
+        .relationship
+        .as_ref()
+        .map(|r| format!(", relationship {r}"))
+        .unwrap_or_default();
     format!("{link}{by}{server}")
 }
 
@@ -194,13 +227,19 @@ fn reply_ia(ia: &Ia) -> String {
     }
     if !ia.leases.is_empty() {
         let timer = |secs: Option<u32>| format_secs(secs.unwrap_or(0));
-        parts.push(format!("T1 {}, T2 {}", timer(ia.t1_secs), timer(ia.t2_secs)));
+        parts.push(format!(
+            "T1 {}, T2 {}",
+            timer(ia.t1_secs),
+            timer(ia.t2_secs)
+        ));
     }
     parts.join("; ")
 }
 
 fn lease(lease: &Lease) -> String {
-    let Some(answer) = &lease.answer else { return lease.lease.clone() };
+    let Some(answer) = &lease.answer else {
+        return lease.lease.clone();
+    };
     let pool = answer.pool.as_deref().unwrap_or("none");
     format!(
         "{} {}, preferred {}, valid {}, pool {pool}, {}",
@@ -227,17 +266,28 @@ fn options(event: &Event) -> String {
         parts.push(codes(&event.options_sent));
     }
     if !event.options_left_out.is_empty() {
-        parts.push(format!("omitted (too long): {}", codes(&event.options_left_out)));
+        parts.push(format!(
+            "omitted (too long): {}",
+            codes(&event.options_left_out)
+        ));
     }
     parts.join("; ")
 }
 
 fn codes(codes: &[u32]) -> String {
-    codes.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+    codes
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn format_secs(secs: u32) -> String {
-    if secs == INFINITY_SECS { "forever".to_owned() } else { format!("{secs} s") }
+    if secs == INFINITY_SECS {
+        "forever".to_owned()
+    } else {
+        format!("{secs} s")
+    }
 }
 
 fn time_of_day(wall_ms: u64) -> String {

@@ -17,7 +17,10 @@ use crate::view::{address, prefix_text};
 #[expect(clippy::large_enum_variant, reason = "lives for one line")]
 pub enum Line {
     /// The leader, `node`, has started the trace on these frontends.
-    Started { node: String, frontends: Vec<String> },
+    Started {
+        node: String,
+        frontends: Vec<String>,
+    },
     /// Another frontend has joined the trace.
     Listening { frontend: String },
     /// Events were dropped because a queue in a frontend or the store was full.
@@ -35,10 +38,19 @@ impl Line {
                 node: escape(&started.node),
                 frontends: started.frontends.iter().map(|f| escape(f)).collect(),
             },
-            Body::Listening(listening) => Self::Listening { frontend: escape(&listening.frontend) },
+            Body::Listening(listening) => Self::Listening {
+                frontend: escape(&listening.frontend),
+            },
             Body::Dropped(dropped) => {
-                let by = if dropped.by.is_empty() { "the store".to_owned() } else { escape(&dropped.by) };
-                Self::Dropped { by, events: dropped.events }
+                let by = if dropped.by.is_empty() {
+                    "the store".to_owned()
+                } else {
+                    escape(&dropped.by)
+                };
+                Self::Dropped {
+                    by,
+                    events: dropped.events,
+                }
             }
             Body::Event(event) => Self::Event(Event::from_proto(event)),
         })
@@ -165,7 +177,11 @@ impl Event {
             answer: non_empty(&event.answer),
             status: event.status.as_ref().map(status),
             rapid_reply: event.rapid_reply,
-            answered: event.answered.iter().map(|answered| ia(answered, true)).collect(),
+            answered: event
+                .answered
+                .iter()
+                .map(|answered| ia(answered, true))
+                .collect(),
             options_sent: event.options_sent.clone(),
             options_left_out: event.options_left_out.clone(),
             notes: event.notes.iter().map(|note| escape(note)).collect(),
@@ -212,15 +228,22 @@ fn ia(raw: &v1::TraceIa, is_answer: bool) -> Ia {
 }
 
 fn status(raw: &v1::TraceStatus) -> Status {
-    Status { code: raw.code, text: escape(&raw.text) }
+    Status {
+        code: raw.code,
+        text: escape(&raw.text),
+    }
 }
 
 /// Escapes everything except printable ASCII, so that the text cannot control the terminal.
 fn escape(text: &str) -> String {
     text.chars()
-        .map(
-            |c| if c == ' ' || c.is_ascii_graphic() { c.to_string() } else { c.escape_unicode().to_string() },
-        )
+        .map(|c| {
+            if c == ' ' || c.is_ascii_graphic() {
+                c.to_string()
+            } else {
+                c.escape_unicode().to_string()
+            }
+        })
         .collect()
 }
 
@@ -238,7 +261,13 @@ mod tests {
 
     #[test]
     fn trigger_keeps_its_released_json_name() {
-        let event = v1::TraceEvent { occasion: "arrived".into(), ..Default::default() };
-        assert_eq!(serde_json::to_value(Event::from_proto(&event)).unwrap()["occasion"], "arrived");
+        let event = v1::TraceEvent {
+            occasion: "arrived".into(),
+            ..Default::default()
+        };
+        assert_eq!(
+            serde_json::to_value(Event::from_proto(&event)).unwrap()["occasion"],
+            "arrived"
+        );
     }
 }

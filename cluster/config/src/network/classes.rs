@@ -29,20 +29,55 @@ const fn test(
     parse: fn(&str) -> Result<Vec<u8>, String>,
     write: fn(&[u8]) -> String,
 ) -> FieldTest {
-    FieldTest { key, field, parse, write }
+    FieldTest {
+        key,
+        field,
+        parse,
+        write,
+    }
 }
 
 /// All tests except the architecture, which is a number. They are stored in this order.
 pub(super) const TESTS: &[FieldTest] = &[
     test("duid", v1::ClientField::Duid, parse_duid, colon_hex),
-    test("vendor_class", v1::ClientField::VendorClass, parse_enterprise, enterprise_text),
-    test("user_class", v1::ClientField::UserClass, parse_hex_or_text, format_bytes),
-    test("link_layer", v1::ClientField::LinkLayer, parse_link_layer, link_layer_text),
+    test(
+        "vendor_class",
+        v1::ClientField::VendorClass,
+        parse_enterprise,
+        enterprise_text,
+    ),
+    test(
+        "user_class",
+        v1::ClientField::UserClass,
+        parse_hex_or_text,
+        format_bytes,
+    ),
+    test(
+        "link_layer",
+        v1::ClientField::LinkLayer,
+        parse_link_layer,
+        link_layer_text,
+    ),
     test("relay", v1::ClientField::Relay, parse_address, address_text),
     test("relay_id", v1::ClientField::RelayId, parse_duid, colon_hex),
-    test("interface_id", v1::ClientField::InterfaceId, parse_hex_or_text, format_bytes),
-    test("remote_id", v1::ClientField::RemoteId, parse_enterprise, enterprise_text),
-    test("subscriber_id", v1::ClientField::SubscriberId, parse_hex_or_text, format_bytes),
+    test(
+        "interface_id",
+        v1::ClientField::InterfaceId,
+        parse_hex_or_text,
+        format_bytes,
+    ),
+    test(
+        "remote_id",
+        v1::ClientField::RemoteId,
+        parse_enterprise,
+        enterprise_text,
+    ),
+    test(
+        "subscriber_id",
+        v1::ClientField::SubscriberId,
+        parse_hex_or_text,
+        format_bytes,
+    ),
 ];
 
 fn parse_address(text: &str) -> Result<Vec<u8>, String> {
@@ -71,14 +106,21 @@ impl NetworkReader {
                 );
             }
         }
-        let mut class = v1::Class { name, tests: read_tests(&mut table), ..v1::Class::default() };
+        let mut class = v1::Class {
+            name,
+            tests: read_tests(&mut table),
+            ..v1::Class::default()
+        };
         // An unparsable test still counts, so that the class is not also reported as having none.
         self.incomplete |= has_test && class.tests.is_empty();
         let non_empty = |text: &str| match text.trim() {
             "" => Err("must not be empty; specify a value or omit the key".to_owned()),
             text => Ok(text.to_owned()),
         };
-        class.test = table.parsed("test", non_empty).map(|test| test.value).unwrap_or_default();
+        class.test = table
+            .parsed("test", non_empty)
+            .map(|test| test.value)
+            .unwrap_or_default();
         read(&mut table, CLASS, &mut class);
         class.preference = value(&mut table, "preference", Notation::Number(0, 255)).map(narrow);
         class.limits = read_table(table.table("limits"), LIMITS);
@@ -93,7 +135,10 @@ fn read_tests(table: &mut Table<'_>) -> Vec<v1::ClientTest> {
     let mut tests = Vec::new();
     let mut add = |field: v1::ClientField, values: Vec<Vec<u8>>| {
         if !values.is_empty() {
-            tests.push(v1::ClientTest { field: field.into(), values });
+            tests.push(v1::ClientTest {
+                field: field.into(),
+                values,
+            });
         }
     };
     for test in TESTS {
@@ -103,13 +148,24 @@ fn read_tests(table: &mut Table<'_>) -> Vec<v1::ClientTest> {
                 lints::duid(table, duid.at, &duid.value);
             }
         }
-        add(test.field, values.into_iter().map(|value| value.value).collect());
+        add(
+            test.field,
+            values.into_iter().map(|value| value.value).collect(),
+        );
     }
     let architectures = table.numbers("architecture", 0, u16::MAX.into());
-    let bytes = |number: u64| u16::try_from(number).unwrap_or(u16::MAX).to_be_bytes().to_vec();
+    let bytes = |number: u64| {
+        u16::try_from(number)
+            .unwrap_or(u16::MAX)
+            .to_be_bytes()
+            .to_vec()
+    };
     add(
         v1::ClientField::Architecture,
-        architectures.into_iter().map(|architecture| bytes(architecture.value)).collect(),
+        architectures
+            .into_iter()
+            .map(|architecture| bytes(architecture.value))
+            .collect(),
     );
     tests
 }

@@ -28,16 +28,33 @@ const ITEMS: [(&str, &str, bool); 7] = [
 const SECTIONS: [&str; 6] = ["timing", "server", "limits", "lifetimes", "names", "auto"];
 
 /// Tables for which empty and absent are equivalent, so only their contents are compared.
-const CONTAINERS: [&str; 5] = ["limits", "lifetimes", "raw", "vendor_options", "vendor_class"];
+const CONTAINERS: [&str; 5] = [
+    "limits",
+    "lifetimes",
+    "raw",
+    "vendor_options",
+    "vendor_class",
+];
 
 /// Longer values are truncated to this many characters.
 const VALUE_LEN_MAX: usize = 200;
 
 /// Validates `new` as the store would when it replaces `old`, inheriting the omitted settings that the store keeps.
-pub fn resolve_against(old: &v1::Network, mut new: v1::Network) -> Result<Network, Vec<NetworkError>> {
+pub fn resolve_against(
+    old: &v1::Network,
+    mut new: v1::Network,
+) -> Result<Network, Vec<NetworkError>> {
     complete(&mut new, Some(old));
-    for relationship in new.relationships.iter_mut().filter(|new| new.server_duid.is_empty()) {
-        if let Some(old) = old.relationships.iter().find(|old| old.name == relationship.name) {
+    for relationship in new
+        .relationships
+        .iter_mut()
+        .filter(|new| new.server_duid.is_empty())
+    {
+        if let Some(old) = old
+            .relationships
+            .iter()
+            .find(|old| old.name == relationship.name)
+        {
             relationship.server_duid.clone_from(&old.server_duid);
         }
     }
@@ -71,12 +88,24 @@ struct Place<'a> {
 
 impl<'a> Place<'a> {
     fn new(kind: &'static str, name: Option<&'a str>, label: String) -> Self {
-        Self { kind, name, key: None, label }
+        Self {
+            kind,
+            name,
+            key: None,
+            label,
+        }
     }
 
     fn at(&self, key: &str, label: &str) -> Self {
-        let key = self.key.as_ref().map_or_else(|| key.to_owned(), |outer| format!("{outer}.{key}"));
-        Self { key: Some(key), label: format!("{}{label}", self.label), ..*self }
+        let key = self
+            .key
+            .as_ref()
+            .map_or_else(|| key.to_owned(), |outer| format!("{outer}.{key}"));
+        Self {
+            key: Some(key),
+            label: format!("{}{label}", self.label),
+            ..*self
+        }
     }
 
     fn difference(
@@ -86,8 +115,19 @@ impl<'a> Place<'a> {
         new: Option<Value>,
         text: &str,
     ) -> Difference {
-        let (name, text) = (self.name.map(str::to_owned), sanitize(&format!("{}{text}", self.label)));
-        Difference { change, kind: self.kind, name, key: self.key.clone(), old, new, text }
+        let (name, text) = (
+            self.name.map(str::to_owned),
+            sanitize(&format!("{}{text}", self.label)),
+        );
+        Difference {
+            change,
+            kind: self.kind,
+            name,
+            key: self.key.clone(),
+            old,
+            new,
+            text,
+        }
     }
 
     fn changed(&self, old: Option<&Value>, new: Option<&Value>) -> Difference {
@@ -95,11 +135,21 @@ impl<'a> Place<'a> {
     }
 
     fn added(&self, item: &Table) -> Difference {
-        self.difference("add", None, Some(item.clone().into()), &format!("new{}", self.extent(item)))
+        self.difference(
+            "add",
+            None,
+            Some(item.clone().into()),
+            &format!("new{}", self.extent(item)),
+        )
     }
 
     fn removed(&self, item: &Table) -> Difference {
-        self.difference("remove", Some(item.clone().into()), None, &format!("removed{}", self.extent(item)))
+        self.difference(
+            "remove",
+            Some(item.clone().into()),
+            None,
+            &format!("removed{}", self.extent(item)),
+        )
     }
 
     /// The addresses of an added or removed pool, which show when one pool replaces another.
@@ -114,7 +164,10 @@ impl<'a> Place<'a> {
 
 /// Returns one sentence per difference.
 pub fn differences(old: &Network, new: &Network) -> Vec<String> {
-    compare(old, new).into_iter().map(|difference| difference.text).collect()
+    compare(old, new)
+        .into_iter()
+        .map(|difference| difference.text)
+        .collect()
 }
 
 /// Returns the differences in file order.
@@ -140,7 +193,8 @@ pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
         if kind == "pool" {
             match_renamed_pools(&mut old, &new, &mut found);
         }
-        let by_name: BTreeMap<&String, &Table> = old.iter().map(|(name, item)| (name, *item)).collect();
+        let by_name: BTreeMap<&String, &Table> =
+            old.iter().map(|(name, item)| (name, *item)).collect();
         let names: BTreeSet<&String> = new.iter().map(|(name, _)| name).collect();
         let place = |name| Place::new(kind, Some(name), format!("{label} {name}: "));
         for (name, item) in old.iter().filter(|(name, _)| !names.contains(name)) {
@@ -152,11 +206,20 @@ pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
                 None => found.push(place(name.as_str()).added(item)),
             }
         }
-        let before = old.iter().map(|(name, _)| name).filter(|name| names.contains(name));
-        let after = new.iter().map(|(name, _)| name).filter(|name| by_name.contains_key(name));
+        let before = old
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| names.contains(name));
+        let after = new
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| by_name.contains_key(name));
         if is_ordered && !before.eq(after) {
             let text = "order changed (the first match takes precedence)";
-            found.push(Place::new(kind, None, format!("{label}: ")).difference("reorder", None, None, text));
+            found.push(
+                Place::new(kind, None, format!("{label}: "))
+                    .difference("reorder", None, None, text),
+            );
         }
     }
     found
@@ -164,12 +227,20 @@ pub fn compare(old: &Network, new: &Network) -> Vec<Difference> {
 
 /// Treats a removed pool and an added pool with the same link and addresses as a rename, and updates the name in
 /// `old`.
-fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], found: &mut Vec<Difference>) {
+fn match_renamed_pools(
+    old: &mut [(String, &Table)],
+    new: &[(String, &Table)],
+    found: &mut Vec<Difference>,
+) {
     let identity = |pool: &Table| {
         ["link", "addresses", "prefixes", "delegated_length"].map(|key| pool.get(key).map(text))
     };
-    let names =
-        |pools: &[(String, &Table)]| pools.iter().map(|(name, _)| name.clone()).collect::<BTreeSet<_>>();
+    let names = |pools: &[(String, &Table)]| {
+        pools
+            .iter()
+            .map(|(name, _)| name.clone())
+            .collect::<BTreeSet<_>>()
+    };
     let (before, after) = (names(old), names(new));
     let added: BTreeMap<_, _> = new
         .iter()
@@ -178,7 +249,11 @@ fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], f
         .collect();
     for (name, pool) in old.iter_mut().filter(|(name, _)| !after.contains(name)) {
         if let Some(new_name) = added.get(&identity(pool)) {
-            let place = Place::new("pool", Some(name.as_str()), format!("pool {name}: renamed to "));
+            let place = Place::new(
+                "pool",
+                Some(name.as_str()),
+                format!("pool {name}: renamed to "),
+            );
             found.push(place.difference(
                 "rename",
                 Some(name.as_str().into()),
@@ -193,10 +268,19 @@ fn match_renamed_pools(old: &mut [(String, &Table)], new: &[(String, &Table)], f
 /// The items of one kind, with their names. Option names are prefixed with the enterprise number, since two
 /// enterprises may share one.
 fn items<'t>(network: &'t Table, key: &str) -> Vec<(String, &'t Table)> {
-    let items = network.get(key).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_table);
+    let items = network
+        .get(key)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_table);
     let named = |item: &'t Table| {
         let name = item.get("name")?.as_str()?;
-        Some((item.get("enterprise").map_or_else(|| name.to_owned(), |of| format!("{of}.{name}")), item))
+        Some((
+            item.get("enterprise")
+                .map_or_else(|| name.to_owned(), |of| format!("{of}.{name}")),
+            item,
+        ))
     };
     items.filter_map(named).collect()
 }
@@ -213,13 +297,21 @@ fn should_recurse(key: &str, old: Option<&Value>, new: Option<&Value>) -> bool {
 }
 
 fn diff_tables(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Difference>) {
-    for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
+    for key in old
+        .keys()
+        .chain(new.keys().filter(|key| !old.contains_key(*key)))
+    {
         let (old, new) = (old.get(key), new.get(key));
         let label = key.replace('_', " ");
         if key == "options" {
             diff_options(&place.at(key, ""), old, new, found);
         } else if should_recurse(key, old, new) {
-            diff_tables(&place.at(key, &format!("{label} ")), table(old), table(new), found);
+            diff_tables(
+                &place.at(key, &format!("{label} ")),
+                table(old),
+                table(new),
+                found,
+            );
         } else if old != new && key != "name" {
             found.push(place.at(key, &label).changed(old, new));
         }
@@ -227,7 +319,12 @@ fn diff_tables(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Diff
 }
 
 /// Compares options, using the dotted names from the file.
-fn diff_options(place: &Place<'_>, old: Option<&Value>, new: Option<&Value>, found: &mut Vec<Difference>) {
+fn diff_options(
+    place: &Place<'_>,
+    old: Option<&Value>,
+    new: Option<&Value>,
+    found: &mut Vec<Difference>,
+) {
     let mut forced = |old: Option<&Value>, new: Option<&Value>| {
         if old != new {
             found.push(place.at("force", "forced options").changed(old, new));
@@ -235,18 +332,30 @@ fn diff_options(place: &Place<'_>, old: Option<&Value>, new: Option<&Value>, fou
     };
     let (old, new) = (table(old), table(new));
     forced(old.get("force"), new.get("force"));
-    let values = Place { key: place.key.clone(), label: format!("{}option ", place.label), ..*place };
+    let values = Place {
+        key: place.key.clone(),
+        label: format!("{}option ", place.label),
+        ..*place
+    };
     diff_values(&values, old, new, found);
 }
 
 fn diff_values(place: &Place<'_>, old: &Table, new: &Table, found: &mut Vec<Difference>) {
-    for key in old.keys().chain(new.keys().filter(|key| !old.contains_key(*key))) {
+    for key in old
+        .keys()
+        .chain(new.keys().filter(|key| !old.contains_key(*key)))
+    {
         let (old, new) = (old.get(key), new.get(key));
         if old == new || key == "force" {
             continue;
         }
         if should_recurse(key, old, new) {
-            diff_values(&place.at(key, &format!("{key}.")), table(old), table(new), found);
+            diff_values(
+                &place.at(key, &format!("{key}.")),
+                table(old),
+                table(new),
+                found,
+            );
         } else {
             found.push(place.at(key, key).changed(old, new));
         }
@@ -260,14 +369,21 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
         Some(Value::Array(items)) => Some(items.iter().map(text).collect()),
         Some(_) => None,
     };
-    let (Some(old), Some(new)): (Option<Vec<String>>, Option<Vec<String>>) = (list(old), list(new)) else {
+    let (Some(old), Some(new)): (Option<Vec<String>>, Option<Vec<String>>) = (list(old), list(new))
+    else {
         let value = |value: Option<&Value>| value.map_or_else(|| "none".to_owned(), text);
         return format!(" {} → {}", value(old), value(new));
     };
     let (before, after): (BTreeSet<&String>, BTreeSet<&String>) =
         (old.iter().collect(), new.iter().collect());
-    let added = new.iter().filter(|item| !before.contains(item)).map(|item| format!("{item} added"));
-    let removed = old.iter().filter(|item| !after.contains(item)).map(|item| format!("{item} removed"));
+    let added = new
+        .iter()
+        .filter(|item| !before.contains(item))
+        .map(|item| format!("{item} added"));
+    let removed = old
+        .iter()
+        .filter(|item| !after.contains(item))
+        .map(|item| format!("{item} removed"));
     let parts: Vec<String> = added.chain(removed).collect();
     if parts.is_empty() {
         format!(": changed to {}", new.join(", "))
@@ -278,7 +394,9 @@ fn change(old: Option<&Value>, new: Option<&Value>) -> String {
 
 /// Formats a value as TOML, but without quotes around a string.
 fn text(value: &Value) -> String {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text = value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned);
     match text.char_indices().nth(VALUE_LEN_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,

@@ -26,9 +26,15 @@ const UPDATES: [(&str, NameUpdates); 4] = [
 /// The keywords are those of Kea's `ddns-conflict-resolution-mode`.
 const CONFLICT_RESOLUTIONS: [(&str, ConflictResolution); 4] = [
     ("check-with-dhcid", ConflictResolution::Unspecified),
-    ("check-exists-with-dhcid", ConflictResolution::CheckExistsWithDhcid),
+    (
+        "check-exists-with-dhcid",
+        ConflictResolution::CheckExistsWithDhcid,
+    ),
     ("no-check-with-dhcid", ConflictResolution::NoCheckWithDhcid),
-    ("no-check-without-dhcid", ConflictResolution::NoCheckWithoutDhcid),
+    (
+        "no-check-without-dhcid",
+        ConflictResolution::NoCheckWithoutDhcid,
+    ),
 ];
 
 fn read_keyword(
@@ -48,15 +54,20 @@ fn read_keyword(
 pub(super) fn read_names(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Names> {
     let mut table = table?;
     locations.add("names.", &table);
-    let [domain, prefix, rule] =
-        ["domain", "prefix", "rule"].map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
-    let [replace, unasked] = ["replace", "unasked"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
+    let [domain, prefix, rule] = ["domain", "prefix", "rule"]
+        .map(|key| table.string(key).map(|text| text.value).unwrap_or_default());
+    let [replace, unasked] =
+        ["replace", "unasked"].map(|key| table.bool(key).is_some_and(|flag| flag.value));
     let update = read_keyword(&mut table, "update", UPDATES);
     let conflict_resolution = read_keyword(&mut table, "conflict_resolution", CONFLICT_RESOLUTIONS);
-    let forbidden =
-        table.list("forbidden", |text| Ok(text.to_owned())).into_iter().map(|label| label.value).collect();
+    let forbidden = table
+        .list("forbidden", |text| Ok(text.to_owned()))
+        .into_iter()
+        .map(|label| label.value)
+        .collect();
     let [ttl_min_secs, ttl_max_secs] = ["ttl_min", "ttl_max"].map(|key| {
-        value(&mut table, key, Notation::Seconds(1)).map_or(0, |secs| secs.try_into().unwrap_or(u32::MAX))
+        value(&mut table, key, Notation::Seconds(1))
+            .map_or(0, |secs| secs.try_into().unwrap_or(u32::MAX))
     });
     table.finish();
     Some(v1::Names {
@@ -97,13 +108,23 @@ pub(super) struct NamesText {
 
 impl NamesText {
     pub(super) fn new(names: v1::Names) -> Self {
-        let (update, _) =
-            UPDATES.into_iter().find(|(_, update)| *update == names.update()).unwrap_or(UPDATES[0]);
+        let (update, _) = UPDATES
+            .into_iter()
+            .find(|(_, update)| *update == names.update())
+            .unwrap_or(UPDATES[0]);
         let conflict_resolution = CONFLICT_RESOLUTIONS[1..]
             .iter()
             .find_map(|(keyword, mode)| (*mode == names.conflict_resolution()).then_some(*keyword));
         let v1::Names {
-            domain, prefix, replace, rule, unasked, forbidden, ttl_min_secs, ttl_max_secs, ..
+            domain,
+            prefix,
+            replace,
+            rule,
+            unasked,
+            forbidden,
+            ttl_min_secs,
+            ttl_max_secs,
+            ..
         } = names;
         let [ttl_min, ttl_max] = [ttl_min_secs, ttl_max_secs]
             .map(|secs| (secs > 0).then(|| lifetime_text(Lifetime::from_wire(secs))));
@@ -125,9 +146,17 @@ impl NamesText {
 impl NetworkReader {
     pub(super) fn read_zone(&mut self, mut table: Table<'_>) {
         self.zones.push(Locations::new(&table));
-        let name = table.required("name", "specify the zone name, or a prefix for a reverse zone", zone_name);
+        let name = table.required(
+            "name",
+            "specify the zone name, or a prefix for a reverse zone",
+            zone_name,
+        );
         self.incomplete |= name.is_none();
-        let servers = table.list("servers", server).into_iter().map(|server| server.value).collect();
+        let servers = table
+            .list("servers", server)
+            .into_iter()
+            .map(|server| server.value)
+            .collect();
         let key = table.string("key").map(|key| key.value).unwrap_or_default();
         table.finish();
         self.wire.zones.push(v1::Zone {
@@ -144,7 +173,9 @@ fn zone_name(text: &str) -> Result<String, String> {
     }
     let prefix = parse_prefix(text)?;
     if !prefix.len_bits().is_multiple_of(4) {
-        return Err(format!("invalid reverse zone {prefix}: the prefix length must be a multiple of 4"));
+        return Err(format!(
+            "invalid reverse zone {prefix}: the prefix length must be a multiple of 4"
+        ));
     }
     Ok(reverse_name(prefix.bits(), prefix.len_bits() / 4))
 }

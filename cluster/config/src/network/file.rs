@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::network::keys::{LIMITS, SERVER, TIMING};
-use leasehold_model::network::{Item, Network, NetworkError, fill_defaults, fill_implicit_defaults};
+use leasehold_model::network::{
+    Item, Network, NetworkError, fill_defaults, fill_implicit_defaults,
+};
 use leasehold_proto::types::did_you_mean;
 use leasehold_proto::v1;
 
@@ -14,7 +16,9 @@ use super::reader::{NetworkReader, refuse_empty};
 use super::values::parse_prefix_or_address;
 use super::{dns, lints, pool_names};
 use crate::error::{ConfigError, ConfigErrors};
-use crate::parser::{Checked, Located, Problems, Shape, Source, Table, parse_merged, read_includes};
+use crate::parser::{
+    Checked, Located, Problems, Shape, Source, Table, parse_merged, read_includes,
+};
 
 /// A checked network file.
 #[derive(Clone, Debug, PartialEq)]
@@ -56,7 +60,11 @@ impl NetworkConfig {
         {
             auto.shards = 0;
         }
-        for pool in wire.pools.iter_mut().filter(|pool| self.omitted.range_sizes.contains(&pool.name)) {
+        for pool in wire
+            .pools
+            .iter_mut()
+            .filter(|pool| self.omitted.range_sizes.contains(&pool.name))
+        {
             pool.range_bits = None;
         }
         wire
@@ -84,9 +92,12 @@ impl NetworkConfig {
 
     /// Like [`Self::check_text`], for a main file followed by all the files that it includes.
     pub fn check_files(files: &[v1::SourceFile]) -> Result<Checked<Self>, ConfigErrors> {
-        let mut files = files
-            .iter()
-            .map(|file| Source::new(Path::new(&file.name), file.text.trim_start_matches('\u{feff}')));
+        let mut files = files.iter().map(|file| {
+            Source::new(
+                Path::new(&file.name),
+                file.text.trim_start_matches('\u{feff}'),
+            )
+        });
         let main = files.next().ok_or_else(|| {
             ConfigErrors::for_file(Path::new("files"), "must list at least one file".to_owned())
         })?;
@@ -102,14 +113,19 @@ impl Checked<NetworkConfig> {
         // Do not suggest a name that the network already uses.
         let relationships = &self.config.network.relationships;
         let is_in_use = |name: &str| {
-            let mut named =
-                relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+            let mut named = relationships
+                .iter()
+                .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
             named.any(|frontend| frontend.as_str() == name)
         };
         let warn = |table: &Table<'_>, key: &str, name: Option<Located<String>>| {
             if let Some(Located { value, at }) = name.filter(|name| !seen.contains(&name.value)) {
-                let suggestion =
-                    did_you_mean(&value, seen.iter().map(String::as_str).filter(|name| !is_in_use(name)));
+                let suggestion = did_you_mean(
+                    &value,
+                    seen.iter()
+                        .map(String::as_str)
+                        .filter(|name| !is_in_use(name)),
+                );
                 let message = format!("no frontend named `{value}` has connected yet{suggestion}");
                 table.warning(at, key, message);
             }
@@ -219,9 +235,13 @@ impl NetworkReader {
         self.wire.no_relay_supplied = table.is_empty_list("relay_supplied");
         let codes = table.numbers("relay_supplied", 1, u16::MAX.into());
         let mut listed = BTreeSet::new();
-        self.wire.relay_supplied =
-            codes.into_iter().map(|code| narrow(code.value)).filter(|code| listed.insert(*code)).collect();
-        self.wire.merge_vendor_options = table.bool("merge_vendor_options").map(|merge| merge.value);
+        self.wire.relay_supplied = codes
+            .into_iter()
+            .map(|code| narrow(code.value))
+            .filter(|code| listed.insert(*code))
+            .collect();
+        self.wire.merge_vendor_options =
+            table.bool("merge_vendor_options").map(|merge| merge.value);
         read(&mut table, SERVER, &mut self.wire);
         table.finish();
     }
@@ -229,8 +249,17 @@ impl NetworkReader {
     /// Fills in defaults, validates, and reports each error at its location. Also returns the omitted settings.
     fn check(mut self, problems: &Problems<'_>) -> Option<(Network, OmittedSettings)> {
         let invalid = InvalidFields::new(problems);
-        let default_sized = self.wire.pools.iter().filter(|pool| pool.range_bits.is_none());
-        let unnamed = self.wire.pools.iter().zip(&self.pools).filter(|(_, locations)| !locations.has("name"));
+        let default_sized = self
+            .wire
+            .pools
+            .iter()
+            .filter(|pool| pool.range_bits.is_none());
+        let unnamed = self
+            .wire
+            .pools
+            .iter()
+            .zip(&self.pools)
+            .filter(|(_, locations)| !locations.has("name"));
         let omitted = OmittedSettings {
             pool_names: unnamed.map(|(pool, _)| pool.name.clone()).collect(),
             shards: self.wire.auto.as_ref().is_some_and(|auto| auto.shards == 0),

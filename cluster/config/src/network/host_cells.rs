@@ -10,7 +10,9 @@ use leasehold_proto::v1;
 use toml::Value;
 
 use super::classes::TESTS;
-use super::hosts::{add_fixed, add_link_layer, identifier_mut, parse_fixed_address, parse_fixed_prefix};
+use super::hosts::{
+    add_fixed, add_link_layer, identifier_mut, parse_fixed_address, parse_fixed_prefix,
+};
 use super::identity::parse_link_layer;
 use super::location::Locations;
 use super::reader::NetworkReader;
@@ -30,7 +32,10 @@ impl HostNotation {
         // Definitions from the store are always valid.
         let dictionary = || Dictionary::new(definitions).unwrap_or_default();
         Self {
-            reader: NetworkReader { dictionary: Some(dictionary()), ..Default::default() },
+            reader: NetworkReader {
+                dictionary: Some(dictionary()),
+                ..Default::default()
+            },
             dictionary: dictionary(),
         }
     }
@@ -42,12 +47,14 @@ impl HostNotation {
 
     /// Sets a key of a host, or adds to it if it is a list. An error names the key.
     pub fn set(&mut self, host: &mut v1::Host, key: &str, text: &str) -> Result<(), String> {
-        self.read(host, key, text).map_err(|why| format!("{key}: {}", parser::annotate(why)))
+        self.read(host, key, text)
+            .map_err(|why| format!("{key}: {}", parser::annotate(why)))
     }
 
     fn read(&mut self, host: &mut v1::Host, key: &str, text: &str) -> Result<(), String> {
-        let items =
-            text.split(|c: char| c.is_whitespace() || ",;|".contains(c)).filter(|item| !item.is_empty());
+        let items = text
+            .split(|c: char| c.is_whitespace() || ",;|".contains(c))
+            .filter(|item| !item.is_empty());
         match key {
             "name" => host.name = text.to_owned(),
             "link" => host.link = text.to_lowercase(),
@@ -55,7 +62,11 @@ impl HostNotation {
             "identify_by" => host.identify_by = text.to_lowercase(),
             "description" => host.description = text.to_owned(),
             "addresses" | "prefixes" => {
-                let parse = if key == "addresses" { parse_fixed_address } else { parse_fixed_prefix };
+                let parse = if key == "addresses" {
+                    parse_fixed_address
+                } else {
+                    parse_fixed_prefix
+                };
                 for item in items {
                     add_fixed(host, parse(item.trim_matches(['[', ']']))?);
                 }
@@ -63,7 +74,12 @@ impl HostNotation {
             // Spaces may separate either addresses or the bytes of one address.
             "link_layer" => match link_layer(text) {
                 Ok(address) => add_link_layer(host, address),
-                Err(error) if items.clone().next().is_none_or(|first| link_layer(first).is_err()) => {
+                Err(error)
+                    if items
+                        .clone()
+                        .next()
+                        .is_none_or(|first| link_layer(first).is_err()) =>
+                {
                     return Err(error);
                 }
                 Err(_) => {
@@ -79,8 +95,9 @@ impl HostNotation {
             "options" => host.options = self.options(text)?,
             _ => {
                 let test = TESTS.iter().find(|test| test.key == key);
-                let (test, bytes) =
-                    test.zip(identifier_mut(host, key)).ok_or("unknown host reservation key")?;
+                let (test, bytes) = test
+                    .zip(identifier_mut(host, key))
+                    .ok_or("unknown host reservation key")?;
                 *bytes = (test.parse)(text)?;
             }
         }
@@ -98,15 +115,23 @@ impl HostNotation {
         let problems = Problems::new(&source);
         let options = parse(&problems).as_ref().map(|document| {
             let mut root = Table::root(document, &problems);
-            let options = self.reader.read_options(root.table("options"), &mut Locations::default());
+            let options = self
+                .reader
+                .read_options(root.table("options"), &mut Locations::default());
             root.finish();
             options
         });
         problems.finish(options).map_err(|errors| {
-            let each = errors.0.iter().map(|error| match error.field.strip_prefix("options.") {
-                Some(name) => format!("{name}: {}", error.message),
-                None => format!("{}; use the form dns_servers = [\"2001:db8::53\"]", error.message),
-            });
+            let each = errors
+                .0
+                .iter()
+                .map(|error| match error.field.strip_prefix("options.") {
+                    Some(name) => format!("{name}: {}", error.message),
+                    None => format!(
+                        "{}; use the form dns_servers = [\"2001:db8::53\"]",
+                        error.message
+                    ),
+                });
             each.collect::<Vec<_>>().join("; ")
         })
     }
@@ -130,14 +155,17 @@ fn iaid(text: &str) -> Result<u32, String> {
         Some(hex) => u32::from_str_radix(&hex.replace(':', ""), 16).ok(),
         None => parse_digits(text.strip_suffix(".0").unwrap_or(text)),
     };
-    number.ok_or_else(|| format!("`{text}` is not a 32-bit number; use the form 26, 0x1a or 00:00:00:1a"))
+    number.ok_or_else(|| {
+        format!("`{text}` is not a 32-bit number; use the form 26, 0x1a or 00:00:00:1a")
+    })
 }
 
 /// A lifetime. A bare number means seconds, as in the tables of other servers.
 fn seconds(text: &str) -> Result<u32, String> {
-    match parse_digits(text.strip_suffix(".0").unwrap_or(text))
-        .map_or_else(|| parse_lifetime(&text.to_lowercase()).map(Lifetime::to_wire), Ok)?
-    {
+    match parse_digits(text.strip_suffix(".0").unwrap_or(text)).map_or_else(
+        || parse_lifetime(&text.to_lowercase()).map(Lifetime::to_wire),
+        Ok,
+    )? {
         0 => Err("must be greater than 0; omit it to use the default".to_owned()),
         secs => Ok(secs),
     }
@@ -147,16 +175,21 @@ fn seconds(text: &str) -> Result<u32, String> {
 pub fn host_cell(key: &str, value: &Value) -> String {
     match (key, value) {
         ("interface_id" | "subscriber_id", Value::String(text)) => identifier(text),
-        ("remote_id", Value::String(text)) => text
-            .split_once(':')
-            .map_or_else(|| text.clone(), |(number, item)| format!("{number}:{}", identifier(item))),
-        ("link_layer", Value::String(text)) if !text.contains('/') && text.split(':').count() != 6 => {
+        ("remote_id", Value::String(text)) => text.split_once(':').map_or_else(
+            || text.clone(),
+            |(number, item)| format!("{number}:{}", identifier(item)),
+        ),
+        ("link_layer", Value::String(text))
+            if !text.contains('/') && text.split(':').count() != 6 =>
+        {
             format!("1/{text}")
         }
         (_, Value::String(text)) => text.clone(),
-        (_, Value::Array(items)) => {
-            items.iter().map(|item| host_cell(key, item)).collect::<Vec<_>>().join(" ")
-        }
+        (_, Value::Array(items)) => items
+            .iter()
+            .map(|item| host_cell(key, item))
+            .collect::<Vec<_>>()
+            .join(" "),
         _ => inline(value),
     }
 }
@@ -169,7 +202,8 @@ fn identifier(text: &str) -> String {
     if is_plain {
         text.to_owned()
     } else {
-        text.bytes().fold("0x".to_owned(), |all, byte| format!("{all}{byte:02x}"))
+        text.bytes()
+            .fold("0x".to_owned(), |all, byte| format!("{all}{byte:02x}"))
     }
 }
 
@@ -186,10 +220,15 @@ fn inline(value: &Value) -> String {
             };
             format!("\"{}\"", text.chars().map(escaped).collect::<String>())
         }
-        Value::Array(items) => format!("[{}]", items.iter().map(inline).collect::<Vec<_>>().join(", ")),
+        Value::Array(items) => format!(
+            "[{}]",
+            items.iter().map(inline).collect::<Vec<_>>().join(", ")
+        ),
         Value::Table(table) => {
-            let entries: Vec<_> =
-                table.iter().map(|(key, value)| format!("{key} = {}", inline(value))).collect();
+            let entries: Vec<_> = table
+                .iter()
+                .map(|(key, value)| format!("{key} = {}", inline(value)))
+                .collect();
             format!("{{ {} }}", entries.join(", "))
         }
         other => other.to_string(),

@@ -13,11 +13,24 @@ use super::values::{parse_ipv6, parse_prefix};
 use crate::parser::Table;
 
 /// The keys that identify a host. They use the same syntax as class tests.
-pub const IDENTIFIER_KEYS: [&str; 5] = ["duid", "link_layer", "interface_id", "remote_id", "subscriber_id"];
+pub const IDENTIFIER_KEYS: [&str; 5] = [
+    "duid",
+    "link_layer",
+    "interface_id",
+    "remote_id",
+    "subscriber_id",
+];
 
 /// The field for one of [`IDENTIFIER_KEYS`].
 pub(super) fn identifier_mut<'h>(host: &'h mut v1::Host, key: &str) -> Option<&'h mut Vec<u8>> {
-    let v1::Host { duid, link_layer, interface_id, remote_id, subscriber_id, .. } = host;
+    let v1::Host {
+        duid,
+        link_layer,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        ..
+    } = host;
     [duid, link_layer, interface_id, remote_id, subscriber_id]
         .into_iter()
         .nth(IDENTIFIER_KEYS.iter().position(|k| *k == key)?)
@@ -37,14 +50,20 @@ pub(super) fn parse_fixed_address(text: &str) -> Result<Prefix, String> {
 /// Reads one of a host's `prefixes`.
 pub(super) fn parse_fixed_prefix(text: &str) -> Result<Prefix, String> {
     match parse_prefix(text)? {
-        prefix if prefix.is_address() => Err(format!("`{text}` is a single address; move it to `addresses`")),
+        prefix if prefix.is_address() => Err(format!(
+            "`{text}` is a single address; move it to `addresses`"
+        )),
         prefix => Ok(prefix),
     }
 }
 
 /// Adds an address or prefix to a host. No network uses `::/16`, so a value in it is a suffix.
 pub(super) fn add_fixed(host: &mut v1::Host, prefix: Prefix) {
-    let list = if prefix.ip().segments()[0] == 0 { &mut host.suffixes } else { &mut host.fixed };
+    let list = if prefix.ip().segments()[0] == 0 {
+        &mut host.suffixes
+    } else {
+        &mut host.fixed
+    };
     list.push(prefix.into());
 }
 
@@ -60,10 +79,17 @@ impl NetworkReader {
     pub(super) fn read_host(&mut self, mut table: Table<'_>) {
         let mut locations = Locations::new(&table);
         let mut host = v1::Host {
-            name: self.name(&mut table, "name", "specify a name for the host reservation"),
+            name: self.name(
+                &mut table,
+                "name",
+                "specify a name for the host reservation",
+            ),
             ..Default::default()
         };
-        host.link = table.string("link").map(|link| link.value).unwrap_or_default();
+        host.link = table
+            .string("link")
+            .map(|link| link.value)
+            .unwrap_or_default();
         for test in TESTS {
             if test.field == v1::ClientField::LinkLayer {
                 for found in table.one_or_list(test.key, test.parse) {
@@ -84,11 +110,21 @@ impl NetworkReader {
         for fixed in addresses.into_iter().chain(prefixes) {
             add_fixed(&mut host, fixed.value);
         }
-        host.hostname = table.string("hostname").map(|name| name.value).unwrap_or_default();
-        [host.preferred_lifetime_secs, host.valid_lifetime_secs] = ["preferred_lifetime", "valid_lifetime"]
-            .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
-        host.identify_by = table.string("identify_by").map(|name| name.value).unwrap_or_default();
-        host.description = table.string("description").map(|text| text.value).unwrap_or_default();
+        host.hostname = table
+            .string("hostname")
+            .map(|name| name.value)
+            .unwrap_or_default();
+        [host.preferred_lifetime_secs, host.valid_lifetime_secs] =
+            ["preferred_lifetime", "valid_lifetime"]
+                .map(|key| value(&mut table, key, Notation::Lifetime).map_or(0, narrow));
+        host.identify_by = table
+            .string("identify_by")
+            .map(|name| name.value)
+            .unwrap_or_default();
+        host.description = table
+            .string("description")
+            .map(|text| text.value)
+            .unwrap_or_default();
         host.classes = names(&mut table, "classes");
         host.options = self.read_options(table.table("options"), &mut locations);
         table.finish();

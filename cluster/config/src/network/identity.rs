@@ -12,17 +12,26 @@ const ETHERNET: u16 = 1;
 
 /// Reads a DUID in any of the usual notations.
 pub(super) fn parse_duid(text: &str) -> Result<Vec<u8>, String> {
-    text.parse::<Duid>().map(|duid| duid.as_bytes().to_vec()).map_err(|error| error.to_string())
+    text.parse::<Duid>()
+        .map(|duid| duid.as_bytes().to_vec())
+        .map_err(|error| error.to_string())
 }
 
 pub(super) fn colon_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
+    bytes
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .join(":")
 }
 
 /// Parses `52:54:00:12:34:56`, or `TYPE/…` for other hardware types. Returns the 2-byte type followed by the address.
 pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
-    let fail =
-        || format!("`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS");
+    let fail = || {
+        format!(
+            "`{text}` is not a link-layer address; use the form 52:54:00:12:34:56 or TYPE/ADDRESS"
+        )
+    };
     let (hardware, address) = match text.split_once('/') {
         Some((hardware, address)) => (parse_digits::<u16>(hardware).ok_or_else(fail)?, address),
         None => (ETHERNET, text),
@@ -35,8 +44,12 @@ pub(super) fn parse_link_layer(text: &str) -> Result<Vec<u8>, String> {
 /// The inverse of [`parse_link_layer`].
 pub(super) fn link_layer_text(bytes: &[u8]) -> String {
     match bytes.split_first_chunk::<2>() {
-        Some((hardware, address)) if u16::from_be_bytes(*hardware) == ETHERNET => colon_hex(address),
-        Some((hardware, address)) => format!("{}/{}", u16::from_be_bytes(*hardware), colon_hex(address)),
+        Some((hardware, address)) if u16::from_be_bytes(*hardware) == ETHERNET => {
+            colon_hex(address)
+        }
+        Some((hardware, address)) => {
+            format!("{}/{}", u16::from_be_bytes(*hardware), colon_hex(address))
+        }
         None => colon_hex(bytes),
     }
 }
@@ -49,7 +62,10 @@ pub(super) fn parse_enterprise(text: &str) -> Result<Vec<u8>, String> {
         )
     };
     let (number, item) = text.split_once(':').ok_or_else(fail)?;
-    let mut bytes = parse_digits::<u32>(number).ok_or_else(fail)?.to_be_bytes().to_vec();
+    let mut bytes = parse_digits::<u32>(number)
+        .ok_or_else(fail)?
+        .to_be_bytes()
+        .to_vec();
     bytes.extend(parse_hex_or_text(item)?);
     Ok(bytes)
 }
@@ -68,20 +84,27 @@ pub(super) fn server_duid(table: &mut Table<'_>) -> Vec<u8> {
     if !table.is_table("server_duid") {
         let parsed = table.parsed("server_duid", |text| match text {
             "uuid" => Ok(Vec::new()),
-            text => {
-                parse_duid(text).map_err(|error| format!("{error} (\"uuid\" or a table is also accepted)"))
-            }
+            text => parse_duid(text)
+                .map_err(|error| format!("{error} (\"uuid\" or a table is also accepted)")),
         });
         return parsed.map(|duid| duid.value).unwrap_or_default();
     }
-    let Some(mut parts) = table.table("server_duid") else { return Vec::new() };
-    let kind = parts.required("type", "specify \"llt\", \"ll\", \"en\" or \"uuid\"", |text| match text {
-        "llt" => Ok(1),
-        "en" => Ok(2),
-        "ll" => Ok(3),
-        "uuid" => Ok(4),
-        _ => Err(format!("invalid DUID type `{text}`: expected llt, ll, en or uuid")),
-    });
+    let Some(mut parts) = table.table("server_duid") else {
+        return Vec::new();
+    };
+    let kind = parts.required(
+        "type",
+        "specify \"llt\", \"ll\", \"en\" or \"uuid\"",
+        |text| match text {
+            "llt" => Ok(1),
+            "en" => Ok(2),
+            "ll" => Ok(3),
+            "uuid" => Ok(4),
+            _ => Err(format!(
+                "invalid DUID type `{text}`: expected llt, ll, en or uuid"
+            )),
+        },
+    );
     let content = kind.and_then(|kind| build_duid(kind.value, &mut parts));
     parts.finish();
     content.unwrap_or_default()
@@ -101,7 +124,10 @@ fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
             bytes.extend(&address[..2]);
             if kind == 1 {
                 let Some(time) = parts.number("time", 0, u32::MAX.into()) else {
-                    parts.missing("time", "specify when the DUID was generated, in seconds since 2000-01-01");
+                    parts.missing(
+                        "time",
+                        "specify when the DUID was generated, in seconds since 2000-01-01",
+                    );
                     return None;
                 };
                 bytes.extend(u32::try_from(time.value).unwrap_or(u32::MAX).to_be_bytes());
@@ -113,14 +139,26 @@ fn build_duid(kind: u16, parts: &mut Table<'_>) -> Option<Vec<u8>> {
                 parts.missing("enterprise", "specify the enterprise number");
                 return None;
             };
-            bytes.extend(u32::try_from(enterprise.value).unwrap_or(u32::MAX).to_be_bytes());
+            bytes.extend(
+                u32::try_from(enterprise.value)
+                    .unwrap_or(u32::MAX)
+                    .to_be_bytes(),
+            );
             bytes.extend(
                 parts
-                    .required("identifier", "specify the vendor-assigned identifier", parse_hex_or_text)?
+                    .required(
+                        "identifier",
+                        "specify the vendor-assigned identifier",
+                        parse_hex_or_text,
+                    )?
                     .value,
             );
         }
-        _ => bytes.extend(parts.required("uuid", "specify the UUID", parse_uuid)?.value),
+        _ => bytes.extend(
+            parts
+                .required("uuid", "specify the UUID", parse_uuid)?
+                .value,
+        ),
     }
     Some(bytes)
 }
@@ -148,8 +186,13 @@ mod tests {
             assert_eq!(enterprise_text(&parse_enterprise(text).unwrap()), text);
         }
         assert_eq!(parse_duid("0x000300010a"), Ok(vec![0, 3, 0, 1, 10]));
-        assert_eq!(colon_hex(&parse_duid("00:03:00:01:0a").unwrap()), "00:03:00:01:0a");
-        for bad in ["", "5", "5g:00", "x/00:01", "+1:00", "70000/00", "+1/00:01", "1/+1", "/00"] {
+        assert_eq!(
+            colon_hex(&parse_duid("00:03:00:01:0a").unwrap()),
+            "00:03:00:01:0a"
+        );
+        for bad in [
+            "", "5", "5g:00", "x/00:01", "+1:00", "70000/00", "+1/00:01", "1/+1", "/00",
+        ] {
             assert!(parse_link_layer(bad).is_err(), "{bad}");
         }
         for bad in ["", "MSFT", "x:y", "5:", "5:0xz", "+4491:x", ":x"] {

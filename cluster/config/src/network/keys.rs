@@ -23,7 +23,10 @@ pub(super) fn read<T>(table: &mut Table<'_>, keys: &[Key<T>], item: &mut T) {
 }
 
 /// Reads a table that has only these keys. `None` if it sets nothing.
-pub(super) fn read_table<T: Default + PartialEq>(table: Option<Table<'_>>, keys: &[Key<T>]) -> Option<T> {
+pub(super) fn read_table<T: Default + PartialEq>(
+    table: Option<Table<'_>>,
+    keys: &[Key<T>],
+) -> Option<T> {
     let mut table = table?;
     let mut item = T::default();
     read(&mut table, keys, &mut item);
@@ -32,7 +35,10 @@ pub(super) fn read_table<T: Default + PartialEq>(table: Option<Table<'_>>, keys:
 }
 
 /// Reads a `lifetimes` table. Validation errors refer to its keys as `lifetimes.KEY`.
-pub(super) fn read_lifetimes(table: Option<Table<'_>>, locations: &mut Locations) -> Option<v1::Lifetimes> {
+pub(super) fn read_lifetimes(
+    table: Option<Table<'_>>,
+    locations: &mut Locations,
+) -> Option<v1::Lifetimes> {
     if let Some(table) = &table {
         locations.add("lifetimes.", table);
     }
@@ -57,22 +63,36 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         Notation::PowerOfTwo => {
             let Located { value, at } = table.number(key, 1, 1 << 32)?;
             if !value.is_power_of_two() {
-                let message = format!("must be a power of two, such as {}", value.next_power_of_two());
+                let message = format!(
+                    "must be a power of two, such as {}",
+                    value.next_power_of_two()
+                );
                 table.problem(at, key, message);
                 return None;
             }
             value.trailing_zeros().into()
         }
-        Notation::Limit => table.number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?.value.unwrap_or(0),
-        Notation::Fraction => {
-            table.thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?.value.into()
-        }
-        Notation::Share(of) => table.thousandths(key, &format!("a fraction of {of}"), 0)?.value.into(),
+        Notation::Limit => table
+            .number_or(key, "unlimited", 1, u64::from(u32::MAX) - 1)?
+            .value
+            .unwrap_or(0),
+        Notation::Fraction => table
+            .thousandths(key, "a fraction of the preferred lifetime, such as 0.5", 1)?
+            .value
+            .into(),
+        Notation::Share(of) => table
+            .thousandths(key, &format!("a fraction of {of}"), 0)?
+            .value
+            .into(),
         Notation::Keyword(choices) => {
             let parse = |text: &str| {
                 let choice = choices.iter().zip(1..).find(|(choice, _)| **choice == text);
-                let fail =
-                    || format!("invalid value `{text}`: expected `{}` or `{}`", choices[0], choices[1]);
+                let fail = || {
+                    format!(
+                        "invalid value `{text}`: expected `{}` or `{}`",
+                        choices[0], choices[1]
+                    )
+                };
                 choice.map(|(_, stored)| stored).ok_or_else(fail)
             };
             table.parsed(key, parse)?.value
@@ -96,7 +116,11 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
         }
         Notation::Millis(min) => {
             let parse = |text: &str| {
-                let duration = if min > 0 { positive(text) } else { parse_duration(text) }?;
+                let duration = if min > 0 {
+                    positive(text)
+                } else {
+                    parse_duration(text)
+                }?;
                 let fail = |_| format!("duration `{text}` is too long; use less than 49d");
                 u32::try_from(duration.as_millis()).map_err(fail)
             };
@@ -107,8 +131,8 @@ pub(super) fn value(table: &mut Table<'_>, key: &'static str, notation: Notation
                 if text == "unlimited" {
                     return Ok(u64::MAX);
                 }
-                let duration =
-                    positive(text).map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
+                let duration = positive(text)
+                    .map_err(|error| format!("{error} (\"unlimited\" is also accepted)"))?;
                 let fail = |_| format!("duration `{text}` is too long; use \"unlimited\"");
                 u64::try_from(duration.as_millis()).map_err(fail)
             };
@@ -121,7 +145,11 @@ const ZERO_ERROR: &str = "must be greater than 0; omit it to use the default";
 
 fn positive(text: &str) -> Result<Duration, String> {
     let duration = parse_duration(text)?;
-    if duration.is_zero() { Err(ZERO_ERROR.to_owned()) } else { Ok(duration) }
+    if duration.is_zero() {
+        Err(ZERO_ERROR.to_owned())
+    } else {
+        Ok(duration)
+    }
 }
 
 /// Narrows a number that was checked to fit.
@@ -135,7 +163,11 @@ pub(crate) struct KeyValues(pub(super) Vec<(&'static str, toml::Value)>);
 impl KeyValues {
     /// The item's values, without omitted keys.
     pub(super) fn new<T>(keys: &[Key<T>], item: &mut T) -> Self {
-        Self(keys.iter().filter_map(|key| Some((key.name, text(key.notation, key.get(item))?))).collect())
+        Self(
+            keys.iter()
+                .filter_map(|key| Some((key.name, text(key.notation, key.get(item))?)))
+                .collect(),
+        )
     }
 
     /// Like [`Self::new`], sorted by key.
@@ -175,6 +207,8 @@ pub(super) fn text(notation: Notation, stored: Option<u64>) -> Option<toml::Valu
         Notation::Lifetime => lifetime_text(Lifetime::from_wire(narrow(stored?))).into(),
         Notation::Seconds(_) => format_duration(Duration::from_secs(value)).into(),
         Notation::Autonomy if value == u64::MAX => "unlimited".into(),
-        Notation::Millis(_) | Notation::Autonomy => format_duration(Duration::from_millis(value)).into(),
+        Notation::Millis(_) | Notation::Autonomy => {
+            format_duration(Duration::from_millis(value)).into()
+        }
     })
 }

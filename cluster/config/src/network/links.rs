@@ -21,18 +21,35 @@ impl NetworkReader {
         }
         let name = self.name(&mut table, "name", "specify a name for the link");
         let prefixes = table.one_or_list("prefixes", parse_prefix);
-        let prefixes = prefixes.into_iter().map(|prefix| prefix.value.into()).collect();
-        let mut link = v1::Link { name, prefixes, ..v1::Link::default() };
+        let prefixes = prefixes
+            .into_iter()
+            .map(|prefix| prefix.value.into())
+            .collect();
+        let mut link = v1::Link {
+            name,
+            prefixes,
+            ..v1::Link::default()
+        };
         read(&mut table, LINK, &mut link);
         if let Some(interface_id) = table.parsed("interface_id", parse_hex_or_text) {
             let interface_id = interface_id.value;
-            link.selectors.push(v1::LinkSelector { interface_id, ..v1::LinkSelector::default() });
+            link.selectors.push(v1::LinkSelector {
+                interface_id,
+                ..v1::LinkSelector::default()
+            });
         }
-        link.selectors.extend(table.tables("select").into_iter().filter_map(selector));
-        link.identify_by = table.string("identify_by").map(|text| text.value).unwrap_or_default();
+        link.selectors
+            .extend(table.tables("select").into_iter().filter_map(selector));
+        link.identify_by = table
+            .string("identify_by")
+            .map(|text| text.value)
+            .unwrap_or_default();
         [link.lookup, link.lookup_unknown, link.lookup_fallback] =
             ["lookup", "lookup_unknown", "lookup_fallback"].map(|key| {
-                table.parsed(key, security::name("name")).map(|name| name.value).unwrap_or_default()
+                table
+                    .parsed(key, security::name("name"))
+                    .map(|name| name.value)
+                    .unwrap_or_default()
             });
         refuse_empty(&table, "classes");
         link.classes = names(&mut table, "classes");
@@ -41,7 +58,8 @@ impl NetworkReader {
         link.lifetimes = read_lifetimes(table.table("lifetimes"), &mut locations);
         link.names = read_names(table.table("names"), &mut locations);
         if let Some(index) = table.parsed("relationship", |name| self.relationship_index(name)) {
-            self.link_relationships.insert(link.name.clone(), index.value);
+            self.link_relationships
+                .insert(link.name.clone(), index.value);
         }
         for pool in table.tables("pool") {
             self.read_pool(pool, Some(&link.name));
@@ -56,7 +74,10 @@ impl NetworkReader {
 /// relay.
 fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
     let mut selector = v1::LinkSelector::default();
-    if !TESTS.iter().any(|test| selector_field(&mut selector, test.field).is_some() && table.has(test.key)) {
+    if !TESTS
+        .iter()
+        .any(|test| selector_field(&mut selector, test.field).is_some() && table.has(test.key))
+    {
         table.missing(
             "relay",
             "specify at least one of relay, relay_id, interface_id, remote_id and subscriber_id",
@@ -64,7 +85,10 @@ fn selector(mut table: Table<'_>) -> Option<v1::LinkSelector> {
     }
     for test in TESTS {
         if let Some(bytes) = selector_field(&mut selector, test.field) {
-            *bytes = table.parsed(test.key, test.parse).map(|found| found.value).unwrap_or_default();
+            *bytes = table
+                .parsed(test.key, test.parse)
+                .map(|found| found.value)
+                .unwrap_or_default();
         }
     }
     table.finish();

@@ -16,8 +16,10 @@ const RANGES_MIN: u64 = 4;
 /// Warns about an implausible DUID: a hardware address, or one of the wrong length.
 pub(super) fn duid(table: &Table<'_>, at: usize, bytes: &[u8]) {
     let diagnose = |duid: Duid| {
-        hardware_address_hint(&duid)
-            .or_else(|| duid.format_warning().map(|problem| format!("`{duid}` {problem}")))
+        hardware_address_hint(&duid).or_else(|| {
+            duid.format_warning()
+                .map(|problem| format!("`{duid}` {problem}"))
+        })
     };
     if let Some(message) = Duid::new(bytes).ok().and_then(diagnose) {
         table.warning(at, "duid", message);
@@ -39,13 +41,23 @@ pub(super) fn relationships(network: &Network, locations: &[Locations], problems
     let mut by_link: BTreeMap<_, BTreeMap<RelationshipId, (bool, bool)>> = BTreeMap::new();
     // All `[auto]` pools count as one relationship.
     for pool in &network.pools {
-        let (addresses, prefixes) =
-            by_link.entry(pool.link).or_default().entry(pool.relationship).or_default();
-        *(if pool.kind == IaKind::Pd { prefixes } else { addresses }) = true;
+        let (addresses, prefixes) = by_link
+            .entry(pool.link)
+            .or_default()
+            .entry(pool.relationship)
+            .or_default();
+        *(if pool.kind == IaKind::Pd {
+            prefixes
+        } else {
+            addresses
+        }) = true;
     }
     for link in &network.links {
-        let Some(kinds) = by_link.get(&link.id) else { continue };
-        if !kinds.values().any(|(addresses, _)| *addresses) || !kinds.values().any(|(_, prefixes)| *prefixes)
+        let Some(kinds) = by_link.get(&link.id) else {
+            continue;
+        };
+        if !kinds.values().any(|(addresses, _)| *addresses)
+            || !kinds.values().any(|(_, prefixes)| *prefixes)
         {
             continue;
         }
@@ -72,7 +84,10 @@ pub(super) fn routers(network: &Network, locations: &[Locations], problems: &Pro
         if pool.kind != IaKind::Na || !pool.in_order {
             continue;
         }
-        for prefix in network.link(pool.link).map_or(&[][..], |link| &link.prefixes) {
+        for prefix in network
+            .link(pool.link)
+            .map_or(&[][..], |link| &link.prefixes)
+        {
             let router = Prefix::address(prefix.bits() | 1);
             if prefix.len_bits() < 127 && pool.geometry.slot_of(router).is_some() {
                 let message = format!(
@@ -93,12 +108,21 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
             && a.geometry.length_bits() == b.geometry.length_bits()
     };
     let order = |pool: &Pool| {
-        let relationship = network.relationships.iter().find(|r| r.id == pool.relationship)?;
+        let relationship = network
+            .relationships
+            .iter()
+            .find(|r| r.id == pool.relationship)?;
         relationship.pools.iter().position(|id| *id == pool.id)
     };
-    for (pool, location) in network.pools.iter().zip(locations).filter(|(pool, _)| !pool.classes.is_empty()) {
-        let is_before =
-            |other: &&Pool| other.classes.is_empty() && alike(pool, other) && order(other) < order(pool);
+    for (pool, location) in network
+        .pools
+        .iter()
+        .zip(locations)
+        .filter(|(pool, _)| !pool.classes.is_empty())
+    {
+        let is_before = |other: &&Pool| {
+            other.classes.is_empty() && alike(pool, other) && order(other) < order(pool)
+        };
         if let Some(open) = network.pools.iter().find(is_before) {
             let message = format!(
                 "this pool is used only when pool `{}` is exhausted, because that pool accepts all clients \
@@ -112,11 +136,19 @@ pub(super) fn order(network: &Network, locations: &[Locations], problems: &Probl
 }
 
 /// Warns of classes that have no test, unless a host of the file is a member or a lookup could assign them.
-pub(super) fn classes_without_tests(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
+pub(super) fn classes_without_tests(
+    network: &Network,
+    locations: &[Locations],
+    problems: &Problems<'_>,
+) {
     if network.links.iter().any(|link| link.lookup.is_some()) {
         return;
     }
-    let named: BTreeSet<&String> = network.hosts.iter().flat_map(|host| &host.settings().classes).collect();
+    let named: BTreeSet<&String> = network
+        .hosts
+        .iter()
+        .flat_map(|host| &host.settings().classes)
+        .collect();
     for (class, location) in network.classes.iter().zip(locations) {
         if !class.has_test() && !named.contains(&class.name) {
             let (at, path) = location.locate_field("name");
@@ -132,12 +164,21 @@ pub(super) fn classes_without_tests(network: &Network, locations: &[Locations], 
 
 /// Warns about prefix pools with a single prefix, and about prefixes too long for SLAAC.
 pub(super) fn lengths(network: &Network, locations: &[Locations], problems: &Problems<'_>) {
-    for (pool, location) in network.pools.iter().zip(locations).filter(|(pool, _)| pool.kind == IaKind::Pd) {
+    for (pool, location) in network
+        .pools
+        .iter()
+        .zip(locations)
+        .filter(|(pool, _)| pool.kind == IaKind::Pd)
+    {
         let length = pool.geometry.length_bits();
         let message = if pool.geometry.last_slot() == 0 {
-            format!("equals the length of the pool's prefix, so a single client gets the whole /{length}")
+            format!(
+                "equals the length of the pool's prefix, so a single client gets the whole /{length}"
+            )
         } else if length > 64 {
-            format!("a /{length} is too small for address autoconfiguration (SLAAC), which requires a /64")
+            format!(
+                "a /{length} is too small for address autoconfiguration (SLAAC), which requires a /64"
+            )
         } else {
             continue;
         };
@@ -154,8 +195,11 @@ pub(super) fn ranges(
     by_default: &BTreeSet<String>,
     problems: &Problems<'_>,
 ) {
-    for (pool, location) in
-        network.pools.iter().zip(locations).filter(|(pool, _)| !by_default.contains(&pool.name))
+    for (pool, location) in network
+        .pools
+        .iter()
+        .zip(locations)
+        .filter(|(pool, _)| !by_default.contains(&pool.name))
     {
         let ranges = pool.geometry.last_range_index().saturating_add(1);
         if ranges < RANGES_MIN && pool.geometry.last_slot() >= RANGES_MIN {
@@ -178,16 +222,33 @@ pub(super) fn unused_lifetimes(
     problems: &Problems<'_>,
 ) {
     let wire = network.to_wire();
-    let per_link =
-        wire.links.iter().zip(links).map(|(link, location)| (link.lifetimes, Some(&link.name), location));
+    let per_link = wire
+        .links
+        .iter()
+        .zip(links)
+        .map(|(link, location)| (link.lifetimes, Some(&link.name), location));
     for (lifetimes, link, location) in per_link.chain([(wire.lifetimes, None, global)]) {
-        let Some(mut lifetimes) = lifetimes else { continue };
-        let mut pools: Vec<_> =
-            wire.pools.iter().filter(|pool| link.is_none_or(|link| pool.link == *link)).cloned().collect();
+        let Some(mut lifetimes) = lifetimes else {
+            continue;
+        };
+        let mut pools: Vec<_> = wire
+            .pools
+            .iter()
+            .filter(|pool| link.is_none_or(|link| pool.link == *link))
+            .cloned()
+            .collect();
         for key in LIFETIMES {
-            let pool_key = POOL.iter().find(|pool_key| pool_key.name.replace("_lifetime", "") == key.name);
-            let (Some(value), Some(pool_key)) = (key.get(&mut lifetimes), pool_key) else { continue };
-            if !pools.is_empty() && pools.iter_mut().all(|pool| pool_key.get(pool) != Some(value)) {
+            let pool_key = POOL
+                .iter()
+                .find(|pool_key| pool_key.name.replace("_lifetime", "") == key.name);
+            let (Some(value), Some(pool_key)) = (key.get(&mut lifetimes), pool_key) else {
+                continue;
+            };
+            if !pools.is_empty()
+                && pools
+                    .iter_mut()
+                    .all(|pool| pool_key.get(pool) != Some(value))
+            {
                 let from = if link.is_some() { "" } else { " or its link" };
                 let message = format!(
                     "has no effect because every pool has a different `{}`, set on the pool{from}; change \
@@ -207,7 +268,9 @@ pub(super) fn excluded_parts(network: &Network, locations: &[Locations], problem
         let mut prefixes = (network.pools.iter().zip(locations))
             .filter(|(pool, _)| pool.link == link.id && pool.kind == IaKind::Pd)
             .peekable();
-        let Some((_, location)) = prefixes.peek().copied() else { continue };
+        let Some((_, location)) = prefixes.peek().copied() else {
+            continue;
+        };
         if prefixes.all(|(pool, _)| pool.exclude.is_some()) {
             let message = format!(
                 "set on every prefix pool of link `{}`, so routers that do not request option 67 get no \

@@ -21,7 +21,11 @@ pub(super) struct Locations {
 
 impl Locations {
     pub(super) fn new(table: &Table<'_>) -> Self {
-        let mut locations = Self { path: table.field(""), at: table.at, ..Self::default() };
+        let mut locations = Self {
+            path: table.field(""),
+            at: table.at,
+            ..Self::default()
+        };
         locations.add("", table);
         locations
     }
@@ -29,7 +33,9 @@ impl Locations {
     /// Uses another item's location for a field that this one does not set.
     pub(super) fn inherit(&mut self, field: &str, from: &Self, their_field: &str) {
         if let Some(location) = from.fields.get(their_field) {
-            self.fields.entry(field.to_owned()).or_insert_with(|| location.clone());
+            self.fields
+                .entry(field.to_owned())
+                .or_insert_with(|| location.clone());
         }
     }
 
@@ -39,13 +45,16 @@ impl Locations {
 
     /// Adds the keys of a nested table, which validation errors refer to with `prefix`.
     pub(super) fn add(&mut self, prefix: &str, table: &Table<'_>) {
-        let fields = table.keys().map(|(key, at)| (format!("{prefix}{key}"), (at, table.field(key))));
+        let fields = table
+            .keys()
+            .map(|(key, at)| (format!("{prefix}{key}"), (at, table.field(key))));
         self.fields.extend(fields);
     }
 
     /// Overrides a field's location.
     pub(super) fn set(&mut self, field: &str, at: usize) {
-        self.fields.insert(field.to_owned(), (at, format!("{}{field}", self.path)));
+        self.fields
+            .insert(field.to_owned(), (at, format!("{}{field}", self.path)));
     }
 
     pub(super) fn set_options(&mut self, options: Vec<(usize, String)>) {
@@ -55,7 +64,9 @@ impl Locations {
     /// The offset and path of an error's option, or else its field, or else the item.
     pub(super) fn locate_error(&self, error: &NetworkError) -> (usize, String) {
         let option = error.option.and_then(|index| self.options.get(index));
-        option.cloned().unwrap_or_else(|| self.locate_field(error.field))
+        option
+            .cloned()
+            .unwrap_or_else(|| self.locate_field(error.field))
     }
 
     /// The offset and path of a field. Uses the item's offset if the field is absent.

@@ -16,14 +16,21 @@ impl NetworkReader {
         let mut is_valid = true;
         for mut table in tables {
             let locations = Locations::new(&table);
-            let name = table.required("name", "specify a name for the option", |text| Ok(text.to_owned()));
+            let name = table.required("name", "specify a name for the option", |text| {
+                Ok(text.to_owned())
+            });
             if !table.has("code") {
                 table.missing("code", "specify the option code");
             }
             let code = table.number("code", 0, u16::MAX.into());
-            let ty = table
-                .required("type", "specify the data type, such as \"string\"", |text| Ok(text.to_owned()));
-            let enterprise = table.number("enterprise", 0, u32::MAX.into()).map(|n| narrow(n.value));
+            let ty = table.required(
+                "type",
+                "specify the data type, such as \"string\"",
+                |text| Ok(text.to_owned()),
+            );
+            let enterprise = table
+                .number("enterprise", 0, u32::MAX.into())
+                .map(|n| narrow(n.value));
             table.finish();
             self.definitions.push(locations);
             is_valid &= name.is_some() && code.is_some() && ty.is_some();
@@ -35,7 +42,11 @@ impl NetworkReader {
             });
         }
         // Invalid definitions are reported later, during validation.
-        self.dictionary = if is_valid { Dictionary::new(&self.wire.definitions).ok() } else { None };
+        self.dictionary = if is_valid {
+            Dictionary::new(&self.wire.definitions).ok()
+        } else {
+            None
+        };
         self.incomplete |= !is_valid;
     }
 
@@ -70,63 +81,104 @@ impl NetworkReader {
         let mut unset = Vec::new();
         // Earlier releases allowed a custom option of this name.
         if dictionary.code_of(None, "unset").is_none() {
-            let paths =
-                table.list("unset", |text| dictionary.parse_path(text).map_err(|error| error.to_string()));
+            let paths = table.list("unset", |text| {
+                dictionary
+                    .parse_path(text)
+                    .map_err(|error| error.to_string())
+            });
             unset.extend(paths.iter().map(|path| path.value));
         }
         let mut computed: Vec<v1::ComputedOption> = Vec::new();
         let mut encode = |is_raw: bool, key: &str, value: Value| {
-            let encoder = if is_raw { Dictionary::encode_raw } else { Dictionary::encode };
+            let encoder = if is_raw {
+                Dictionary::encode_raw
+            } else {
+                Dictionary::encode
+            };
             let is_valid = |value| encoder(dictionary, key, &value).is_ok();
             let known = computed.len();
             let rest = dictionary.take_computed(key, value, &is_valid, &mut computed);
             for option in &mut computed[known..] {
                 option.raw = is_raw;
             }
-            let Some(value) = rest else { return Ok(Vec::new()) };
-            let rest =
-                if inherits { dictionary.take_unset(key, value, &is_valid, &mut unset) } else { Some(value) };
+            let Some(value) = rest else {
+                return Ok(Vec::new());
+            };
+            let rest = if inherits {
+                dictionary.take_unset(key, value, &is_valid, &mut unset)
+            } else {
+                Some(value)
+            };
             rest.map_or(Ok(Vec::new()), |value| encoder(dictionary, key, &value))
         };
         let mut parsed = Vec::new();
-        let mut is_valid = read_values(&mut table, &mut parsed, |name, value| encode(false, name, value));
+        let mut is_valid = read_values(&mut table, &mut parsed, |name, value| {
+            encode(false, name, value)
+        });
         if let Some(mut raw) = raw {
-            is_valid &= read_values(&mut raw, &mut parsed, |code, value| encode(true, code, value));
+            is_valid &= read_values(&mut raw, &mut parsed, |code, value| {
+                encode(true, code, value)
+            });
         }
         unset.sort_by_key(|path| (path.code, path.enterprise, path.sub_option));
         unset.dedup();
         parsed.sort_by_key(|LocatedInstance { instance, .. }| {
             (instance.code, enterprise_of(instance.code, &instance.data))
         });
-        computed.sort_by_key(|option| option.path.map(|path| (path.code, path.enterprise, path.sub_option)));
-        let mut names: Vec<String> =
-            parsed.iter().map(|parsed| dictionary.name_of(&parsed.instance)).collect();
-        names.extend(computed.iter().map(|option| dictionary.name_of_computed(option)));
+        computed.sort_by_key(|option| {
+            option
+                .path
+                .map(|path| (path.code, path.enterprise, path.sub_option))
+        });
+        let mut names: Vec<String> = parsed
+            .iter()
+            .map(|parsed| dictionary.name_of(&parsed.instance))
+            .collect();
+        names.extend(
+            computed
+                .iter()
+                .map(|option| dictionary.name_of_computed(option)),
+        );
         let is_named = |name: &String, force: &String| {
             name == force || name.split_once('.').is_some_and(|(name, _)| name == force)
         };
         let is_set = |force: &String| names.iter().any(|name| is_named(name, force));
         if is_valid && let Some(force) = forced.iter().find(|force| !is_set(&force.value)) {
             let suggestion = did_you_mean(&force.value, names.iter().map(String::as_str));
-            let message =
-                format!("cannot force `{}` because it is not set in this table{suggestion}", force.value);
+            let message = format!(
+                "cannot force `{}` because it is not set in this table{suggestion}",
+                force.value
+            );
             table.problem(force.at, "force", message);
         }
         for (option, name) in computed.iter_mut().zip(&names[parsed.len()..]) {
             option.forced = forced.iter().any(|force| is_named(name, &force.value));
         }
-        let located = parsed.into_iter().zip(&names).map(|(LocatedInstance { instance, path, at }, name)| {
-            let forced = forced.iter().any(|force| is_named(name, &force.value));
-            (v1::DhcpOption { code: instance.code.into(), data: instance.data, forced }, (at, path))
-        });
+        let located =
+            parsed
+                .into_iter()
+                .zip(&names)
+                .map(|(LocatedInstance { instance, path, at }, name)| {
+                    let forced = forced.iter().any(|force| is_named(name, &force.value));
+                    (
+                        v1::DhcpOption {
+                            code: instance.code.into(),
+                            data: instance.data,
+                            forced,
+                        },
+                        (at, path),
+                    )
+                });
         let (options, found): (Vec<v1::DhcpOption>, Vec<_>) = located.unzip();
         locations.set_options(found);
-        (!options.is_empty() || !unset.is_empty() || !computed.is_empty()).then_some(v1::DhcpOptions {
-            options,
-            unset,
-            computed,
-            ..v1::DhcpOptions::default()
-        })
+        (!options.is_empty() || !unset.is_empty() || !computed.is_empty()).then_some(
+            v1::DhcpOptions {
+                options,
+                unset,
+                computed,
+                ..v1::DhcpOptions::default()
+            },
+        )
     }
 }
 
@@ -173,19 +225,27 @@ fn instance_offsets(value: &DeValue<'_>, at: usize, count: usize) -> Vec<usize> 
         DeValue::Table(entries) => entries.iter().map(|(key, _)| key.span().start).collect(),
         _ => Vec::new(),
     };
-    if count > 1 && inside.len() == count { inside } else { vec![at; count] }
+    if count > 1 && inside.len() == count {
+        inside
+    } else {
+        vec![at; count]
+    }
 }
 
 /// Follows `steps` into a value as far as possible and returns that offset.
 fn offset_of(value: &DeValue<'_>, at: usize, steps: &[Step]) -> usize {
-    let Some((step, further)) = steps.split_first() else { return at };
+    let Some((step, further)) = steps.split_first() else {
+        return at;
+    };
     let inside = match (step, value) {
         (Step::Item(i) | Step::Field(i), DeValue::Array(values)) => {
             values.get(*i).map(|value| (value.span().start, value))
         }
         (Step::Key(wanted), DeValue::Table(entries)) => {
             let mut entries = entries.iter();
-            entries.find(|(key, _)| key.get_ref() == wanted).map(|(key, value)| (key.span().start, value))
+            entries
+                .find(|(key, _)| key.get_ref() == wanted)
+                .map(|(key, value)| (key.span().start, value))
         }
         _ => None,
     };
@@ -204,7 +264,13 @@ fn value_of(value: &DeValue<'_>) -> Result<Value, ValueError> {
             let item = |(i, value): (usize, &toml::Spanned<DeValue<'_>>)| {
                 value_of(value.get_ref()).map_err(|error| error.inside(Step::Item(i)))
             };
-            Value::List(values.iter().enumerate().map(item).collect::<Result<_, _>>()?)
+            Value::List(
+                values
+                    .iter()
+                    .enumerate()
+                    .map(item)
+                    .collect::<Result<_, _>>()?,
+            )
         }
         DeValue::Table(entries) => {
             let entry = |(key, value): (&toml::Spanned<_>, &toml::Spanned<DeValue<'_>>)| {
@@ -215,7 +281,12 @@ fn value_of(value: &DeValue<'_>) -> Result<Value, ValueError> {
                     Err(error) => Err(error.inside(Step::Key(key))),
                 }
             };
-            Value::Table(entries.iter().map(entry).collect::<Result<_, ValueError>>()?)
+            Value::Table(
+                entries
+                    .iter()
+                    .map(entry)
+                    .collect::<Result<_, ValueError>>()?,
+            )
         }
         DeValue::Float(_) | DeValue::Datetime(_) => {
             return Err(format!("an option value cannot contain {}", type_name(value)).into());

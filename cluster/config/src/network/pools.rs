@@ -16,14 +16,23 @@ use crate::parser::{Located, Table};
 impl NetworkReader {
     pub(super) fn read_pool_defaults(&mut self, mut table: Table<'_>) {
         self.pool_default_locations = Locations::new(&table);
-        self.pool_defaults.length_bits =
-            table.number("delegated_length", 1, 128).map_or(0, |n| narrow(n.value));
+        self.pool_defaults.length_bits = table
+            .number("delegated_length", 1, 128)
+            .map_or(0, |n| narrow(n.value));
         for key in POOL {
-            match LIFETIMES.iter().find(|lifetime| lifetime.name == key.name.replace("_lifetime", "")) {
-                Some(lifetime) => {
-                    table.refuse(key.name, format!("set this as `{}` under [lifetimes]", lifetime.name))
-                }
-                None => read(&mut table, std::slice::from_ref(key), &mut self.pool_defaults),
+            match LIFETIMES
+                .iter()
+                .find(|lifetime| lifetime.name == key.name.replace("_lifetime", ""))
+            {
+                Some(lifetime) => table.refuse(
+                    key.name,
+                    format!("set this as `{}` under [lifetimes]", lifetime.name),
+                ),
+                None => read(
+                    &mut table,
+                    std::slice::from_ref(key),
+                    &mut self.pool_defaults,
+                ),
             }
         }
         table.finish();
@@ -36,17 +45,31 @@ impl NetworkReader {
         for key in POOL.iter().filter(|key| key.name != "range_size") {
             locations.inherit(key.name, &self.pool_default_locations, key.name);
         }
-        let name = table.string("name").map(|name| name.value).unwrap_or_default();
+        let name = table
+            .string("name")
+            .map(|name| name.value)
+            .unwrap_or_default();
         let link = match inside {
             Some(link) => link.to_owned(),
-            None => {
-                self.name(&mut table, "link", "specify the link that the pool serves, or use [[link.pool]]")
-            }
+            None => self.name(
+                &mut table,
+                "link",
+                "specify the link that the pool serves, or use [[link.pool]]",
+            ),
         };
         let (kind, bounds, length_bits) = self.read_bounds(&mut table);
-        let mut wire = v1::Pool { name, link, kind: kind.into(), length_bits, ..self.pool_defaults.clone() };
+        let mut wire = v1::Pool {
+            name,
+            link,
+            kind: kind.into(),
+            length_bits,
+            ..self.pool_defaults.clone()
+        };
         if let Some(bounds) = bounds {
-            (wire.first, wire.last) = (bounds.0.to_be_bytes().to_vec(), bounds.1.to_be_bytes().to_vec());
+            (wire.first, wire.last) = (
+                bounds.0.to_be_bytes().to_vec(),
+                bounds.1.to_be_bytes().to_vec(),
+            );
         }
         read(&mut table, POOL, &mut wire);
         wire.exclude = exclude(&mut table);
@@ -90,8 +113,14 @@ impl NetworkReader {
         let prefixes = table.parsed("prefixes", parse_addresses);
         let length_at = table.offset("delegated_length");
         let default = Some(self.pool_defaults.length_bits).filter(|bits| *bits > 0 && !has_length);
-        let length = table.number("delegated_length", 1, 128).map(|n| narrow(n.value)).or(default);
-        let at = addresses.as_ref().or(prefixes.as_ref()).map_or(table.at, |bounds| bounds.at);
+        let length = table
+            .number("delegated_length", 1, 128)
+            .map(|n| narrow(n.value))
+            .or(default);
+        let at = addresses
+            .as_ref()
+            .or(prefixes.as_ref())
+            .map_or(table.at, |bounds| bounds.at);
         match (has_addresses, has_prefixes) {
             (true, true) => table.problem(
                 at,
@@ -124,7 +153,15 @@ impl NetworkReader {
             }
         }
         self.incomplete = true;
-        (if has_prefixes { v1::IaKind::Pd } else { v1::IaKind::Na }, None, length.unwrap_or(128))
+        (
+            if has_prefixes {
+                v1::IaKind::Pd
+            } else {
+                v1::IaKind::Na
+            },
+            None,
+            length.unwrap_or(128),
+        )
     }
 
     fn delegated(

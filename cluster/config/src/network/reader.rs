@@ -33,7 +33,12 @@ pub(super) struct NetworkReader {
 }
 
 impl NetworkReader {
-    pub(super) fn name(&mut self, table: &mut Table<'_>, key: &'static str, remedy: &str) -> String {
+    pub(super) fn name(
+        &mut self,
+        table: &mut Table<'_>,
+        key: &'static str,
+        remedy: &str,
+    ) -> String {
         let name = table.required(key, remedy, |text| Ok(text.to_owned()));
         self.incomplete |= name.is_none();
         name.map(|name| name.value).unwrap_or_default()
@@ -43,11 +48,19 @@ impl NetworkReader {
 /// Rejects an empty allow list, which reads as "none" but would mean "all".
 pub(super) fn refuse_empty(table: &Table<'_>, key: &str) {
     if table.is_empty_list(key) {
-        table.problem(table.offset(key), key, "must not be empty; omit the key to allow all");
+        table.problem(
+            table.offset(key),
+            key,
+            "must not be empty; omit the key to allow all",
+        );
     }
 }
 
 /// Reads a list of names.
 pub(super) fn names(table: &mut Table<'_>, key: &'static str) -> Vec<String> {
-    table.list(key, |text| Ok(text.to_owned())).into_iter().map(|name| name.value).collect()
+    table
+        .list(key, |text| Ok(text.to_owned()))
+        .into_iter()
+        .map(|name| name.value)
+        .collect()
 }

@@ -86,7 +86,10 @@ pub fn schema() -> Value {
     let mut schema = object(&tables, "");
     let mut options = object(&tables, "options");
     for entry in CATALOGUE {
-        let description = format!("Option {} ({}), of type `{}`", entry.code, entry.source, entry.ty);
+        let description = format!(
+            "Option {} ({}), of type `{}`",
+            entry.code, entry.source, entry.ty
+        );
         options["properties"][entry.name] = json!({ "description": description });
     }
     schema["$schema"] = "https://json-schema.org/draft/2020-12/schema".into();
@@ -104,11 +107,18 @@ fn tables() -> Tables {
     }
     let mut tables = Tables::new();
     for outline in problems.into_outlines() {
-        let required: Vec<_> =
-            outline.known.iter().filter(|known| known.is_required).map(|k| k.key).collect();
+        let required: Vec<_> = outline
+            .known
+            .iter()
+            .filter(|known| known.is_required)
+            .map(|k| k.key)
+            .collect();
         let keys = tables
             .entry(without_indices(&outline.path))
-            .or_insert_with(|| Keys { required: required.clone(), ..Keys::default() });
+            .or_insert_with(|| Keys {
+                required: required.clone(),
+                ..Keys::default()
+            });
         keys.required.retain(|key| required.contains(key));
         keys.is_open |= outline.is_open;
         for known in outline.known {
@@ -124,11 +134,24 @@ fn tables() -> Tables {
 
 /// The schema of a table.
 fn object(tables: &Tables, path: &str) -> Value {
-    let Some(keys) = tables.get(path) else { return json!({ "type": "object" }) };
+    let Some(keys) = tables.get(path) else {
+        return json!({ "type": "object" });
+    };
     let property = |(key, shapes): &(&'static str, Vec<Shape>)| {
-        let inside = if path.is_empty() { (*key).to_owned() } else { format!("{path}.{key}") };
-        let mut forms: Vec<Value> = shapes.iter().map(|shape| value(tables, &inside, *shape)).collect();
-        let mut schema = if forms.len() == 1 { forms.remove(0) } else { json!({ "anyOf": forms }) };
+        let inside = if path.is_empty() {
+            (*key).to_owned()
+        } else {
+            format!("{path}.{key}")
+        };
+        let mut forms: Vec<Value> = shapes
+            .iter()
+            .map(|shape| value(tables, &inside, *shape))
+            .collect();
+        let mut schema = if forms.len() == 1 {
+            forms.remove(0)
+        } else {
+            json!({ "anyOf": forms })
+        };
         if let Some(description) = description(path, key) {
             schema["description"] = description.into();
         }
@@ -152,9 +175,13 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
         Shape::Flag => json!({ "type": "boolean" }),
         Shape::Text => text(),
         Shape::Choice(choices) => json!({ "enum": choices }),
-        Shape::Duration(keyword) => json!({ "type": "string", "pattern": duration_pattern(keyword) }),
+        Shape::Duration(keyword) => {
+            json!({ "type": "string", "pattern": duration_pattern(keyword) })
+        }
         Shape::Number(min, max) => number(min, max),
-        Shape::NumberOr(keyword, min, max) => json!({ "anyOf": [number(min, max), { "enum": [keyword] }] }),
+        Shape::NumberOr(keyword, min, max) => {
+            json!({ "anyOf": [number(min, max), { "enum": [keyword] }] })
+        }
         Shape::Thousandths(min) => {
             json!({ "type": "number", "minimum": f64::from(min) / 1000.0, "maximum": 1 })
         }
@@ -169,35 +196,59 @@ fn value(tables: &Tables, path: &str, shape: Shape) -> Value {
 
 /// A key's description from the manual. Top-level tables use the first paragraph of their section.
 fn description(path: &str, key: &str) -> Option<String> {
-    let heading = |path: &str| HEADINGS.iter().find(|(known, _)| *known == path).map(|(_, heading)| *heading);
+    let heading = |path: &str| {
+        HEADINGS
+            .iter()
+            .find(|(known, _)| *known == path)
+            .map(|(_, heading)| *heading)
+    };
     if path.is_empty()
         && let Some(heading) = heading(key)
     {
         let paragraph = section(heading)?.split("\n\n").nth(1)?;
         return Some(without_links(&paragraph.replace('\n', " ")));
     }
-    let path = if path == "pool_defaults" { "pool" } else { path };
+    let path = if path == "pool_defaults" {
+        "pool"
+    } else {
+        path
+    };
     let quoted = format!("`{key}`");
     let (index, row) = section(heading(path)?)?.lines().find_map(|line| {
-        let cells: Vec<&str> = line.strip_prefix('|')?.strip_suffix('|')?.split('|').map(str::trim).collect();
-        Some((cells.first()?.split(", ").position(|name| name == quoted)?, cells))
+        let cells: Vec<&str> = line
+            .strip_prefix('|')?
+            .strip_suffix('|')?
+            .split('|')
+            .map(str::trim)
+            .collect();
+        Some((
+            cells.first()?.split(", ").position(|name| name == quoted)?,
+            cells,
+        ))
     })?;
     // Two keys in one row have their defaults in the same order.
     let default = |cell: &&str| {
         let each: Vec<&str> = cell.split(", ").collect();
         let is_each = each.len() == row[0].split(", ").count();
         let default = if is_each { each[index] } else { cell };
-        let is_informative = !default.is_empty() && default != "none" && !default.contains("required");
+        let is_informative =
+            !default.is_empty() && default != "none" && !default.contains("required");
         is_informative.then(|| format!(". Default: {default}"))
     };
-    let default = row[1..row.len() - 1].first().and_then(default).unwrap_or_default();
+    let default = row[1..row.len() - 1]
+        .first()
+        .and_then(default)
+        .unwrap_or_default();
     Some(without_links(&format!("{}{default}", row.last()?)))
 }
 
 /// The part of the document under a heading, up to the next one.
 fn section(heading: &str) -> Option<&'static str> {
-    let has_heading =
-        |part: &&str| part.trim_start_matches('#').trim_start().starts_with(&format!("{heading}\n"));
+    let has_heading = |part: &&str| {
+        part.trim_start_matches('#')
+            .trim_start()
+            .starts_with(&format!("{heading}\n"))
+    };
     DOCUMENT.split("\n#").find(has_heading)
 }
 
@@ -207,10 +258,13 @@ fn without_links(mut text: &str) -> String {
     let mut out = String::new();
     while let Some((before, rest)) = text.split_once('[') {
         out.push_str(before);
-        let link = rest.split_once("](").filter(|(label, _)| !label.contains(['[', ']']));
+        let link = rest
+            .split_once("](")
+            .filter(|(label, _)| !label.contains(['[', ']']));
         match link.and_then(|(label, target)| Some((label, target.split_once(')')?.1))) {
             Some((label, after)) => {
-                let is_sentence = out.ends_with(". ") && (after.is_empty() || after.starts_with('.'));
+                let is_sentence =
+                    out.ends_with(". ") && (after.is_empty() || after.starts_with('.'));
                 if is_sentence && !label.contains(' ') {
                     out.truncate(out.len() - 2);
                 } else {

@@ -32,36 +32,58 @@ impl Addresses {
 /// Reads `2001:db8:1::/64` or `2001:db8:1::10-2001:db8:1::ff`.
 pub(super) fn parse_addresses(text: &str) -> Result<Addresses, String> {
     match text.split_once('-') {
-        Some((first, last)) => Ok(Addresses::Span(parse_ipv6(first.trim())?, parse_ipv6(last.trim())?)),
+        Some((first, last)) => Ok(Addresses::Span(
+            parse_ipv6(first.trim())?,
+            parse_ipv6(last.trim())?,
+        )),
         None if text.contains('/') => parse_prefix(text).map(Addresses::Prefix),
-        None => Err(format!("invalid value `{text}`: expected ADDRESS/LENGTH or FIRST-LAST")),
+        None => Err(format!(
+            "invalid value `{text}`: expected ADDRESS/LENGTH or FIRST-LAST"
+        )),
     }
 }
 
 /// Writes the bounds of a pool whose units have `unit_bits` bits: as a prefix if one has exactly these bounds.
 pub(super) fn addresses_text(first: u128, last: u128, unit_bits: u32) -> String {
     let host_bits = 128 - unit_bits.min(128);
-    let last_bit = last | 1u128.checked_shl(host_bits).map_or(u128::MAX, |bit| bit - 1);
+    let last_bit = last
+        | 1u128
+            .checked_shl(host_bits)
+            .map_or(u128::MAX, |bit| bit - 1);
     let differing = 128 - (first ^ last_bit).leading_zeros();
     match Prefix::containing(first, 128 - differing) {
-        Ok(prefix) if prefix.bits() == first && prefix.last_bits() == last_bit && prefix.len_bits() < 128 => {
+        Ok(prefix)
+            if prefix.bits() == first
+                && prefix.last_bits() == last_bit
+                && prefix.len_bits() < 128 =>
+        {
             prefix.to_string()
         }
-        _ => format!("{}-{}", Ipv6Addr::from_bits(first), Ipv6Addr::from_bits(last)),
+        _ => format!(
+            "{}-{}",
+            Ipv6Addr::from_bits(first),
+            Ipv6Addr::from_bits(last)
+        ),
     }
 }
 
 pub(super) fn parse_ipv6(text: &str) -> Result<u128, String> {
-    text.parse::<Ipv6Addr>().map(Ipv6Addr::to_bits).map_err(|_| format!("`{text}` is not an IPv6 address"))
+    text.parse::<Ipv6Addr>()
+        .map(Ipv6Addr::to_bits)
+        .map_err(|_| format!("`{text}` is not an IPv6 address"))
 }
 
 /// Reads `ADDRESS/LENGTH`.
 pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
     if !text.contains('/') {
-        return Err(format!("`{text}` has no prefix length; use the form ADDRESS/LENGTH"));
+        return Err(format!(
+            "`{text}` has no prefix length; use the form ADDRESS/LENGTH"
+        ));
     }
     text.parse::<Prefix>().map_err(|error| match error {
-        ParsePrefixError::Invalid(PrefixError::HostBits(..)) => format!("{error}; set those bits to zero"),
+        ParsePrefixError::Invalid(PrefixError::HostBits(..)) => {
+            format!("{error}; set those bits to zero")
+        }
         _ => error.to_string(),
     })
 }
@@ -69,14 +91,20 @@ pub(super) fn parse_prefix(text: &str) -> Result<Prefix, String> {
 /// Parses a non-empty byte string, written as `0x` hex or as text.
 pub(super) fn parse_hex_or_text(text: &str) -> Result<Vec<u8>, String> {
     match parse_bytes(text).map_err(|error| error.to_string())? {
-        bytes if bytes.is_empty() => Err("must not be empty; specify a value or omit the key".to_owned()),
+        bytes if bytes.is_empty() => {
+            Err("must not be empty; specify a value or omit the key".to_owned())
+        }
         bytes => Ok(bytes),
     }
 }
 
 /// Reads a prefix, or a single address.
 pub fn parse_prefix_or_address(text: &str) -> Result<Prefix, String> {
-    if text.contains('/') { parse_prefix(text) } else { parse_ipv6(text).map(Prefix::address) }
+    if text.contains('/') {
+        parse_prefix(text)
+    } else {
+        parse_ipv6(text).map(Prefix::address)
+    }
 }
 
 #[cfg(test)]
@@ -98,7 +126,11 @@ mod tests {
             assert_eq!(addresses_text(first, last, unit_bits), text);
         }
         assert!(parse_addresses("2001:db8::1").is_err());
-        assert!(parse_addresses("2001:db8::1/64").unwrap_err().contains("those bits to zero"));
+        assert!(
+            parse_addresses("2001:db8::1/64")
+                .unwrap_err()
+                .contains("those bits to zero")
+        );
     }
 
     #[test]

@@ -12,7 +12,11 @@ pub(super) struct Confusable {
 
 impl std::fmt::Display for Confusable {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { character, description, remedy } = self;
+        let Self {
+            character,
+            description,
+            remedy,
+        } = self;
         match ascii_of(*character) {
             Some(ascii) => {
                 write!(
@@ -21,7 +25,11 @@ impl std::fmt::Display for Confusable {
                     u32::from(*character)
                 )
             }
-            None => write!(f, "{description} (U+{:04X}); {remedy}", u32::from(*character)),
+            None => write!(
+                f,
+                "{description} (U+{:04X}); {remedy}",
+                u32::from(*character)
+            ),
         }
     }
 }
@@ -37,7 +45,9 @@ pub(super) fn confusable(character: char) -> Option<Confusable> {
         '\u{ff01}'..='\u{ff5e}' => ("a full-width character", ""),
         '\u{a0}' | '\u{202f}' => ("a no-break space", SPACE),
         '\u{2000}'..='\u{200a}' | '\u{205f}' | '\u{3000}' => ("a typographic space", SPACE),
-        '\u{85}' | '\u{2028}' | '\u{2029}' => ("a Unicode line separator", "replace it with a newline"),
+        '\u{85}' | '\u{2028}' | '\u{2029}' => {
+            ("a Unicode line separator", "replace it with a newline")
+        }
         '\u{200b}'..='\u{200f}'
         | '\u{202a}'..='\u{202e}'
         | '\u{2060}'..='\u{2069}'
@@ -49,13 +59,25 @@ pub(super) fn confusable(character: char) -> Option<Confusable> {
         }
         _ => return None,
     };
-    Some(Confusable { character, description, remedy })
+    Some(Confusable {
+        character,
+        description,
+        remedy,
+    })
 }
 
 /// Letters of other scripts, and the ASCII letters that they look like, in the same order.
 const LOOK_ALIKES: [(&str, &str, &str); 2] = [
-    ("a Cyrillic letter", "аеорсухіјѕԁһкмАВЕКМНОРСТУХІЈЅ", "aeopcyxijsdhkmABEKMHOPCTYXIJS"),
-    ("a Greek letter", "οανικρυτΑΒΕΖΗΙΚΜΝΟΡΤΥΧ", "oavikputABEZHIKMNOPTYX"),
+    (
+        "a Cyrillic letter",
+        "аеорсухіјѕԁһкмАВЕКМНОРСТУХІЈЅ",
+        "aeopcyxijsdhkmABEKMHOPCTYXIJS",
+    ),
+    (
+        "a Greek letter",
+        "οανικρυτΑΒΕΖΗΙΚΜΝΟΡΤΥΧ",
+        "oavikputABEZHIKMNOPTYX",
+    ),
 ];
 
 /// The script of a letter that looks like an ASCII one, and that ASCII letter.
@@ -64,15 +86,24 @@ fn look_alike(character: char) -> Option<(&'static str, char)> {
     if character.is_ascii() {
         return None;
     }
-    LOOK_ALIKES.iter().find_map(|(description, letters, ascii)| {
-        let (_, ascii) = letters.chars().zip(ascii.chars()).find(|(letter, _)| *letter == character)?;
-        Some((*description, ascii))
-    })
+    LOOK_ALIKES
+        .iter()
+        .find_map(|(description, letters, ascii)| {
+            let (_, ascii) = letters
+                .chars()
+                .zip(ascii.chars())
+                .find(|(letter, _)| *letter == character)?;
+            Some((*description, ascii))
+        })
 }
 
 /// Recognises a letter that looks like an ASCII one.
 fn confusable_letter(character: char) -> Option<Confusable> {
-    look_alike(character).map(|(description, _)| Confusable { character, description, remedy: "" })
+    look_alike(character).map(|(description, _)| Confusable {
+        character,
+        description,
+        remedy: "",
+    })
 }
 
 /// The first look-alike letter in a word. `None` if the word has other non-ASCII letters, since it is then really in
@@ -80,7 +111,9 @@ fn confusable_letter(character: char) -> Option<Confusable> {
 fn find_homoglyph(word: &str) -> Option<Confusable> {
     let mut foreign = word.chars().filter(|character| !character.is_ascii());
     let first = confusable_letter(foreign.next()?)?;
-    foreign.all(|character| look_alike(character).is_some()).then_some(first)
+    foreign
+        .all(|character| look_alike(character).is_some())
+        .then_some(first)
 }
 
 /// The ASCII character that it looks like.
@@ -97,7 +130,11 @@ fn ascii_of(character: char) -> Option<char> {
 /// Appends a note to a message if a value that it quotes contains a confusable character.
 pub(crate) fn annotate(message: String) -> String {
     let quoted = || message.split('`').skip(1).step_by(2);
-    match quoted().flat_map(str::chars).find_map(confusable).or_else(|| quoted().find_map(find_homoglyph)) {
+    match quoted()
+        .flat_map(str::chars)
+        .find_map(confusable)
+        .or_else(|| quoted().find_map(find_homoglyph))
+    {
         Some(confusable) => format!("{message} (the value contains {confusable})"),
         None => message,
     }
@@ -112,7 +149,9 @@ pub(super) fn find_in_line(line: &str) -> Option<(usize, Confusable)> {
             (None, '"' | '\'') => quote = Some(character),
             (Some(open), character) if open == character => quote = None,
             (None, character) => {
-                if let Some(confusable) = confusable(character).or_else(|| confusable_letter(character)) {
+                if let Some(confusable) =
+                    confusable(character).or_else(|| confusable_letter(character))
+                {
                     return Some((column + 1, confusable));
                 }
             }
@@ -128,8 +167,9 @@ mod tests {
 
     #[test]
     fn confusables_are_reported_with_a_remedy() {
-        let message =
-            |line: &str| find_in_line(line).map(|(column, confusable)| format!("{column}: {confusable}"));
+        let message = |line: &str| {
+            find_in_line(line).map(|(column, confusable)| format!("{column}: {confusable}"))
+        };
         assert_eq!(
             message("name = “lan”").unwrap(),
             "8: “ (U+201C), a typographic quote; replace it with \""
@@ -147,7 +187,10 @@ mod tests {
 
     #[test]
     fn message_points_out_confusables_in_quoted_values() {
-        assert_eq!(annotate("there is no link `lan`".to_owned()), "there is no link `lan`");
+        assert_eq!(
+            annotate("there is no link `lan`".to_owned()),
+            "there is no link `lan`"
+        );
         assert_eq!(
             annotate("there is no link `lan\u{200b}`".to_owned()),
             "there is no link `lan\u{200b}` (the value contains an invisible character (U+200B); delete it)"

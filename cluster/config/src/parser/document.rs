@@ -49,14 +49,26 @@ impl<'d> Table<'d> {
     }
 
     fn new(path: String, at: usize, table: &'d DeTable<'d>, problems: &'d Problems<'d>) -> Self {
-        let entries =
-            table.iter().map(|(key, value)| (key.get_ref().as_ref(), (key.span().start, value))).collect();
-        Self { path, at, entries, known: Vec::new(), problems }
+        let entries = table
+            .iter()
+            .map(|(key, value)| (key.get_ref().as_ref(), (key.span().start, value)))
+            .collect();
+        Self {
+            path,
+            at,
+            entries,
+            known: Vec::new(),
+            problems,
+        }
     }
 
     /// The full name of a key.
     pub fn field(&self, key: &str) -> String {
-        if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) }
+        if self.path.is_empty() {
+            key.to_owned()
+        } else {
+            format!("{}.{key}", self.path)
+        }
     }
 
     /// Records an error for a key of this table.
@@ -83,7 +95,11 @@ impl<'d> Table<'d> {
         self.entries.get(key).map_or(self.at, |(at, _)| *at)
     }
 
-    fn take(&mut self, key: &'static str, shape: Shape) -> Option<(usize, &'d Spanned<DeValue<'d>>)> {
+    fn take(
+        &mut self,
+        key: &'static str,
+        shape: Shape,
+    ) -> Option<(usize, &'d Spanned<DeValue<'d>>)> {
         self.declare(key, shape, false);
         self.entries.remove(key)
     }
@@ -92,12 +108,19 @@ impl<'d> Table<'d> {
     /// the key.
     pub fn declare(&mut self, key: &'static str, shape: Shape, is_required: bool) {
         if self.known.iter().all(|known| known.key != key) {
-            self.known.push(KnownKey { key, shape, is_required });
+            self.known.push(KnownKey {
+                key,
+                shape,
+                is_required,
+            });
         }
     }
 
     fn shape_of(&self, key: &str) -> Option<&Shape> {
-        self.known.iter().find(|known| known.key == key).map(|known| &known.shape)
+        self.known
+            .iter()
+            .find(|known| known.key == key)
+            .map(|known| &known.shape)
     }
 
     fn wrong_type(&self, at: usize, key: &str, expected: &str, found: &DeValue<'_>) {
@@ -108,8 +131,16 @@ impl<'d> Table<'d> {
             Some(Shape::Flag) => written.parse::<bool>().is_ok(),
             _ => false,
         };
-        let remedy = if is_quoted { format!("; write {written} without quotes") } else { String::new() };
-        self.problem(at, key, format!("must be {expected}, not {}{remedy}", type_name(found)));
+        let remedy = if is_quoted {
+            format!("; write {written} without quotes")
+        } else {
+            String::new()
+        };
+        self.problem(
+            at,
+            key,
+            format!("must be {expected}, not {}{remedy}", type_name(found)),
+        );
     }
 
     /// Reports a key that belongs elsewhere, if it is present.
@@ -121,14 +152,18 @@ impl<'d> Table<'d> {
 
     /// Reports a missing key. `remedy` explains what to add.
     pub fn missing(&self, key: &str, remedy: &str) {
-        let other = KINDS.iter().find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
+        let other = KINDS
+            .iter()
+            .find(|(other, _)| self.path.is_empty() && *other != key && self.has(other));
         let is_kind = KINDS.iter().any(|(kind, _)| *kind == key);
         match other {
             Some((other, description)) if is_kind => {
                 self.problem(
                     self.at,
                     key,
-                    format!("missing; this file contains [{other}], so it appears to be {description}"),
+                    format!(
+                        "missing; this file contains [{other}], so it appears to be {description}"
+                    ),
                 );
             }
             _ => self.problem(self.at, key, format!("missing; {remedy}")),
@@ -138,11 +173,17 @@ impl<'d> Table<'d> {
     pub(crate) fn string(&mut self, key: &'static str) -> Option<Located<String>> {
         let (at, value) = self.take(key, Shape::Text)?;
         match value.get_ref().as_str() {
-            Some(text) => Some(Located { value: text.to_owned(), at }),
+            Some(text) => Some(Located {
+                value: text.to_owned(),
+                at,
+            }),
             None => {
                 let is_duration = matches!(self.shape_of(key), Some(Shape::Duration(_)));
-                let expected =
-                    if is_duration { "a duration with a unit, such as \"3600s\"" } else { "a quoted string" };
+                let expected = if is_duration {
+                    "a duration with a unit, such as \"3600s\""
+                } else {
+                    "a quoted string"
+                };
                 self.wrong_type(at, key, expected, value.get_ref());
                 None
             }
@@ -202,18 +243,32 @@ impl<'d> Table<'d> {
         match as_u64(value.get_ref()).filter(|n| (min..=max).contains(n)) {
             Some(value) => Some(Located { value, at }),
             None => {
-                self.problem(at, key, format!("must be from {min} to {max}, not {}", integer.as_str()));
+                self.problem(
+                    at,
+                    key,
+                    format!("must be from {min} to {max}, not {}", integer.as_str()),
+                );
                 None
             }
         }
     }
 
     /// Reads a fraction as thousandths, in `min..=1000`. `meaning` is used in the error message.
-    pub(crate) fn thousandths(&mut self, key: &'static str, meaning: &str, min: u32) -> Option<Located<u32>> {
+    pub(crate) fn thousandths(
+        &mut self,
+        key: &'static str,
+        meaning: &str,
+        min: u32,
+    ) -> Option<Located<u32>> {
         let (at, value) = self.take(key, Shape::Thousandths(min))?;
         let value = value.get_ref();
-        let text = value.as_float().map(|float| float.as_str()).or(value.as_integer().map(|n| n.as_str()));
-        let thousandths = text.and_then(|text| text.parse::<f64>().ok()).map(|part| part * 1000.0);
+        let text = value
+            .as_float()
+            .map(|float| float.as_str())
+            .or(value.as_integer().map(|n| n.as_str()));
+        let thousandths = text
+            .and_then(|text| text.parse::<f64>().ok())
+            .map(|part| part * 1000.0);
         let part = thousandths.and_then(|exact| {
             let part: u32 = format!("{exact:.0}").parse().ok()?;
             ((min..=1000).contains(&part) && (exact - f64::from(part)).abs() < 1e-6).then_some(part)
@@ -235,7 +290,9 @@ impl<'d> Table<'d> {
         key: &'static str,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Vec<Located<T>> {
-        let Some((at, value)) = self.take(key, Shape::Texts) else { return Vec::new() };
+        let Some((at, value)) = self.take(key, Shape::Texts) else {
+            return Vec::new();
+        };
         let Some(array) = value.get_ref().as_array() else {
             self.wrong_type(at, key, "an array ([\"…\", \"…\"])", value.get_ref());
             return Vec::new();
@@ -277,15 +334,26 @@ impl<'d> Table<'d> {
     pub fn numbers(&mut self, key: &'static str, min: u64, max: u64) -> Vec<Located<u64>> {
         let shape = Shape::NumberOrNumbers(min, max);
         self.declare(key, shape, false);
-        let is_array = |entry: &(usize, &'d Spanned<DeValue<'d>>)| entry.1.get_ref().as_array().is_some();
+        let is_array =
+            |entry: &(usize, &'d Spanned<DeValue<'d>>)| entry.1.get_ref().as_array().is_some();
         if !self.entries.get(key).is_some_and(is_array) {
             return self.number(key, min, max).into_iter().collect();
         }
-        let Some((at, value)) = self.take(key, shape) else { return Vec::new() };
+        let Some((at, value)) = self.take(key, shape) else {
+            return Vec::new();
+        };
         let mut out = Vec::new();
-        for item in value.get_ref().as_array().into_iter().flat_map(|array| array.iter()) {
+        for item in value
+            .get_ref()
+            .as_array()
+            .into_iter()
+            .flat_map(|array| array.iter())
+        {
             match as_u64(item.get_ref()).filter(|number| (min..=max).contains(number)) {
-                Some(value) => out.push(Located { value, at: item.span().start }),
+                Some(value) => out.push(Located {
+                    value,
+                    at: item.span().start,
+                }),
                 None => self.problem(at, key, format!("must be integers from {min} to {max}")),
             }
         }
@@ -306,25 +374,34 @@ impl<'d> Table<'d> {
             return Some(Located { value: None, at });
         }
         if let Some(number) = as_u64(value).filter(|n| (min..=max).contains(n)) {
-            return Some(Located { value: Some(number), at });
+            return Some(Located {
+                value: Some(number),
+                at,
+            });
         }
         let found = match (value.as_str(), value.as_integer()) {
             (Some(text), _) => format!("\"{text}\""),
             (None, Some(integer)) => integer.as_str().to_owned(),
             (None, None) => type_name(value).to_owned(),
         };
-        let message = format!("must be an integer from {min} to {max}, or \"{keyword}\", not {found}");
+        let message =
+            format!("must be an integer from {min} to {max}, or \"{keyword}\", not {found}");
         self.problem(at, key, message);
         None
     }
 
     pub fn is_empty_list(&self, key: &str) -> bool {
-        let array = self.entries.get(key).and_then(|(_, value)| value.get_ref().as_array());
+        let array = self
+            .entries
+            .get(key)
+            .and_then(|(_, value)| value.get_ref().as_array());
         array.is_some_and(|array| array.is_empty())
     }
 
     pub(crate) fn is_table(&self, key: &str) -> bool {
-        self.entries.get(key).is_some_and(|(_, value)| value.get_ref().as_table().is_some())
+        self.entries
+            .get(key)
+            .is_some_and(|(_, value)| value.get_ref().as_table().is_some())
     }
 
     /// Takes all keys that are left, in the order of the file. For tables whose keys are not fixed.
@@ -332,8 +409,10 @@ impl<'d> Table<'d> {
     pub fn rest(&mut self) -> impl Iterator<Item = (&'d str, usize, &'d DeValue<'d>)> + use<'d> {
         self.problems.outline(&self.path, &self.known, true);
         let entries = std::mem::take(&mut self.entries);
-        let mut rest: Vec<_> =
-            entries.into_iter().map(|(key, (at, value))| (key, at, value.get_ref())).collect();
+        let mut rest: Vec<_> = entries
+            .into_iter()
+            .map(|(key, (at, value))| (key, at, value.get_ref()))
+            .collect();
         rest.sort_by_key(|(_, at, _)| *at);
         let problems = self.problems;
         rest.into_iter().take_while(move |_| !problems.is_full())
@@ -345,7 +424,12 @@ impl<'d> Table<'d> {
         match value.get_ref().as_table() {
             Some(table) => Some(Self::new(self.field(key), at, table, self.problems)),
             None => {
-                self.wrong_type(at, key, &format!("a table ([{}])", self.field(key)), value.get_ref());
+                self.wrong_type(
+                    at,
+                    key,
+                    &format!("a table ([{}])", self.field(key)),
+                    value.get_ref(),
+                );
                 None
             }
         }
@@ -353,8 +437,13 @@ impl<'d> Table<'d> {
 
     /// An array of tables inside this one; an absent one is empty.
     pub fn tables(&mut self, key: &'static str) -> Vec<Self> {
-        let Some((at, value)) = self.take(key, Shape::Tables) else { return Vec::new() };
-        let mut expected = format!("an array of tables ([[{}]])", without_indices(&self.field(key)));
+        let Some((at, value)) = self.take(key, Shape::Tables) else {
+            return Vec::new();
+        };
+        let mut expected = format!(
+            "an array of tables ([[{}]])",
+            without_indices(&self.field(key))
+        );
         if key == "option" {
             expected.push_str(" of option definitions (option values belong in [options])");
         }
@@ -363,7 +452,11 @@ impl<'d> Table<'d> {
             return Vec::new();
         };
         if array.len() > ENTRIES_MAX {
-            self.problem(at, key, format!("has {} entries; the limit is {ENTRIES_MAX}", array.len()));
+            self.problem(
+                at,
+                key,
+                format!("has {} entries; the limit is {ENTRIES_MAX}", array.len()),
+            );
             return Vec::new();
         }
         let mut out = Vec::new();
@@ -372,7 +465,11 @@ impl<'d> Table<'d> {
         for item in array.iter() {
             let at = item.span().start;
             let (file, _) = self.problems.source.locate(at);
-            number = if previous.replace(file) == Some(file) { number + 1 } else { 1 };
+            number = if previous.replace(file) == Some(file) {
+                number + 1
+            } else {
+                1
+            };
             match item.get_ref().as_table() {
                 Some(table) => {
                     let path = format!("{}[{number}]", self.field(key));
@@ -388,7 +485,12 @@ impl<'d> Table<'d> {
     pub fn finish(self) {
         self.problems.outline(&self.path, &self.known, false);
         let keys = || self.known.iter().map(|known| known.key);
-        let known = || keys().map(|key| format!("`{key}`")).collect::<Vec<_>>().join(", ");
+        let known = || {
+            keys()
+                .map(|key| format!("`{key}`"))
+                .collect::<Vec<_>>()
+                .join(", ")
+        };
         for (key, (at, _)) in &self.entries {
             if self.problems.is_full() {
                 break;
@@ -396,13 +498,17 @@ impl<'d> Table<'d> {
             let has_options = keys().any(|key| key == "options");
             let message = match nearest(key, keys()) {
                 _ if !self.path.is_empty() && ["include", "frontends"].contains(key) => {
-                    "unknown key in this table; it belongs at the top of the network file".to_owned()
+                    "unknown key in this table; it belongs at the top of the network file"
+                        .to_owned()
                 }
                 None if has_options && by_name(key).is_some() => {
                     format!("this is a DHCPv6 option; set it as `options.{key}`")
                 }
                 Some(suggestion) => {
-                    format!("unknown key; did you mean `{suggestion}`? (valid keys: {})", known())
+                    format!(
+                        "unknown key; did you mean `{suggestion}`? (valid keys: {})",
+                        known()
+                    )
                 }
                 None => format!("unknown key; valid keys: {}", known()),
             };
@@ -444,11 +550,19 @@ mod tests {
 
     #[test]
     fn open_tables_are_not_read_beyond_the_error_limit() {
-        let text: String = (0..3 * ERRORS_MAX).map(|number| format!("key{number} = 1\n")).collect();
+        let text: String = (0..3 * ERRORS_MAX)
+            .map(|number| format!("key{number} = 1\n"))
+            .collect();
         let source = Source::new(Path::new("test.toml"), &text);
         let problems = Problems::new(&source);
         let document = parse(&problems).unwrap();
         let mut table = Table::root(&document, &problems);
-        assert_eq!(table.rest().map(|(key, at, _)| table.problem(at, key, "unknown")).count(), ERRORS_MAX);
+        assert_eq!(
+            table
+                .rest()
+                .map(|(key, at, _)| table.problem(at, key, "unknown"))
+                .count(),
+            ERRORS_MAX
+        );
     }
 }

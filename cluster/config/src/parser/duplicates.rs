@@ -24,9 +24,14 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
     let (start, line) = source.line_at(offset);
     let Some((name, is_array)) = heading(line) else {
         let rest = source.text.get(offset..).unwrap_or_default();
-        let end = rest.find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-')).unwrap_or(rest.len());
+        let end = rest
+            .find(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '-'))
+            .unwrap_or(rest.len());
         let key = &rest[..end];
-        return (offset, format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"));
+        return (
+            offset,
+            format!("invalid TOML: duplicate key `{key}`; remove one of the definitions"),
+        );
     };
     let first = first_heading(&source.text[..start], name);
     match first {
@@ -39,21 +44,30 @@ pub(super) fn explain(source: &Source, offset: usize) -> (usize, String) {
                 ),
             )
         }
-        _ if ARRAYS.contains(&name) => {
-            (start, format!("duplicate table [{name}]; use [[{name}]] for each entry"))
-        }
+        _ if ARRAYS.contains(&name) => (
+            start,
+            format!("duplicate table [{name}]; use [[{name}]] for each entry"),
+        ),
         Some((at, _)) => {
             let line = source.line(at);
-            (start, format!("table [{name}] is already defined on line {line}; merge the two tables"))
+            (
+                start,
+                format!("table [{name}] is already defined on line {line}; merge the two tables"),
+            )
         }
-        None => (start, format!("invalid TOML: `{name}` is already defined in a different form")),
+        None => (
+            start,
+            format!("invalid TOML: `{name}` is already defined in a different form"),
+        ),
     }
 }
 
 /// Parses a table header into its name and whether it has double brackets.
 fn heading(line: &str) -> Option<(&str, bool)> {
     let inside = line.trim_start().strip_prefix('[')?;
-    let (inside, is_array) = inside.strip_prefix('[').map_or((inside, false), |inside| (inside, true));
+    let (inside, is_array) = inside
+        .strip_prefix('[')
+        .map_or((inside, false), |inside| (inside, true));
     Some((inside.split(']').next()?.trim(), is_array))
 }
 

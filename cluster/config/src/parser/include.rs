@@ -27,8 +27,10 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
     if !main.is_local {
         return check_sent(main);
     }
-    let mut search =
-        Search { seen: main.path.canonicalize().into_iter().collect(), entries_left: ENTRIES_MAX };
+    let mut search = Search {
+        seen: main.path.canonicalize().into_iter().collect(),
+        entries_left: ENTRIES_MAX,
+    };
     let mut pending = listed(main, |entry| resolve(main, entry, &mut search))?;
     pending.reverse();
     let (mut files, mut end) = (Vec::new(), main.text.len());
@@ -43,7 +45,11 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
             );
             return Err(ConfigErrors::for_file(&main.path, message));
         }
-        pending.extend(listed(&file, |entry| resolve(&file, entry, &mut search))?.into_iter().rev());
+        pending.extend(
+            listed(&file, |entry| resolve(&file, entry, &mut search))?
+                .into_iter()
+                .rev(),
+        );
         main.warnings.borrow_mut().extend(file.warnings.take());
         files.push(file);
     }
@@ -55,12 +61,20 @@ pub(crate) fn read_includes(main: &Source) -> Result<(), ConfigErrors> {
 fn check_sent(main: &Source) -> Result<(), ConfigErrors> {
     let refuse = |message: String| Err(ConfigErrors::for_file(&main.path, message));
     if main.included().len() >= FILES_MAX {
-        return refuse(format!("the included files exceed the limit of {FILES_MAX} files"));
+        return refuse(format!(
+            "the included files exceed the limit of {FILES_MAX} files"
+        ));
     }
-    let sent: BTreeSet<_> = main.included().iter().map(|file| file.path.file_name()).collect();
+    let sent: BTreeSet<_> = main
+        .included()
+        .iter()
+        .map(|file| file.path.file_name())
+        .collect();
     let find = |entry: &str| {
-        let is_file = !entry.contains(WILDCARDS) && (entry.ends_with(".toml") || entry.ends_with(".json"));
-        if main.included.get().is_none() || is_file && !sent.contains(&Path::new(entry).file_name()) {
+        let is_file =
+            !entry.contains(WILDCARDS) && (entry.ends_with(".toml") || entry.ends_with(".json"));
+        if main.included.get().is_none() || is_file && !sent.contains(&Path::new(entry).file_name())
+        {
             return Err(format!(
                 "`{entry}` was not sent; send all files in `files`, or use `leasehold network apply`"
             ));
@@ -68,9 +82,13 @@ fn check_sent(main: &Source) -> Result<(), ConfigErrors> {
         Ok(Vec::from_iter((!sent.is_empty()).then(|| entry.into())))
     };
     if listed(main, find)?.is_empty() && !sent.is_empty() {
-        return refuse("has no `include`, but other files were sent; put the main file first".to_owned());
+        return refuse(
+            "has no `include`, but other files were sent; put the main file first".to_owned(),
+        );
     }
-    main.included().iter().try_for_each(|file| listed(file, find).map(drop))
+    main.included()
+        .iter()
+        .try_for_each(|file| listed(file, find).map(drop))
 }
 
 /// The new files that one file's `include` lists.
@@ -89,7 +107,11 @@ fn listed(
         for entry in root.one_or_list("include", |text| Ok(text.to_owned())) {
             match expand(&entry.value) {
                 Ok(found) if found.is_empty() => {
-                    root.warning(entry.at, "include", format!("`{}` adds no files", entry.value));
+                    root.warning(
+                        entry.at,
+                        "include",
+                        format!("`{}` adds no files", entry.value),
+                    );
                 }
                 Ok(found) => paths.extend(found),
                 Err(message) => root.problem(entry.at, "include", message),
@@ -107,14 +129,18 @@ fn resolve(file: &Source, entry: &str, search: &mut Search) -> Result<Vec<PathBu
     }
     let path = file.resolve(entry);
     let matches = if let Some(wildcard) = entry.find(WILDCARDS) {
-        let (directory, pattern) = entry.split_at(entry[..wildcard].rfind('/').map_or(0, |at| at + 1));
+        let (directory, pattern) =
+            entry.split_at(entry[..wildcard].rfind('/').map_or(0, |at| at + 1));
         matching(&file.resolve(directory), pattern, entries_left)?
     } else if path.is_dir() {
         matching(&path, "*", entries_left)?
     } else if is_new(&path, seen)? {
         return Ok(vec![path]);
     } else {
-        return Err(format!("{} is already included; remove the duplicate or cycle", path.display()));
+        return Err(format!(
+            "{} is already included; remove the duplicate or cycle",
+            path.display()
+        ));
     };
     let mut paths = Vec::new();
     for path in matches {
@@ -126,7 +152,9 @@ fn resolve(file: &Source, entry: &str, search: &mut Search) -> Result<Vec<PathBu
 }
 
 fn is_new(path: &Path, seen: &mut BTreeSet<PathBuf>) -> Result<bool, String> {
-    let canonical = path.canonicalize().map_err(|error| unreadable(path, &error))?;
+    let canonical = path
+        .canonicalize()
+        .map_err(|error| unreadable(path, &error))?;
     // Reading a pipe or a device could block.
     if !canonical.is_file() {
         return Err(format!("{} is not a regular file", path.display()));
@@ -136,11 +164,17 @@ fn is_new(path: &Path, seen: &mut BTreeSet<PathBuf>) -> Result<bool, String> {
 
 /// The sorted matches, without hidden files. Unlike `glob::glob`, this fails on a missing or unreadable directory,
 /// because skipping it would remove its links from the network.
-fn matching(directory: &Path, pattern: &str, entries_left: &mut usize) -> Result<Vec<PathBuf>, String> {
-    let (first, rest) = pattern.split_once('/').map_or((pattern, None), |(first, rest)| (first, Some(rest)));
+fn matching(
+    directory: &Path,
+    pattern: &str,
+    entries_left: &mut usize,
+) -> Result<Vec<PathBuf>, String> {
+    let (first, rest) = pattern
+        .split_once('/')
+        .map_or((pattern, None), |(first, rest)| (first, Some(rest)));
     let first = if first.is_empty() { "*" } else { first };
-    let wanted =
-        glob::Pattern::new(first).map_err(|error| format!("invalid pattern `{first}`: {}", error.msg))?;
+    let wanted = glob::Pattern::new(first)
+        .map_err(|error| format!("invalid pattern `{first}`: {}", error.msg))?;
     let fail = |error: std::io::Error| unreadable(directory, &error);
     let mut paths = Vec::new();
     for entry in Path::new(".").join(directory).read_dir().map_err(fail)? {

@@ -19,7 +19,9 @@ type Error = (usize, String);
 /// No TOML document starts with a brace.
 pub fn is_json(text: &str) -> bool {
     let mut lines = text.lines().map(str::trim_start);
-    lines.find(|line| !line.is_empty() && !is_comment(line)).is_some_and(|line| line.starts_with('{'))
+    lines
+        .find(|line| !line.is_empty() && !is_comment(line))
+        .is_some_and(|line| line.starts_with('{'))
 }
 
 fn is_comment(text: &str) -> bool {
@@ -44,14 +46,24 @@ impl<'s> Document<'s> {
     }
 
     fn error(&self, part: &str, error: &serde_json::Error) -> Error {
-        let line: usize = part.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
+        let line: usize = part
+            .split_inclusive('\n')
+            .take(error.line().saturating_sub(1))
+            .map(str::len)
+            .sum();
         let message = error.to_string();
-        let message = if part.get(line + error.column().saturating_sub(1)..).is_some_and(is_comment) {
+        let message = if part
+            .get(line + error.column().saturating_sub(1)..)
+            .is_some_and(is_comment)
+        {
             "comments are not allowed"
         } else {
             message.split(" at line ").next().unwrap_or_default()
         };
-        (self.span(part).start + line, format!("invalid JSON: {message} (column {})", error.column()))
+        (
+            self.span(part).start + line,
+            format!("invalid JSON: {message} (column {})", error.column()),
+        )
     }
 
     fn string(&self, part: &str) -> Result<String, Error> {
@@ -60,7 +72,9 @@ impl<'s> Document<'s> {
 
     fn object(&self, part: &'s str, depth: usize) -> Result<DeTable<'s>, Error> {
         let mut parser = serde_json::Deserializer::from_str(part);
-        let members = parser.deserialize_map(Members).and_then(|members| parser.end().map(|()| members));
+        let members = parser
+            .deserialize_map(Members)
+            .and_then(|members| parser.end().map(|()| members));
         let members = members.map_err(|error| self.error(part, &error))?;
         let mut table = DeTable::new();
         for (key, value) in members.into_iter().filter(|(_, value)| *value != "null") {
@@ -78,14 +92,19 @@ impl<'s> Document<'s> {
     fn value(&self, part: &'s str, depth: usize) -> Result<Spanned<DeValue<'s>>, Error> {
         let span = self.span(part);
         if depth > DEPTH_MAX {
-            return Err((span.start, format!("values are nested more than {DEPTH_MAX} levels deep")));
+            return Err((
+                span.start,
+                format!("values are nested more than {DEPTH_MAX} levels deep"),
+            ));
         }
         let value = match part.as_bytes().first() {
             Some(b'{') => DeValue::Table(self.object(part, depth)?),
             Some(b'[') => {
                 let items: Vec<&'s RawValue> =
                     serde_json::from_str(part).map_err(|error| self.error(part, &error))?;
-                let items = items.into_iter().map(|item| self.value(item.get(), depth + 1));
+                let items = items
+                    .into_iter()
+                    .map(|item| self.value(item.get(), depth + 1));
                 DeValue::Array(items.collect::<Result<_, _>>()?)
             }
             Some(b'"') => DeValue::String(self.string(part)?.into()),

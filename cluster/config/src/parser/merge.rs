@@ -13,7 +13,8 @@ pub(crate) fn parse_merged<'s>(problems: &Problems<'s>) -> Option<Spanned<DeTabl
     let source = problems.source;
     let (mut merged, mut is_complete) = (DeTable::new(), true);
     for file in std::iter::once(source).chain(source.included()) {
-        let Some(mut table) = parse_file(problems, file, file.start).map(Spanned::into_inner) else {
+        let Some(mut table) = parse_file(problems, file, file.start).map(Spanned::into_inner)
+        else {
             is_complete = false;
             continue;
         };
@@ -62,15 +63,21 @@ fn shift_table(table: DeTable<'_>, by: usize) -> DeTable<'_> {
     if by == 0 {
         return table;
     }
-    table.into_iter().map(|(key, value)| (shift(key, by, |key| key), shift_value(value, by))).collect()
+    table
+        .into_iter()
+        .map(|(key, value)| (shift(key, by, |key| key), shift_value(value, by)))
+        .collect()
 }
 
 fn shift_value(value: Spanned<DeValue<'_>>, by: usize) -> Spanned<DeValue<'_>> {
     shift(value, by, |value| match value {
         DeValue::Table(table) => DeValue::Table(shift_table(table, by)),
-        DeValue::Array(items) => {
-            DeValue::Array(items.into_iter().map(|item| shift_value(item, by)).collect())
-        }
+        DeValue::Array(items) => DeValue::Array(
+            items
+                .into_iter()
+                .map(|item| shift_value(item, by))
+                .collect(),
+        ),
         other => other,
     })
 }

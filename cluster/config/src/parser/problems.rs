@@ -28,7 +28,11 @@ impl<T> Checked<T> {
         read: impl FnOnce(&Source) -> Result<T, ConfigErrors>,
     ) -> Result<Self, ConfigErrors> {
         let config = read(&source)?;
-        Ok(Self { config, warnings: source.warnings.take(), source })
+        Ok(Self {
+            config,
+            warnings: source.warnings.take(),
+            source,
+        })
     }
 }
 
@@ -60,13 +64,20 @@ impl<'s> Problems<'s> {
 
     /// Also collects the declared keys, for the schema.
     pub(crate) fn with_outlines(source: &'s Source) -> Self {
-        Self { outlines: Some(RefCell::default()), ..Self::new(source) }
+        Self {
+            outlines: Some(RefCell::default()),
+            ..Self::new(source)
+        }
     }
 
     /// Records a table's declared keys.
     pub(super) fn outline(&self, path: &str, known: &[KnownKey], is_open: bool) {
         if let Some(outlines) = &self.outlines {
-            outlines.borrow_mut().push(Outline { path: path.to_owned(), known: known.to_vec(), is_open });
+            outlines.borrow_mut().push(Outline {
+                path: path.to_owned(),
+                known: known.to_vec(),
+                is_open,
+            });
         }
     }
 
@@ -91,7 +102,11 @@ impl<'s> Problems<'s> {
     /// The error about invalid UTF-8 with the lowest line number.
     pub(super) fn first_undecoded(&self) -> Option<ConfigError> {
         let (found, indexes) = (self.found.borrow(), self.undecoded.borrow());
-        indexes.iter().map(|index| &found[*index]).min_by_key(|error| error.line).cloned()
+        indexes
+            .iter()
+            .map(|index| &found[*index])
+            .min_by_key(|error| error.line)
+            .cloned()
     }
 
     /// Records a warning.
@@ -108,7 +123,8 @@ impl<'s> Problems<'s> {
         if self.is_full() {
             return;
         }
-        self.errors.update(|errors| errors + usize::from(!is_warning));
+        self.errors
+            .update(|errors| errors + usize::from(!is_warning));
         let (file, line) = self.source.locate(offset);
         self.found.borrow_mut().push(ConfigError {
             file: file.to_owned(),
@@ -122,7 +138,11 @@ impl<'s> Problems<'s> {
     /// The fields that have errors so far.
     pub(crate) fn fields(&self) -> BTreeSet<String> {
         let found = self.found.borrow();
-        found.iter().filter(|found| !found.is_warning).map(|found| found.field.clone()).collect()
+        found
+            .iter()
+            .filter(|found| !found.is_warning)
+            .map(|found| found.field.clone())
+            .collect()
     }
 
     /// Returns the value if there were no errors, and moves the warnings to the source. A missing value without a
@@ -130,7 +150,13 @@ impl<'s> Problems<'s> {
     pub fn finish<T>(self, value: Option<T>) -> Result<T, ConfigErrors> {
         let mut found = self.found.into_inner();
         let any_error = self.errors.get() > 0;
-        found.sort_by_cached_key(|error| (error.file != self.source.path, error.file.clone(), error.line));
+        found.sort_by_cached_key(|error| {
+            (
+                error.file != self.source.path,
+                error.file.clone(),
+                error.line,
+            )
+        });
         // The TOML parser may report the same error several times.
         let mut seen = BTreeSet::new();
         found.retain(|error| seen.insert(error.to_string()));

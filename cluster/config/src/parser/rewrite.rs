@@ -21,7 +21,9 @@ pub(crate) fn rewrite(text: &str, old: &Value, new: &Value) -> Result<String, St
     if is_json(text) {
         return Ok(format!("{new:#}\n"));
     }
-    let mut document = text.parse::<DocumentMut>().map_err(|error| error.message().to_owned())?;
+    let mut document = text
+        .parse::<DocumentMut>()
+        .map_err(|error| error.message().to_owned())?;
     update(document.as_item_mut(), old, new)?;
     let mut edited = document.to_string();
     if text.contains("\r\n") {
@@ -29,7 +31,9 @@ pub(crate) fn rewrite(text: &str, old: &Value, new: &Value) -> Result<String, St
     }
     // Where tables are interleaved, a new header could take over another table's subtables.
     if values(&edited)? != *new {
-        return Err("cannot make this change automatically; edit the network file instead".to_owned());
+        return Err(
+            "cannot make this change automatically; edit the network file instead".to_owned(),
+        );
     }
     Ok(edited)
 }
@@ -51,20 +55,31 @@ fn update(item: &mut Item, old: &Value, new: &Value) -> Result<(), String> {
                 }
                 let mut item = Item::Value(inline(value)?);
                 if has_headers {
-                    item = item.into_array_of_tables().map_or_else(|item| item, Item::ArrayOfTables);
+                    item = item
+                        .into_array_of_tables()
+                        .map_or_else(|item| item, Item::ArrayOfTables);
                 }
                 table.insert(key, item);
             }
         }
-        (Value::Array(old), Value::Array(new)) if item.is_array() && !old.is_empty() && !new.is_empty() => {
+        (Value::Array(old), Value::Array(new))
+            if item.is_array() && !old.is_empty() && !new.is_empty() =>
+        {
             update_array(item.as_array_mut().ok_or("expected an array")?, old, new)?;
         }
         (Value::Array(old), Value::Array(new)) if item.is_array_of_tables() && are_tables(new) => {
-            update_tables(item.as_array_of_tables_mut().ok_or("expected an array")?, old, new)?;
+            update_tables(
+                item.as_array_of_tables_mut().ok_or("expected an array")?,
+                old,
+                new,
+            )?;
         }
         _ => {
             let mut value = inline(new)?;
-            *value.decor_mut() = item.as_value().map(|old| old.decor().clone()).unwrap_or_default();
+            *value.decor_mut() = item
+                .as_value()
+                .map(|old| old.decor().clone())
+                .unwrap_or_default();
             *item = Item::Value(value);
         }
     }
@@ -75,7 +90,8 @@ fn update(item: &mut Item, old: &Value, new: &Value) -> Result<(), String> {
 fn origins(old: &[Value], new: &[Value]) -> Vec<Option<usize>> {
     let (mut origins, mut next) = (Vec::new(), 0);
     for item in new {
-        let is_same = |old: &Value| old == item || item["name"].is_string() && old["name"] == item["name"];
+        let is_same =
+            |old: &Value| old == item || item["name"].is_string() && old["name"] == item["name"];
         let found = old[next..].iter().position(is_same).map(|at| next + at);
         next = found.map_or(next, |at| at + 1);
         origins.push(found);
@@ -107,7 +123,11 @@ fn update_tables(tables: &mut ArrayOfTables, old: &[Value], new: &[Value]) -> Re
 
 /// Each item keeps the comments above it and the one at the end of its line.
 fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), String> {
-    let text = |raw: Option<&RawString>| raw.and_then(RawString::as_str).unwrap_or_default().to_owned();
+    let text = |raw: Option<&RawString>| {
+        raw.and_then(RawString::as_str)
+            .unwrap_or_default()
+            .to_owned()
+    };
     // The text before each item and before the bracket, split into the rest of the previous line and what follows.
     let (mut gaps, mut gap) = (Vec::new(), String::new());
     for item in array.iter().map(Some).chain([None]) {
@@ -116,11 +136,17 @@ fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), S
         gaps.push((end.to_owned(), lead.to_owned()));
         gap = text(item.and_then(|item| item.decor().suffix()));
     }
-    let mut indents = gaps[..old.len()].iter().filter_map(|(_, lead)| lead.rfind('\n').map(|at| &lead[at..]));
+    let mut indents = gaps[..old.len()]
+        .iter()
+        .filter_map(|(_, lead)| lead.rfind('\n').map(|at| &lead[at..]));
     let separator = indents.next_back().unwrap_or(" ");
     let join = |end: &str, lead: &str| {
         // A comment must not swallow what follows it.
-        let line_break = if end.contains('#') && !lead.starts_with('\n') { "\n" } else { "" };
+        let line_break = if end.contains('#') && !lead.starts_with('\n') {
+            "\n"
+        } else {
+            ""
+        };
         format!("{end}{line_break}{lead}")
     };
     let written = Vec::from_iter(array.iter().cloned());
@@ -139,7 +165,9 @@ fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), S
             _ => separator,
         };
         array.push_formatted(
-            item.into_value().map_err(|_| "expected a value")?.decorated(join(end, lead), ""),
+            item.into_value()
+                .map_err(|_| "expected a value")?
+                .decorated(join(end, lead), ""),
         );
         end = origin.map_or("", |at| &gaps[at + 1].0);
     }
@@ -148,17 +176,23 @@ fn update_array(array: &mut Array, old: &[Value], new: &[Value]) -> Result<(), S
 }
 
 fn name_first(table: &Map<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
-    table.get_key_value("name").into_iter().chain(table.iter().filter(|(key, _)| *key != "name"))
+    table
+        .get_key_value("name")
+        .into_iter()
+        .chain(table.iter().filter(|(key, _)| *key != "name"))
 }
 
 fn inline(value: &Value) -> Result<toml_edit::Value, String> {
     match value {
         Value::String(text) => Ok(text.into()),
         Value::Array(items) => items.iter().map(inline).collect(),
-        Value::Object(table) => name_first(table).map(|(key, value)| Ok((key, inline(value)?))).collect(),
+        Value::Object(table) => name_first(table)
+            .map(|(key, value)| Ok((key, inline(value)?)))
+            .collect(),
         // JSON's numbers and booleans are valid TOML.
-        other => {
-            other.to_string().parse().map_err(|_| format!("`{other}` is not a valid value in a network file"))
-        }
+        other => other
+            .to_string()
+            .parse()
+            .map_err(|_| format!("`{other}` is not a valid value in a network file")),
     }
 }

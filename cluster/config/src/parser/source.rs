@@ -58,7 +58,10 @@ impl Source {
             file.start = end + 1;
             end = file.start + file.text.len();
         }
-        Self { included: files.into(), ..self }
+        Self {
+            included: files.into(),
+            ..self
+        }
     }
 
     /// Like [`Self::read`], but `-` is standard input.
@@ -75,13 +78,19 @@ impl Source {
         let read = file.and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
         let decoded = match read {
             Err(error) => Err(format!("cannot read the file: {error}")),
-            Ok(len) if len as u64 > BYTES_MAX => {
-                Err(format!("the file exceeds the {} MiB limit for configuration files", BYTES_MAX >> 20))
-            }
+            Ok(len) if len as u64 > BYTES_MAX => Err(format!(
+                "the file exceeds the {} MiB limit for configuration files",
+                BYTES_MAX >> 20
+            )),
             Ok(_) => decode(&bytes),
         };
         let (text, undecoded) = decoded.map_err(|message| ConfigErrors::for_file(path, message))?;
-        Ok(Self { text, undecoded, is_local: true, ..Self::new(path, "") })
+        Ok(Self {
+            text,
+            undecoded,
+            is_local: true,
+            ..Self::new(path, "")
+        })
     }
 
     pub(super) fn included(&self) -> &[Self] {
@@ -91,7 +100,12 @@ impl Source {
     /// The name and text of this file and of each included file. Names are relative to this file's directory.
     pub fn files(&self) -> Vec<(String, &str)> {
         let directory = self.resolve("");
-        let name = |path: &Path| path.strip_prefix(&directory).unwrap_or(path).display().to_string();
+        let name = |path: &Path| {
+            path.strip_prefix(&directory)
+                .unwrap_or(path)
+                .display()
+                .to_string()
+        };
         std::iter::once(self)
             .chain(self.included())
             .map(|file| (name(&file.path), file.text.as_str()))
@@ -113,14 +127,20 @@ impl Source {
     }
 
     pub fn line(&self, offset: usize) -> usize {
-        let ends = self.line_ends.get_or_init(|| self.text.match_indices('\n').map(|(at, _)| at).collect());
+        let ends = self
+            .line_ends
+            .get_or_init(|| self.text.match_indices('\n').map(|(at, _)| at).collect());
         1 + ends.partition_point(|end| *end < offset)
     }
 
     /// Returns the start offset and text of the line that contains `offset`.
     pub(super) fn line_at(&self, offset: usize) -> (usize, &str) {
-        let end = (0..=offset.min(self.text.len())).rev().find(|at| self.text.is_char_boundary(*at));
-        let start = self.text[..end.unwrap_or(0)].rfind('\n').map_or(0, |at| at + 1);
+        let end = (0..=offset.min(self.text.len()))
+            .rev()
+            .find(|at| self.text.is_char_boundary(*at));
+        let start = self.text[..end.unwrap_or(0)]
+            .rfind('\n')
+            .map_or(0, |at| at + 1);
         (start, self.text[start..].lines().next().unwrap_or_default())
     }
 
@@ -144,7 +164,10 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Decoded, String> {
 }
 
 /// `not_unicode` decodes a file that is neither UTF-16 nor valid UTF-8.
-fn decode_with(bytes: &[u8], not_unicode: impl FnOnce(&[u8]) -> Decoded) -> Result<Decoded, String> {
+fn decode_with(
+    bytes: &[u8],
+    not_unicode: impl FnOnce(&[u8]) -> Decoded,
+) -> Result<Decoded, String> {
     // Check UTF-32 first, because its little-endian BOM starts with that of UTF-16.
     if bytes.starts_with(&[0xff, 0xfe, 0, 0]) || bytes.starts_with(&[0, 0, 0xfe, 0xff]) {
         return Err("UTF-32 is not supported; save the file as UTF-8".to_owned());
@@ -154,7 +177,8 @@ fn decode_with(bytes: &[u8], not_unicode: impl FnOnce(&[u8]) -> Decoded) -> Resu
         None => (detect_encoding(bytes), bytes),
     };
     let (text, undecoded) = if encoding == UTF_8 {
-        str::from_utf8(body).map_or_else(|_| not_unicode(body), |text| (text.to_owned(), Vec::new()))
+        str::from_utf8(body)
+            .map_or_else(|_| not_unicode(body), |text| (text.to_owned(), Vec::new()))
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(body);
         let broken = || format!("invalid {}; save the file as UTF-8", encoding.name());

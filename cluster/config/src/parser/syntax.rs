@@ -56,7 +56,10 @@ fn check_size(
 
 /// Refuses uploaded files that would together take too much memory to parse.
 pub fn check_upload_size<'t>(texts: impl IntoIterator<Item = &'t str>) -> Result<(), String> {
-    match texts.into_iter().try_fold((0, 0), |counted, text| check_size(text, counted)) {
+    match texts
+        .into_iter()
+        .try_fold((0, 0), |counted, text| check_size(text, counted))
+    {
         Ok((..=UPLOAD_TOKENS_MAX, ..=UPLOAD_TABLES_MAX)) => Ok(()),
         _ => Err(format!(
             "the upload exceeds the limit of {UPLOAD_TOKENS_MAX} tokens or {UPLOAD_TABLES_MAX} tables; use \
@@ -81,29 +84,44 @@ pub(super) fn parse_file<'s>(
         SyntaxError::Other(message) => problems.add(start + at, "", message),
     };
     let parsed = check_size(&source.text, problems.parsed.get());
-    problems.parsed.set(parsed.map_err(|(at, message)| report(at, SyntaxError::Other(message))).ok()?);
+    problems.parsed.set(
+        parsed
+            .map_err(|(at, message)| report(at, SyntaxError::Other(message)))
+            .ok()?,
+    );
     let table = if json::is_json(&source.text) {
         json::parse(&source.text)
             .map_err(|(at, message)| {
-                report(at, cause(source, at, "JSON").unwrap_or(SyntaxError::Other(message)))
+                report(
+                    at,
+                    cause(source, at, "JSON").unwrap_or(SyntaxError::Other(message)),
+                )
             })
             .ok()?
     } else {
         parse_toml(source, report)?
     };
-    for (at, byte) in undecoded_values(source, table.get_ref()).into_iter().take(PRINTED_MAX) {
+    for (at, byte) in undecoded_values(source, table.get_ref())
+        .into_iter()
+        .take(PRINTED_MAX)
+    {
         report(at, SyntaxError::NotUtf8(source.undecoded_message(at, byte)));
     }
     Some(table)
 }
 
-fn parse_toml(source: &Source, report: impl Fn(usize, SyntaxError)) -> Option<Spanned<DeTable<'_>>> {
+fn parse_toml(
+    source: &Source,
+    report: impl Fn(usize, SyntaxError),
+) -> Option<Spanned<DeTable<'_>>> {
     let (table, errors) = if source.text.len() <= RECOVERY_BYTES_MAX {
         let (table, errors) = DeTable::parse_recoverable(&source.text);
         (errors.is_empty().then_some(table), errors)
     } else {
-        DeTable::parse(&source.text)
-            .map_or_else(|error| (None, vec![error]), |table| (Some(table), Vec::new()))
+        DeTable::parse(&source.text).map_or_else(
+            |error| (None, vec![error]),
+            |table| (Some(table), Vec::new()),
+        )
     };
     let mut causes = BTreeMap::new();
     for (index, error) in errors.iter().enumerate() {
@@ -117,7 +135,10 @@ fn parse_toml(source: &Source, report: impl Fn(usize, SyntaxError)) -> Option<Sp
                 let (at, message) = duplicates::explain(source, offset);
                 report(at, SyntaxError::Other(message));
             }
-            None => report(offset, SyntaxError::Other(format!("invalid TOML: {}", error.message()))),
+            None => report(
+                offset,
+                SyntaxError::Other(format!("invalid TOML: {}", error.message())),
+            ),
         }
     }
     table
@@ -127,14 +148,22 @@ fn parse_toml(source: &Source, report: impl Fn(usize, SyntaxError)) -> Option<Sp
 fn cause(source: &Source, offset: usize, format: &str) -> Option<SyntaxError> {
     let (start, line) = source.line_at(offset);
     let first = source.undecoded.partition_point(|(at, _)| *at < start);
-    if let Some((at, byte)) = source.undecoded.get(first).filter(|(at, _)| *at <= start + line.len()) {
+    if let Some((at, byte)) = source
+        .undecoded
+        .get(first)
+        .filter(|(at, _)| *at <= start + line.len())
+    {
         return Some(SyntaxError::NotUtf8(source.undecoded_message(*at, *byte)));
     }
     if line.trim_start().starts_with("```") {
-        return Some(SyntaxError::Other("unexpected Markdown code fence; delete this line".to_owned()));
+        return Some(SyntaxError::Other(
+            "unexpected Markdown code fence; delete this line".to_owned(),
+        ));
     }
     let (column, confusable) = confusables::find_in_line(line)?;
-    Some(SyntaxError::Other(format!("invalid {format}: column {column} contains {confusable}")))
+    Some(SyntaxError::Other(format!(
+        "invalid {format}: column {column} contains {confusable}"
+    )))
 }
 
 /// Finds invalid UTF-8 in keys and values. It is harmless in comments.

@@ -18,23 +18,36 @@ pub(super) fn open(link: &str, port: u16) -> Option<NamedTempFile> {
         ));
         return None;
     }
-    let failed =
-        |error| output::eprint(format_args!("Cannot start a browser ({error}). Open the link manually."));
+    let failed = |error| {
+        output::eprint(format_args!(
+            "Cannot start a browser ({error}). Open the link manually."
+        ))
+    };
     launch(link).map_err(failed).ok()
 }
 
 fn launch(link: &str) -> io::Result<NamedTempFile> {
     // Process arguments are visible to all users, so pass a private file instead of the secret link.
-    let mut file = tempfile::Builder::new().prefix("leasehold-console-").suffix(".html").tempfile()?;
+    let mut file = tempfile::Builder::new()
+        .prefix("leasehold-console-")
+        .suffix(".html")
+        .tempfile()?;
     write!(
         file,
         "<!doctype html><title>Leasehold</title><meta http-equiv=refresh content=\"0;url={link}\">"
     )?;
     // By convention, `BROWSER` is a colon-separated list in which `%s` is the URL.
-    let command = std::env::var("BROWSER").ok().and_then(|list| shlex::split(list.split(':').next()?));
+    let command = std::env::var("BROWSER")
+        .ok()
+        .and_then(|list| shlex::split(list.split(':').next()?));
     let mut args = command.into_iter().flatten().filter(|word| word != "%s");
     let mut browser = Command::new(args.next().unwrap_or_else(|| "xdg-open".to_owned()));
-    browser.args(args).arg(file.path()).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    browser
+        .args(args)
+        .arg(file.path())
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
     // A separate process group keeps Ctrl-C from killing the browser.
     let mut child = browser.process_group(0).spawn()?;
     std::thread::spawn(move || {

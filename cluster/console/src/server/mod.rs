@@ -19,10 +19,26 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// `make console` builds these from their sources.
 pub const FILES: Files = &[
-    ("/", "text/html; charset=utf-8", include_bytes!("../../web/src/index.html")),
-    ("/console.js", "text/javascript; charset=utf-8", include_bytes!("../../web/built/console.js")),
-    ("/console.css", "text/css; charset=utf-8", include_bytes!("../../web/built/console.css")),
-    ("/licenses.txt", "text/plain; charset=utf-8", include_bytes!("../../web/built/licenses.txt")),
+    (
+        "/",
+        "text/html; charset=utf-8",
+        include_bytes!("../../web/src/index.html"),
+    ),
+    (
+        "/console.js",
+        "text/javascript; charset=utf-8",
+        include_bytes!("../../web/built/console.js"),
+    ),
+    (
+        "/console.css",
+        "text/css; charset=utf-8",
+        include_bytes!("../../web/built/console.css"),
+    ),
+    (
+        "/licenses.txt",
+        "text/plain; charset=utf-8",
+        include_bytes!("../../web/built/licenses.txt"),
+    ),
 ];
 
 /// Arguments of `leasehold console`.
@@ -56,17 +72,29 @@ pub fn run(command: &ConsoleCommand) -> Result<(), Failure> {
 
 async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failure> {
     // Fail early on a wrong address or certificate, like any other command.
-    console.access.call(async |mut store| store.status(v1::StatusRequest { stale: true }).await).await?;
+    console
+        .access
+        .call(async |mut store| store.status(v1::StatusRequest { stale: true }).await)
+        .await?;
     console.access = console.access.shared().sticky();
     let listen_error = |error| {
-        Failure::other(format!("cannot listen on 127.0.0.1:{}: {error}; choose another --port", command.port))
+        Failure::other(format!(
+            "cannot listen on 127.0.0.1:{}: {error}; choose another --port",
+            command.port
+        ))
     };
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, command.port)).await.map_err(listen_error)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, command.port))
+        .await
+        .map_err(listen_error)?;
     let port = listener.local_addr().map_err(listen_error)?.port();
     let catch = |kind| {
-        signal(kind).map_err(|error| Failure::other(format!("cannot install signal handlers: {error}")))
+        signal(kind)
+            .map_err(|error| Failure::other(format!("cannot install signal handlers: {error}")))
     };
-    let (mut terminate, mut interrupt) = (catch(SignalKind::terminate())?, catch(SignalKind::interrupt())?);
+    let (mut terminate, mut interrupt) = (
+        catch(SignalKind::terminate())?,
+        catch(SignalKind::interrupt())?,
+    );
     let mut hangup = catch(SignalKind::hangup())?;
 
     let link = format!("http://127.0.0.1:{port}/#key={}", console.key);
@@ -76,7 +104,11 @@ async fn serve(command: &ConsoleCommand, mut console: Local) -> Result<(), Failu
          Press Ctrl-C to stop.",
         console.source
     ));
-    let _launcher = if command.no_browser { None } else { browser::open(&link, port) };
+    let _launcher = if command.no_browser {
+        None
+    } else {
+        browser::open(&link, port)
+    };
     tokio::select! {
         never = console.serve(listener, FILES) => match never {},
         _ = hangup.recv() => Ok(()),

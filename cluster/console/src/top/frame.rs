@@ -31,16 +31,23 @@ pub(super) fn draw(board: &Dashboard, source: &str, buffer: &mut Buffer) {
         line.render(area, buffer);
     }
     if let Some(area) = lines.next() {
-        let [label, curve] = Layout::horizontal([Constraint::Length(20), Constraint::Fill(1)]).areas(area);
+        let [label, curve] =
+            Layout::horizontal([Constraint::Length(20), Constraint::Fill(1)]).areas(area);
         Line::raw(reply_rate(board)).render(label, buffer);
         let shown = board.rate_history.iter().take(curve.width.into());
-        Sparkline::default().data(shown).direction(RenderDirection::RightToLeft).render(curve, buffer);
+        Sparkline::default()
+            .data(shown)
+            .direction(RenderDirection::RightToLeft)
+            .render(curve, buffer);
     }
     let sections = sections::all(board);
     // Each section has an empty line and a header.
     let room = lines.len().saturating_sub(2 * sections.len());
     let row_limits = row_limits(sections.each_ref().map(|section| section.rows.len()), room);
-    let tables = sections.iter().zip(row_limits).flat_map(|(section, max_rows)| table(section, max_rows));
+    let tables = sections
+        .iter()
+        .zip(row_limits)
+        .flat_map(|(section, max_rows)| table(section, max_rows));
     for (line, area) in tables.zip(lines) {
         line.render(area, buffer);
     }
@@ -53,13 +60,24 @@ pub(super) fn text(board: &Dashboard, source: &str) -> String {
     let mut sections = sections::all(board);
     let [.., events] = &mut sections;
     events.rows.truncate(TEXT_EVENTS_MAX);
-    lines.extend(sections.iter().flat_map(|section| table(section, usize::MAX)));
-    lines.iter().map(|line| line.to_string().trim_end().to_owned()).collect::<Vec<_>>().join("\n")
+    lines.extend(
+        sections
+            .iter()
+            .flat_map(|section| table(section, usize::MAX)),
+    );
+    lines
+        .iter()
+        .map(|line| line.to_string().trim_end().to_owned())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'static>> {
     let status = &board.snapshot.status;
-    let active = status.leases.iter().filter(|entry| entry.state() == v1::LeaseState::Active);
+    let active = status
+        .leases
+        .iter()
+        .filter(|entry| entry.state() == v1::LeaseState::Active);
     let active = active.map(|entry| entry.count).sum::<u64>() + status.fixed_leases;
     let title = format!(
         "{}: leader {}, network version {}, {active} active leases; {source}",
@@ -69,21 +87,40 @@ fn banner(board: &Dashboard, source: &str, warnings_max: usize) -> Vec<Line<'sta
     let stale = (board.problem.is_some() || age > STALE_AFTER).then(|| {
         let reason = board.problem.as_deref().unwrap_or("waiting for the store");
         let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
-        format!("Last updated {} ago: {reason}", format_millis(age.as_secs().max(1) * 1000))
+        format!(
+            "Last updated {} ago: {reason}",
+            format_millis(age.as_secs().max(1) * 1000)
+        )
     });
-    let actions = || board.snapshot.findings.iter().filter(|found| found.needs_action());
-    let warnings = actions().take(warnings_max).map(|found| format!("warning: {}", found.problem));
+    let actions = || {
+        board
+            .snapshot
+            .findings
+            .iter()
+            .filter(|found| found.needs_action())
+    };
+    let warnings = actions()
+        .take(warnings_max)
+        .map(|found| format!("warning: {}", found.problem));
     let more = actions().count().saturating_sub(warnings_max);
     let more = (more > 0).then(|| format!("… and {more} more; see `leasehold status`"));
-    let alarms =
-        stale.into_iter().chain(warnings).chain(more).map(|text| Line::styled(sanitize(&text), ALARM));
-    [Line::styled(sanitize(&title), Style::new().bold())].into_iter().chain(alarms).collect()
+    let alarms = stale
+        .into_iter()
+        .chain(warnings)
+        .chain(more)
+        .map(|text| Line::styled(sanitize(&text), ALARM));
+    [Line::styled(sanitize(&title), Style::new().bold())]
+        .into_iter()
+        .chain(alarms)
+        .collect()
 }
 
 fn reply_rate(board: &Dashboard) -> String {
     format!(
         "replies/s: {}",
-        board.reply_rate().map_or_else(|| "-".to_owned(), |reply_rate| reply_rate.to_string())
+        board
+            .reply_rate()
+            .map_or_else(|| "-".to_owned(), |reply_rate| reply_rate.to_string())
     )
 }
 
@@ -103,7 +140,11 @@ fn row_limits<const N: usize>(needed: [usize; N], mut room: usize) -> [usize; N]
 
 /// Renders an empty line, the header and at most `max_rows` rows. The header indicates if rows are hidden.
 fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
-    let mut header: Vec<String> = section.header.iter().map(|heading| (*heading).to_owned()).collect();
+    let mut header: Vec<String> = section
+        .header
+        .iter()
+        .map(|heading| (*heading).to_owned())
+        .collect();
     if section.rows.len() > max_rows
         && let Some(last) = header.last_mut()
     {
@@ -111,17 +152,30 @@ fn table(section: &Section, max_rows: usize) -> Vec<Line<'static>> {
     }
     let mut rows = vec![(Style::new().reversed(), header)];
     rows.extend(section.rows.iter().take(max_rows).map(|(is_alarm, cells)| {
-        (if *is_alarm { ALARM } else { Style::new() }, cells.iter().map(|cell| sanitize(cell)).collect())
+        (
+            if *is_alarm { ALARM } else { Style::new() },
+            cells.iter().map(|cell| sanitize(cell)).collect(),
+        )
     }));
-    let width = |column: usize| rows.iter().map(|(_, cells)| measure_text_width(&cells[column])).max();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|(_, cells)| measure_text_width(&cells[column]))
+            .max()
+    };
     let widths: Vec<usize> = (0..section.header.len()).filter_map(width).collect();
     let line = |(style, cells): &(Style, Vec<String>)| {
         let padded = |(cell, width): (&String, &usize)| {
             cell.clone() + &" ".repeat(width + 2 - measure_text_width(cell))
         };
-        Line::styled(cells.iter().zip(&widths).map(padded).collect::<String>(), *style)
+        Line::styled(
+            cells.iter().zip(&widths).map(padded).collect::<String>(),
+            *style,
+        )
     };
-    [Line::default()].into_iter().chain(rows.iter().map(line)).collect()
+    [Line::default()]
+        .into_iter()
+        .chain(rows.iter().map(line))
+        .collect()
 }
 
 #[cfg(test)]
@@ -134,10 +188,17 @@ mod tests {
             name: format!("pool-{number}"),
             slots: 100_u128.to_be_bytes().to_vec(),
             closed: (1_u128 << 64).to_be_bytes().to_vec(),
-            leases: vec![v1::StateCount { state: v1::LeaseState::Active.into(), count: number }],
+            leases: vec![v1::StateCount {
+                state: v1::LeaseState::Active.into(),
+                count: number,
+            }],
             ..Default::default()
         };
-        let event = v1::EventInfo { number: 1, reason: "a\u{1b}[2Jb".into(), ..Default::default() };
+        let event = v1::EventInfo {
+            number: 1,
+            reason: "a\u{1b}[2Jb".into(),
+            ..Default::default()
+        };
         let mut board = Dashboard::default();
         board.add(Snapshot {
             pools: (0..=96).map(pool).collect(),
@@ -150,15 +211,21 @@ mod tests {
     fn render(board: &Dashboard, width: u16, height: u16) -> String {
         let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
         draw(board, "context a", &mut buffer);
-        buffer.content.iter().map(ratatui::buffer::Cell::symbol).collect()
+        buffer
+            .content
+            .iter()
+            .map(ratatui::buffer::Cell::symbol)
+            .collect()
     }
 
     #[test]
     fn a_small_screen_shows_the_fullest_pools_and_the_events() {
         let screen = render(&board(), 80, 14);
-        for expected in
-            ["pool-96  █████████·  96%  96      4          100   1.8e19", "(3 of 97)", r"a\u001b[2Jb"]
-        {
+        for expected in [
+            "pool-96  █████████·  96%  96      4          100   1.8e19",
+            "(3 of 97)",
+            r"a\u001b[2Jb",
+        ] {
             assert!(screen.contains(expected), "{expected}: {screen}");
         }
         assert!(!screen.contains("pool-93"), "{screen}");
@@ -167,10 +234,16 @@ mod tests {
 
     #[test]
     fn flags_stale_data_and_draws_at_any_size() {
-        let board = Dashboard { problem: Some("cannot reach any store node:\n  a".into()), ..board() };
+        let board = Dashboard {
+            problem: Some("cannot reach any store node:\n  a".into()),
+            ..board()
+        };
         assert!(render(&board, 80, 24).contains(" ago: cannot reach any store node: a"));
         for (width, height) in [(0, 0), (1, 1), (3, 40), (300, 2)] {
-            assert_eq!(render(&board, width, height).chars().count(), usize::from(width * height));
+            assert_eq!(
+                render(&board, width, height).chars().count(),
+                usize::from(width * height)
+            );
         }
     }
 }

@@ -84,12 +84,19 @@ async fn poll_loop(board: &RefCell<Dashboard>, access: &StoreAccess) -> Infallib
 
 /// Redraws until a quit key or signal. Dropping `terminal` restores the terminal, even on panic.
 async fn draw_loop(board: &RefCell<Dashboard>, source: &str) -> io::Result<()> {
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (mut terminate, mut interrupt) = (
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::interrupt())?,
+    );
     let screen = BufWriter::new(io::stdout().into_raw_mode()?).into_alternate_screen()?;
     let mut terminal = Terminal::new(TermionBackend::new(screen))?;
     let (quit, mut has_quit) = oneshot::channel::<()>();
     std::thread::spawn(move || {
-        io::stdin().lock().bytes().map_while(Result::ok).find(|key| QUIT_KEYS.contains(key));
+        io::stdin()
+            .lock()
+            .bytes()
+            .map_while(Result::ok)
+            .find(|key| QUIT_KEYS.contains(key));
         drop(quit);
     });
     let source = format!("{source}; q to quit");

@@ -44,14 +44,25 @@ pub(super) struct Field {
 pub(super) fn fields(message: &MessageDescriptor) -> Vec<Field> {
     let field = |proto| {
         let form = form(&proto);
-        Field { name: name(&proto, &form).to_owned(), form, proto }
+        Field {
+            name: name(&proto, &form).to_owned(),
+            form,
+            proto,
+        }
     };
-    let mut shown: Vec<Field> =
-        message.fields().filter(|field| !is_in(forms::HIDDEN, field)).map(field).collect();
+    let mut shown: Vec<Field> = message
+        .fields()
+        .filter(|field| !is_in(forms::HIDDEN, field))
+        .map(field)
+        .collect();
     if message.name() == "EventInfo"
         && let Some(proto) = message.get_field_by_name("what")
     {
-        shown.push(Field { name: "label".to_owned(), form: Form::EventLabel, proto });
+        shown.push(Field {
+            name: "label".to_owned(),
+            form: Form::EventLabel,
+            proto,
+        });
     }
     shown
 }
@@ -60,15 +71,19 @@ fn name<'a>(field: &'a FieldDescriptor, form: &Form) -> &'a str {
     match (field.name(), form) {
         ("link_name", _) => "link",
         ("unix_ms", _) => "time",
-        (name, Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime) => {
-            name.trim_end_matches("_ms").trim_end_matches("_secs").trim_end_matches("_unix")
-        }
+        (name, Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime) => name
+            .trim_end_matches("_ms")
+            .trim_end_matches("_secs")
+            .trim_end_matches("_unix"),
         (name, _) => name,
     }
 }
 
 fn is_in(declared: &[&str], field: &FieldDescriptor) -> bool {
-    field.full_name().strip_prefix("leasehold.v1.").is_some_and(|name| declared.contains(&name))
+    field
+        .full_name()
+        .strip_prefix("leasehold.v1.")
+        .is_some_and(|name| declared.contains(&name))
 }
 
 fn form(field: &FieldDescriptor) -> Form {
@@ -97,14 +112,25 @@ fn form(field: &FieldDescriptor) -> Form {
         }
     }
     // Building the OpenAPI document visits every field, so this fails at the start.
-    assert!(field.kind() != Kind::Bytes, "declare {} in derived/forms.rs", field.full_name());
+    assert!(
+        field.kind() != Kind::Bytes,
+        "declare {} in derived/forms.rs",
+        field.full_name()
+    );
     Form::Number
 }
 
 /// `LEASE_STATE_ACTIVE` becomes `active`.
 fn enum_names(values: &EnumDescriptor) -> Vec<(i32, String)> {
     let prefix_words = values.name().matches(char::is_uppercase).count();
-    let short = |name: &str| name.splitn(prefix_words + 1, '_').last().unwrap_or(name).to_lowercase();
-    let names = values.values().map(|value| (value.number(), short(value.name())));
+    let short = |name: &str| {
+        name.splitn(prefix_words + 1, '_')
+            .last()
+            .unwrap_or(name)
+            .to_lowercase()
+    };
+    let names = values
+        .values()
+        .map(|value| (value.number(), short(value.name())));
     names.filter(|(_, name)| name != "unspecified").collect()
 }

@@ -13,8 +13,9 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::problem::Problem;
 
-pub(super) static DESCRIPTORS: LazyLock<DescriptorPool> =
-    LazyLock::new(|| DescriptorPool::decode(leasehold_proto::DESCRIPTORS).expect("compiled by the build"));
+pub(super) static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+    DescriptorPool::decode(leasehold_proto::DESCRIPTORS).expect("compiled by the build")
+});
 
 /// Looks up an RPC such as `Admin/Status`.
 pub(super) fn method(name: &str) -> Option<MethodDescriptor> {
@@ -33,10 +34,19 @@ pub(super) async fn send(
     let path = PathAndQuery::try_from(path).map_err(Problem::internal)?;
     let call = access.call_on(async |channel| {
         let mut client = Grpc::new(channel).max_decoding_message_size(CHUNK_LEN_MAX);
-        client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        client
+            .ready()
+            .await
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let (request, codec) = (Request::new(request.clone()), DynamicCodec(method.output()));
-        let mut rest = client.server_streaming(request, path.clone(), codec).await?.into_inner();
-        let first = rest.message().await?.ok_or_else(|| Status::unknown("the node sent no response"))?;
+        let mut rest = client
+            .server_streaming(request, path.clone(), codec)
+            .await?
+            .into_inner();
+        let first = rest
+            .message()
+            .await?
+            .ok_or_else(|| Status::unknown("the node sent no response"))?;
         if !method.is_server_streaming() {
             rest.trailers().await?;
         }
@@ -68,8 +78,14 @@ impl Encoder for DynamicCodec {
     type Item = DynamicMessage;
     type Error = Status;
 
-    fn encode(&mut self, message: DynamicMessage, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        message.encode(buffer).map_err(|error| Status::internal(error.to_string()))
+    fn encode(
+        &mut self,
+        message: DynamicMessage,
+        buffer: &mut EncodeBuf<'_>,
+    ) -> Result<(), Status> {
+        message
+            .encode(buffer)
+            .map_err(|error| Status::internal(error.to_string()))
     }
 }
 

@@ -81,7 +81,10 @@ async fn page(
     let (mut response, _) = grpc::send(&call.access, &method, &request).await?;
 
     let members = members(&method);
-    let items = response.get_field_mut(&members[0].proto).as_list_mut().expect("a list comes first");
+    let items = response
+        .get_field_mut(&members[0].proto)
+        .as_list_mut()
+        .expect("a list comes first");
     items.retain(|item| sort_key(item, key) > last);
     items.sort_by_cached_key(|item| sort_key(item, key));
     let mut has_more = items.len() > limit;
@@ -96,17 +99,25 @@ async fn page(
             }
         }
         Some(after) if !has_more && response.has_field_by_name("next") => {
-            start.set_field(&after, response.take_field_by_name("next").expect("it is set"));
+            start.set_field(
+                &after,
+                response.take_field_by_name("next").expect("it is set"),
+            );
             (has_more, last) = (true, Vec::new());
         }
         _ => {}
     }
 
     let mut all = output::to_json(&response);
-    let mut page = Value::from_iter(members[1..].iter().map(|field| (&field.name, all[&field.name].take())));
+    let mut page = Value::from_iter(
+        members[1..]
+            .iter()
+            .map(|field| (&field.name, all[&field.name].take())),
+    );
     page["items"] = all[&members[0].name].take();
-    page["next_cursor"] =
-        has_more.then(|| call::cursor(&(method.name(), hex(&start.encode_to_vec()), last))).into();
+    page["next_cursor"] = has_more
+        .then(|| call::cursor(&(method.name(), hex(&start.encode_to_vec()), last)))
+        .into();
     Ok(Json(page).into_response())
 }
 

@@ -15,15 +15,25 @@ use super::field::{Field, Form, NEVER, fields};
 use super::resource;
 
 pub(super) fn to_json(response: &DynamicMessage) -> Value {
-    let now = response.get_field_by_name("cluster_time_ms").and_then(|now| now.as_u64());
+    let now = response
+        .get_field_by_name("cluster_time_ms")
+        .and_then(|now| now.as_u64());
     let readings = response.get_field_by_name("clock");
     let readings = readings.iter().filter_map(|list| list.as_list()).flatten();
-    let readings = Vec::from_iter(readings.filter_map(|reading| reading.as_message()?.transcode_to().ok()));
-    with_clock(response, WallClock::of_response(&readings, now.unwrap_or(0), 0))
+    let readings =
+        Vec::from_iter(readings.filter_map(|reading| reading.as_message()?.transcode_to().ok()));
+    with_clock(
+        response,
+        WallClock::of_response(&readings, now.unwrap_or(0), 0),
+    )
 }
 
 pub(super) fn with_clock(message: &DynamicMessage, clock: WallClock) -> Value {
-    Writer { clock, fields: BTreeMap::new() }.message(message)
+    Writer {
+        clock,
+        fields: BTreeMap::new(),
+    }
+    .message(message)
 }
 
 struct Writer {
@@ -35,16 +45,28 @@ struct Writer {
 impl Writer {
     fn message(&mut self, message: &DynamicMessage) -> Value {
         let kind = message.descriptor();
-        let fields =
-            Rc::clone(self.fields.entry(kind.name().to_owned()).or_insert_with(|| fields(&kind).into()));
+        let fields = Rc::clone(
+            self.fields
+                .entry(kind.name().to_owned())
+                .or_insert_with(|| fields(&kind).into()),
+        );
         let member = |Field { name, form, proto }: &Field| {
             let is_set = !proto.supports_presence() || message.has_field(proto);
-            let value = if is_set { self.value(form, &message.get_field(proto)) } else { None };
+            let value = if is_set {
+                self.value(form, &message.get_field(proto))
+            } else {
+                None
+            };
             (name.clone(), value)
         };
-        let mut object: Map<String, Value> =
-            fields.iter().map(member).map(|(name, value)| (name, value.into())).collect();
-        if let Some(Value::Object(added)) = resource::of(&kind).map(|resource| (resource.fields)(message)) {
+        let mut object: Map<String, Value> = fields
+            .iter()
+            .map(member)
+            .map(|(name, value)| (name, value.into()))
+            .collect();
+        if let Some(Value::Object(added)) =
+            resource::of(&kind).map(|resource| (resource.fields)(message))
+        {
             object.extend(added);
         }
         object.into()
@@ -54,13 +76,18 @@ impl Writer {
         let time = |text: Option<String>| json!(text.as_deref().unwrap_or(NEVER));
         Some(match (form, value) {
             (_, Proto::List(items)) => items.iter().map(|item| self.value(form, item)).collect(),
-            (Form::Prefix, Proto::Message(prefix)) => prefix_text(&prefix.transcode_to().ok()?).into(),
+            (Form::Prefix, Proto::Message(prefix)) => {
+                prefix_text(&prefix.transcode_to().ok()?).into()
+            }
             (_, Proto::Message(message)) => self.message(message),
             (_, Proto::Bytes(bytes)) => bytes_text(form, bytes)?.into(),
             (Form::Enum(names), Proto::EnumNumber(number)) => {
                 json!(names.iter().find(|(known, _)| known == number)?.1)
             }
-            (Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime, Proto::U64(0) | Proto::I64(0)) => {
+            (
+                Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime,
+                Proto::U64(0) | Proto::I64(0),
+            ) => {
                 return None;
             }
             (Form::UnixMillis, Proto::U64(ms)) => time(format_timestamp(*ms)),

@@ -64,7 +64,10 @@ pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
         "HeldLease" => Resource {
             fields: |message| {
                 json!(Nested {
-                    resource: decode::<v1::HeldLease>(message).info.as_deref().map(ClientLease::from)
+                    resource: decode::<v1::HeldLease>(message)
+                        .info
+                        .as_deref()
+                        .map(ClientLease::from)
                 })
             },
             schema: schema::<Nested>,
@@ -82,12 +85,20 @@ pub(super) fn of(kind: &MessageDescriptor) -> Option<Resource> {
             ],
         },
         "Holding" => Resource {
-            fields: |message| json!(Nested { resource: ClientLease::of_assignment(&decode(message)) }),
+            fields: |message| {
+                json!(Nested {
+                    resource: ClientLease::of_assignment(&decode(message))
+                })
+            },
             schema: schema::<Nested>,
             deprecated: &[],
         },
         "Change" => Resource {
-            fields: |message| json!(Nested { resource: ClientLease::of_change(&decode(message)) }),
+            fields: |message| {
+                json!(Nested {
+                    resource: ClientLease::of_change(&decode(message))
+                })
+            },
             schema: schema::<Nested>,
             deprecated: &[],
         },

@@ -60,8 +60,13 @@ pub(super) fn rpc(line: &'static str, name: &'static str) -> Rpc {
             Form::Message(inner) if !field.proto.is_list() => (Some(field.proto), fields(inner)),
             _ => (None, vec![field]),
         };
-        let parameter =
-            |field| Parameter { field, parent: parent.clone(), source, default: Value::Null, parser: None };
+        let parameter = |field| Parameter {
+            field,
+            parent: parent.clone(),
+            source,
+            default: Value::Null,
+            parser: None,
+        };
         parameters.extend(members.into_iter().map(parameter));
     }
     Rpc {
@@ -77,11 +82,17 @@ pub(super) fn rpc(line: &'static str, name: &'static str) -> Rpc {
 impl Rpc {
     /// Replaces the RPC's comment.
     pub(super) fn summary(self, text: &str) -> Self {
-        Self { summary: text.to_owned(), ..self }
+        Self {
+            summary: text.to_owned(),
+            ..self
+        }
     }
 
     pub(super) fn confirm(self, risk: &'static str) -> Self {
-        Self { risk: Some(risk), ..self }
+        Self {
+            risk: Some(risk),
+            ..self
+        }
     }
 
     pub(super) fn or(mut self, name: &str, default: impl Into<Value>) -> Self {
@@ -101,16 +112,24 @@ impl Rpc {
     }
 
     fn parameter(&mut self, name: &str) -> &mut Parameter {
-        self.parameters.iter_mut().find(|known| known.field.name == name).expect("a field of the request")
+        self.parameters
+            .iter_mut()
+            .find(|known| known.field.name == name)
+            .expect("a field of the request")
     }
 
     fn given_in(&self, source: Source) -> impl Iterator<Item = &Parameter> {
-        self.parameters.iter().filter(move |parameter| parameter.source == source)
+        self.parameters
+            .iter()
+            .filter(move |parameter| parameter.source == source)
     }
 
     fn schema(&self, source: Source) -> Value {
         let mut schema = schema::request(self.given_in(source).map(|parameter| &parameter.field));
-        for parameter in self.given_in(source).filter(|parameter| !parameter.default.is_null()) {
+        for parameter in self
+            .given_in(source)
+            .filter(|parameter| !parameter.default.is_null())
+        {
             schema["properties"][&parameter.field.name]["default"] = parameter.default.clone();
         }
         schema
@@ -123,7 +142,10 @@ impl Rpc {
             let (response, _) = grpc::send(&call.access, &method, &request).await?;
             Ok(Json(output::to_json(&response)).into_response())
         });
-        route.responses.push((JSON, Box::new(move |generator| schema::response(&members, generator))));
+        route.responses.push((
+            JSON,
+            Box::new(move |generator| schema::response(&members, generator)),
+        ));
         route
     }
 
@@ -135,13 +157,16 @@ impl Rpc {
         let this = Arc::new(self);
         let rpc = Arc::clone(&this);
         let mut route = Route::new(this.line, &this.summary, move |call| {
-            let response = rpc.request(&call).map(|request| respond(rpc.method.clone(), call, request));
+            let response = rpc
+                .request(&call)
+                .map(|request| respond(rpc.method.clone(), call, request));
             async move { response?.await }
         });
         let mut query = this.schema(Source::Query);
         if let Some(risk) = this.risk {
             let description = format!("Must be true to make the change. {risk}");
-            query["properties"]["confirm"] = json!({ "type": "boolean", "description": description });
+            query["properties"]["confirm"] =
+                json!({ "type": "boolean", "description": description });
         }
         if this.given_in(Source::Body).next().is_some() {
             route.requests.push((JSON, this.schema(Source::Body)));
@@ -151,38 +176,63 @@ impl Rpc {
 
     fn request(&self, call: &Call) -> Result<DynamicMessage, Problem> {
         let query: BTreeMap<String, String> = call.query()?;
-        let known = Vec::from_iter(self.given_in(Source::Body).map(|parameter| &*parameter.field.name));
-        let mut body = if known.is_empty() { Map::new() } else { call.json()? };
+        let known = Vec::from_iter(
+            self.given_in(Source::Body)
+                .map(|parameter| &*parameter.field.name),
+        );
+        let mut body = if known.is_empty() {
+            Map::new()
+        } else {
+            call.json()?
+        };
         if let Some(name) = body.keys().find(|name| !known.contains(&name.as_str())) {
             return Err(Problem::invalid(input::unknown_field(name, &known)));
         }
         let mut request = DynamicMessage::new(self.method.input());
-        for Parameter { field, parent, source, default, parser } in &self.parameters {
+        for Parameter {
+            field,
+            parent,
+            source,
+            default,
+            parser,
+        } in &self.parameters
+        {
             let given = match source {
                 Source::Path => Some(call.path().into()),
                 Source::Query => query.get(&field.name).map(|text| match field.form {
-                    Form::Bool | Form::Number if text != "null" => text.parse().unwrap_or(json!(text)),
+                    Form::Bool | Form::Number if text != "null" => {
+                        text.parse().unwrap_or(json!(text))
+                    }
                     _ => json!(text),
                 }),
                 Source::Body => body.remove(&field.name).filter(|value| !value.is_null()),
                 Source::Fixed => None,
             };
             // A default alone does not create a nested message.
-            if given.is_none() && parent.as_ref().is_some_and(|parent| !request.has_field(parent)) {
+            if given.is_none()
+                && parent
+                    .as_ref()
+                    .is_some_and(|parent| !request.has_field(parent))
+            {
                 continue;
             }
             let mut value = given.unwrap_or_else(|| default.clone());
             if let (Some(parse), Value::String(text)) = (parser, &mut value) {
-                *text = parse(text).map_err(|why| Problem::invalid(format!("`{}`: {why}", field.name)))?;
+                *text = parse(text)
+                    .map_err(|why| Problem::invalid(format!("`{}`: {why}", field.name)))?;
             }
             let target = match parent {
-                Some(parent) => request.get_field_mut(parent).as_message_mut().expect("a nested message"),
+                Some(parent) => request
+                    .get_field_mut(parent)
+                    .as_message_mut()
+                    .expect("a nested message"),
                 None => &mut request,
             };
             input::set(target, field, &value).map_err(Problem::invalid)?;
         }
         let is_confirmed = query.get("confirm").map_or(Ok(false), |text| text.parse());
-        let is_confirmed = is_confirmed.map_err(|_| Problem::invalid("`confirm`: expected true or false"))?;
+        let is_confirmed =
+            is_confirmed.map_err(|_| Problem::invalid("`confirm`: expected true or false"))?;
         match self.risk {
             Some(risk) if !is_confirmed && !request.has_field_by_name("dry_run") => {
                 Err(Problem::unconfirmed(risk))

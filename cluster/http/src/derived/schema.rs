@@ -8,8 +8,14 @@ use super::field::{Field, Form, NEVER, fields};
 use super::resource;
 
 pub(super) fn comment(file: &FileDescriptor, path: &[i32]) -> String {
-    let mut locations = file.file_descriptor_proto().source_code_info.iter().flat_map(|info| &info.location);
-    let text = locations.find(|location| location.path == path).map_or("", |found| found.leading_comments());
+    let mut locations = file
+        .file_descriptor_proto()
+        .source_code_info
+        .iter()
+        .flat_map(|info| &info.location);
+    let text = locations
+        .find(|location| location.path == path)
+        .map_or("", |found| found.leading_comments());
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -31,8 +37,16 @@ pub(super) fn request<'a>(members: impl IntoIterator<Item = &'a Field>) -> Value
 pub(super) fn response(members: &[Field], generator: &mut SchemaGenerator) -> Value {
     let mut reference = |kind: &MessageDescriptor| reference(kind, generator);
     let properties = Value::from_iter(members.iter().map(|field| {
-        let is_plain = field.proto.is_list() || matches!(field.form, Form::Bool | Form::Text | Form::Number);
-        (&field.name, of_field(field, field.proto.supports_presence() || !is_plain, &mut reference))
+        let is_plain =
+            field.proto.is_list() || matches!(field.form, Form::Bool | Form::Text | Form::Number);
+        (
+            &field.name,
+            of_field(
+                field,
+                field.proto.supports_presence() || !is_plain,
+                &mut reference,
+            ),
+        )
     }));
     let required = Vec::from_iter(members.iter().map(|field| &field.name));
     json!({ "type": "object", "properties": properties, "required": required })
@@ -45,10 +59,17 @@ pub(super) fn reference(kind: &MessageDescriptor, generator: &mut SchemaGenerato
         for name in resource.deprecated {
             schema["properties"][name]["deprecated"] = true.into();
         }
-        for (name, property) in (resource.schema)(generator)["properties"].as_object().into_iter().flatten() {
+        for (name, property) in (resource.schema)(generator)["properties"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
             if schema["properties"].get(name).is_none() {
                 schema["properties"][name] = property.clone();
-                schema["required"].as_array_mut().expect("a list").push(json!(name));
+                schema["required"]
+                    .as_array_mut()
+                    .expect("a list")
+                    .push(json!(name));
             }
         }
     }
@@ -66,7 +87,9 @@ fn of_field(
     let mut schema = match &field.form {
         Form::Bool => json!({ "type": "boolean" }),
         Form::Text => json!({ "type": "string" }),
-        Form::EventLabel => return json!({ "type": "string", "description": "`what`, for display." }),
+        Form::EventLabel => {
+            return json!({ "type": "string", "description": "`what`, for display." });
+        }
         Form::Number if field.proto.kind() == Kind::Uint32 => {
             json!({ "type": "integer", "minimum": 0, "maximum": u32::MAX })
         }
@@ -101,7 +124,9 @@ fn of_field(
 /// The field's comment, without what applies only to the wire form.
 fn description(field: &Field) -> String {
     let edits: &[_] = match field.form {
-        Form::Bool | Form::Text | Form::Number | Form::Decimal => &[("Unset", "Null"), ("_unix_ms", "")],
+        Form::Bool | Form::Text | Form::Number | Form::Decimal => {
+            &[("Unset", "Null"), ("_unix_ms", "")]
+        }
         Form::UnixMillis | Form::UnixSeconds | Form::ClusterTime => &[
             (", as Unix time in milliseconds", ""),
             (", in seconds of Unix time", ""),
@@ -115,11 +140,20 @@ fn description(field: &Field) -> String {
             (" (16 bytes)", ""),
             (" (16 bytes each)", ""),
             ("Empty matches", "The default matches"),
-            ("Empty", if field.proto.is_list() { "Empty" } else { "Null" }),
+            (
+                "Empty",
+                if field.proto.is_list() {
+                    "Empty"
+                } else {
+                    "Null"
+                },
+            ),
             ("Unset", "Null"),
             ("Unspecified", "Null"),
         ],
     };
     let text = comment(&field.proto.parent_file(), field.proto.path());
-    edits.iter().fold(text, |text, (old, new)| text.replace(old, new))
+    edits
+        .iter()
+        .fold(text, |text, (old, new)| text.replace(old, new))
 }

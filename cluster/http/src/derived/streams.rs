@@ -37,7 +37,9 @@ impl Rpc {
         let can_resume = self.method.input().get_field_by_name("after").is_some();
         let mut route = self.route(watch);
         if can_resume {
-            route.headers.push((LAST_EVENT_ID, "Resumes after the event with this `id`."));
+            route
+                .headers
+                .push((LAST_EVENT_ID, "Resumes after the event with this `id`."));
         }
         route.responses.push((
             EVENTS,
@@ -58,22 +60,44 @@ async fn watch(
     mut request: DynamicMessage,
 ) -> Result<Response, Problem> {
     let after = method.input().get_field_by_name("after");
-    if let (Some(after), Some(id)) = (&after, call.headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty())) {
-        let invalid = || Problem::invalid("invalid Last-Event-ID; pass the `id` of an event unchanged");
-        request.set_field(after, id.to_str().ok().and_then(|id| parse_id(after, id)).ok_or_else(invalid)?);
+    if let (Some(after), Some(id)) = (
+        &after,
+        call.headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty()),
+    ) {
+        let invalid =
+            || Problem::invalid("invalid Last-Event-ID; pass the `id` of an event unchanged");
+        request.set_field(
+            after,
+            id.to_str()
+                .ok()
+                .and_then(|id| parse_id(after, id))
+                .ok_or_else(invalid)?,
+        );
     }
-    let position =
-        after.and_then(|after| method.output().fields().find(|field| field.kind() == after.kind()));
+    let position = after.and_then(|after| {
+        method
+            .output()
+            .fields()
+            .find(|field| field.kind() == after.kind())
+    });
     let (first, rest) = grpc::send(&call.access.for_streams(), &method, &request).await?;
     // The store repeats its position twice a second.
     let mut last_position = None;
-    let pieces = stream::iter([Ok(first)]).chain(rest).try_filter(move |piece| {
-        let position = is_position(piece).then(|| piece.clone());
-        ready(std::mem::replace(&mut last_position, position.clone()) != position || position.is_none())
-    });
+    let pieces = stream::iter([Ok(first)])
+        .chain(rest)
+        .try_filter(move |piece| {
+            let position = is_position(piece).then(|| piece.clone());
+            ready(
+                std::mem::replace(&mut last_position, position.clone()) != position
+                    || position.is_none(),
+            )
+        });
     Ok(respond(pieces.map(move |piece| {
         let (piece, mut event) = (piece?, Event::default());
-        if let Some(id) = position.as_ref().and_then(|position| format_id(&piece.get_field(position))) {
+        if let Some(id) = position
+            .as_ref()
+            .and_then(|position| format_id(&piece.get_field(position)))
+        {
             event = event.id(id);
         }
         // Such an event has data too, because many clients expect that.
@@ -86,7 +110,9 @@ async fn watch(
 
 /// Whether a response only advances the client's position.
 fn is_position(piece: &DynamicMessage) -> bool {
-    !piece.fields().any(|(field, _)| field.is_list() || field.name() == "is_whole")
+    !piece
+        .fields()
+        .any(|(field, _)| field.is_list() || field.name() == "is_whole")
 }
 
 /// `Revision` and `EventPosition` both consist of an incarnation and a number.
@@ -104,13 +130,28 @@ fn parse_id(after: &FieldDescriptor, id: &str) -> Option<Proto> {
 }
 
 fn respond(events: impl Stream<Item = Result<Event, Problem>> + 'static) -> Response {
-    let failed = |problem: Problem| Event::default().event("problem").data(problem.into_json().to_string());
-    let events = SendWrapper::new(events.map(move |event| Ok::<_, Infallible>(event.unwrap_or_else(failed))));
+    let failed = |problem: Problem| {
+        Event::default()
+            .event("problem")
+            .data(problem.into_json().to_string())
+    };
+    let events = SendWrapper::new(
+        events.map(move |event| Ok::<_, Infallible>(event.unwrap_or_else(failed))),
+    );
     // Without this header, nginx holds events back.
-    let response =
-        ([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::new())).into_response();
+    let response = (
+        [("x-accel-buffering", "no")],
+        Sse::new(events).keep_alive(KeepAlive::new()),
+    )
+        .into_response();
     // Some clients raise an empty event for the blank line after a keepalive comment.
-    let trim = |bytes: Bytes| if bytes == ":\n\n" { bytes.slice(..2) } else { bytes };
+    let trim = |bytes: Bytes| {
+        if bytes == ":\n\n" {
+            bytes.slice(..2)
+        } else {
+            bytes
+        }
+    };
     response.map(|body| Body::from_stream(body.into_data_stream().map_ok(trim)))
 }
 
@@ -127,11 +168,16 @@ pub(super) async fn trace(
     let tracing = async move {
         let send = async |line: &Line| {
             let is_message = matches!(line, Line::Event(_));
-            let data = json!({ "is_message": is_message, "text": text::block(line), "record": line });
-            sender.send(Ok(Event::default().data(data.to_string()))).await.map_err(Failure::other)
+            let data =
+                json!({ "is_message": is_message, "text": text::block(line), "record": line });
+            sender
+                .send(Ok(Event::default().data(data.to_string())))
+                .await
+                .map_err(Failure::other)
         };
         let span = Duration::from_millis(span_ms);
-        if let Err(failure) = each_line(&call.access.for_streams(), Some(client), span, send).await {
+        if let Err(failure) = each_line(&call.access.for_streams(), Some(client), span, send).await
+        {
             let _ = sender.send(Err(Problem::from(failure))).await;
         }
         stream::empty()
@@ -154,12 +200,29 @@ pub(super) struct BackupQuery {
 /// A failure aborts the response, so a truncated file does not look complete.
 pub(super) async fn backup(call: Call) -> Result<Response, Problem> {
     let BackupQuery { history, stale } = call.query()?;
-    let status = call.access.call(async |mut store| store.status(v1::StatusRequest { stale }).await).await?;
-    let request = v1::BackupRequest { at_least_index: if stale { 0 } else { status.applied_index }, history };
-    let pieces = call.access.for_streams().call(async |mut store| store.backup(request).await).await?;
+    let status = call
+        .access
+        .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
+        .await?;
+    let request = v1::BackupRequest {
+        at_least_index: if stale { 0 } else { status.applied_index },
+        history,
+    };
+    let pieces = call
+        .access
+        .for_streams()
+        .call(async |mut store| store.backup(request).await)
+        .await?;
     let headers = [
         (header::CONTENT_TYPE, BYTES),
-        (header::CONTENT_DISPOSITION, "attachment; filename=leasehold.backup"),
+        (
+            header::CONTENT_DISPOSITION,
+            "attachment; filename=leasehold.backup",
+        ),
     ];
-    Ok((headers, Body::from_stream(pieces.map_ok(|piece| piece.octets))).into_response())
+    Ok((
+        headers,
+        Body::from_stream(pieces.map_ok(|piece| piece.octets)),
+    )
+        .into_response())
 }

@@ -11,7 +11,17 @@ use crate::route::Route;
 const DAY_SECS: u32 = 86_400;
 
 pub(crate) fn routes() -> Vec<Route> {
-    [lists(), streams(), actions(), frontends(), nodes(), credentials()].into_iter().flatten().collect()
+    [
+        lists(),
+        streams(),
+        actions(),
+        frontends(),
+        nodes(),
+        credentials(),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn lists() -> Vec<Route> {
@@ -30,12 +40,12 @@ fn lists() -> Vec<Route> {
         rpc("GET /v1/names", "Admin/ListNames").list(&["address"]),
         rpc("GET /v1/hooks", "Admin/ListHooks").list(&["name"]),
         rpc("GET /v1/lookups", "Admin/ListLookups").list(&["name"]),
-        rpc("GET /v1/history", "Admin/FindHoldings").or("until", NEVER).list(&["from_unix_ms", "holder"]),
-        rpc("GET /v1/history/changes", "Admin/ListChanges").or("until", NEVER).list(&[
-            "at_unix_ms",
-            "index",
-            "place",
-        ]),
+        rpc("GET /v1/history", "Admin/FindHoldings")
+            .or("until", NEVER)
+            .list(&["from_unix_ms", "holder"]),
+        rpc("GET /v1/history/changes", "Admin/ListChanges")
+            .or("until", NEVER)
+            .list(&["at_unix_ms", "index", "place"]),
     ]
 }
 
@@ -45,7 +55,9 @@ fn streams() -> Vec<Route> {
             .summary("Streams lease changes.")
             .fixed("with_info", true)
             .events(),
-        rpc("GET /v1/watch/events", "Admin/WatchEvents").summary("Streams new cluster events.").events(),
+        rpc("GET /v1/watch/events", "Admin/WatchEvents")
+            .summary("Streams new cluster events.")
+            .events(),
         rpc("GET /v1/watch/pools", "Admin/WatchPools")
             .summary("Streams all pools, then their changes.")
             .events(),
@@ -53,7 +65,10 @@ fn streams() -> Vec<Route> {
             .summary("Streams the matching leases at one revision.")
             .fixed("with_info", true)
             .events(),
-        rpc("POST /v1/trace", "Admin/Trace").or("span_ms", 600_000).route(streams::trace).produces(EVENTS),
+        rpc("POST /v1/trace", "Admin/Trace")
+            .or("span_ms", 600_000)
+            .route(streams::trace)
+            .produces(EVENTS),
         Route::new(
             "GET /v1/backup",
             "Downloads a backup. It contains the Reconfigure secret.",
@@ -98,15 +113,21 @@ fn frontends() -> Vec<Route> {
             .summary("Returns a drained frontend to service.")
             .fixed("on", false)
             .unary(),
-        rpc("POST /v1/frontends/{name}/declare-down", "Admin/DeclareFrontendDown")
-            .summary("Declares a crashed frontend down, so that its ranges reopen sooner.")
-            .fixed("withdraw", false)
-            .confirm(risk)
-            .unary(),
-        rpc("POST /v1/frontends/{name}/withdraw-down", "Admin/DeclareFrontendDown")
-            .summary("Undoes `declare-down`, if the store has not acted on it yet.")
-            .fixed("withdraw", true)
-            .unary(),
+        rpc(
+            "POST /v1/frontends/{name}/declare-down",
+            "Admin/DeclareFrontendDown",
+        )
+        .summary("Declares a crashed frontend down, so that its ranges reopen sooner.")
+        .fixed("withdraw", false)
+        .confirm(risk)
+        .unary(),
+        rpc(
+            "POST /v1/frontends/{name}/withdraw-down",
+            "Admin/DeclareFrontendDown",
+        )
+        .summary("Undoes `declare-down`, if the store has not acted on it yet.")
+        .fixed("withdraw", true)
+        .unary(),
         rpc("DELETE /v1/frontends/{name}", "Admin/RemoveFrontend")
             .summary("Removes a frontend that is permanently lost.")
             .confirm(risk)
@@ -118,10 +139,14 @@ fn nodes() -> Vec<Route> {
     let risk = "The node leaves the store, and its data directory cannot be reused.";
     vec![
         rpc("GET /v1/nodes", "Admin/ListStoreNodes").list(&["name", "raft_id"]),
-        rpc("POST /v1/nodes", "Members/AddMember").parse("address", peer_address).unary(),
+        rpc("POST /v1/nodes", "Members/AddMember")
+            .parse("address", peer_address)
+            .unary(),
         rpc("POST /v1/nodes/{name}/promote", "Members/PromoteMember").unary(),
         rpc("POST /v1/nodes/{name}/lead", "Members/MoveLeadership").unary(),
-        rpc("POST /v1/nodes/{name}/move", "Members/MoveMember").parse("address", peer_address).unary(),
+        rpc("POST /v1/nodes/{name}/move", "Members/MoveMember")
+            .parse("address", peer_address)
+            .unary(),
         rpc("POST /v1/nodes/{name}/replace", "Members/ReplaceMember")
             .parse("address", peer_address)
             .confirm(risk)
@@ -150,15 +175,22 @@ fn credentials() -> Vec<Route> {
             .or("certificate_secs", 365 * DAY_SECS)
             .or("ttl_secs", 3600)
             .unary(),
-        rpc("DELETE /v1/tokens/{id}", "Credentials/RevokeToken").parse("id", token_id).unary(),
-        rpc("POST /v1/certificates/revoke", "Credentials/RevokeCertificates")
-            .confirm("The node or user loses access until it has a new certificate.")
+        rpc("DELETE /v1/tokens/{id}", "Credentials/RevokeToken")
+            .parse("id", token_id)
             .unary(),
+        rpc(
+            "POST /v1/certificates/revoke",
+            "Credentials/RevokeCertificates",
+        )
+        .confirm("The node or user loses access until it has a new certificate.")
+        .unary(),
     ]
 }
 
 /// Keeps a token that is given by mistake out of the audit log.
 fn token_id(text: &str) -> Result<String, String> {
     let is_id = text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_id.then(|| text.to_ascii_lowercase()).ok_or_else(|| "expected an ID from GET /v1/tokens".to_owned())
+    is_id
+        .then(|| text.to_ascii_lowercase())
+        .ok_or_else(|| "expected an ID from GET /v1/tokens".to_owned())
 }

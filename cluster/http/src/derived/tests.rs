@@ -8,14 +8,33 @@ use super::{input, output, schema, table};
 #[test]
 fn every_administrative_rpc_has_a_route() {
     // These belong to nodes, or to one node's files, and the store refuses to take them from a gateway.
-    let not_forwarded = ["Raft", "FrontendSession", "Recovery", "Renew", "InstallSigner", "CheckToken"];
+    let not_forwarded = [
+        "Raft",
+        "FrontendSession",
+        "Recovery",
+        "Renew",
+        "InstallSigner",
+        "CheckToken",
+    ];
     let in_server = ["CreateSession", "DeleteSession"];
     let is_exempt = |name: &str| not_forwarded.contains(&name) || in_server.contains(&name);
-    let routes = table::routes().into_iter().chain(crate::resources::routes());
-    let covered: Vec<_> = routes.flat_map(|route| route.rpcs).map(|name| method(name).expect(name)).collect();
-    for service in DESCRIPTORS.services().filter(|service| !is_exempt(service.name())) {
+    let routes = table::routes()
+        .into_iter()
+        .chain(crate::resources::routes());
+    let covered: Vec<_> = routes
+        .flat_map(|route| route.rpcs)
+        .map(|name| method(name).expect(name))
+        .collect();
+    for service in DESCRIPTORS
+        .services()
+        .filter(|service| !is_exempt(service.name()))
+    {
         for rpc in service.methods().filter(|rpc| !is_exempt(rpc.name())) {
-            assert!(covered.contains(&rpc), "add {} to derived/table.rs", rpc.full_name());
+            assert!(
+                covered.contains(&rpc),
+                "add {} to derived/table.rs",
+                rpc.full_name()
+            );
         }
     }
 }
@@ -24,7 +43,10 @@ fn every_administrative_rpc_has_a_route() {
 #[test]
 fn forms_agree_with_the_comments() {
     fn check(message: &MessageDescriptor, has_clock: bool) {
-        for field in fields(message).iter().filter(|field| !["after", "next"].contains(&&*field.name)) {
+        for field in fields(message)
+            .iter()
+            .filter(|field| !["after", "next"].contains(&&*field.name))
+        {
             let comment = schema::comment(&field.proto.parent_file(), field.proto.path());
             let is_right = match &field.form {
                 Form::Message(inner) => {
@@ -41,20 +63,30 @@ fn forms_agree_with_the_comments() {
                 }
                 _ => true,
             };
-            assert!(is_right, "{} is not {:?}; see derived/forms.rs", field.proto.full_name(), field.form);
+            assert!(
+                is_right,
+                "{} is not {:?}; see derived/forms.rs",
+                field.proto.full_name(),
+                field.form
+            );
         }
     }
     for name in table::routes().into_iter().flat_map(|route| route.rpcs) {
         let rpc = method(name).unwrap();
         check(&rpc.input(), false);
         if !["Admin/Trace", "Admin/Backup"].contains(&name) {
-            check(&rpc.output(), rpc.output().get_field_by_name("cluster_time_ms").is_some());
+            check(
+                &rpc.output(),
+                rpc.output().get_field_by_name("cluster_time_ms").is_some(),
+            );
         }
     }
 }
 
 fn round_trip(change: &Value) -> Result<Value, String> {
-    let page = DESCRIPTORS.get_message_by_name("leasehold.v1.HistoryPage").unwrap();
+    let page = DESCRIPTORS
+        .get_message_by_name("leasehold.v1.HistoryPage")
+        .unwrap();
     let mut message = DynamicMessage::new(page.clone());
     input::set(&mut message, &fields(&page)[0], &json!([change]))?;
     Ok(output::to_json(&message)["changes"][0].take())
@@ -77,19 +109,34 @@ fn values_are_written_as_people_write_them() {
     });
     let mut listed = round_trip(&change).unwrap();
     assert_eq!(round_trip(&listed).as_ref(), Ok(&listed));
-    assert_eq!(listed.as_object_mut().unwrap().remove("resource").unwrap()["address"], "2001:db8:100::/56");
+    assert_eq!(
+        listed.as_object_mut().unwrap().remove("resource").unwrap()["address"],
+        "2001:db8:100::/56"
+    );
     assert_eq!(listed, change);
 }
 
 #[test]
 fn errors_name_the_field() {
     for (change, expected) in [
-        (json!({ "holder": { "iaid": 1_u64 << 32 } }), "`changes[0]`: `holder`: `iaid`: the maximum"),
-        (json!({ "holder": { "prefix": "10.0.0.1" } }), "is not an IPv6 address"),
+        (
+            json!({ "holder": { "iaid": 1_u64 << 32 } }),
+            "`changes[0]`: `holder`: `iaid`: the maximum",
+        ),
+        (
+            json!({ "holder": { "prefix": "10.0.0.1" } }),
+            "is not an IPv6 address",
+        ),
         (json!({ "frontent": "fe-a" }), "did you mean `frontend`?"),
-        (json!({ "at": "2026-03-01 13:30" }), "`at`: expected an RFC 3339 time"),
+        (
+            json!({ "at": "2026-03-01 13:30" }),
+            "`at`: expected an RFC 3339 time",
+        ),
         (json!({ "kind": 1 }), "`kind`: expected leased or renewed"),
-        (json!({ "index": false }), "`index`: expected a whole number"),
+        (
+            json!({ "index": false }),
+            "`index`: expected a whole number",
+        ),
     ] {
         let error = round_trip(&change).unwrap_err();
         assert!(error.contains(expected), "{error}");

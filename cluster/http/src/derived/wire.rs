@@ -16,20 +16,30 @@ pub(crate) struct Wire<M>(pub(crate) M);
 
 /// Building the OpenAPI document calls this for every `M`, so a wrong name fails at the start.
 fn descriptor<M>() -> MessageDescriptor {
-    let name = std::any::type_name::<M>().rsplit("::").next().unwrap_or_default();
-    DESCRIPTORS.get_message_by_name(&format!("leasehold.v1.{name}")).expect("a message of our package")
+    let name = std::any::type_name::<M>()
+        .rsplit("::")
+        .next()
+        .unwrap_or_default();
+    DESCRIPTORS
+        .get_message_by_name(&format!("leasehold.v1.{name}"))
+        .expect("a message of our package")
 }
 
 impl<M: prost::Message> Wire<M> {
     fn dynamic(&self) -> DynamicMessage {
         let mut message = DynamicMessage::new(descriptor::<M>());
-        message.transcode_from(&self.0).expect("the descriptor is that of `M`");
+        message
+            .transcode_from(&self.0)
+            .expect("the descriptor is that of `M`");
         message
     }
 
     /// The JSON of a message that was part of a response with this cluster time.
     pub(crate) fn at(&self, cluster_time_ms: u64) -> Value {
-        output::with_clock(&self.dynamic(), WallClock::of_response(&[], cluster_time_ms, 0))
+        output::with_clock(
+            &self.dynamic(),
+            WallClock::of_response(&[], cluster_time_ms, 0),
+        )
     }
 }
 

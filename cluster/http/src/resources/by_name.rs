@@ -31,31 +31,72 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 fn missing(call: &Call, what: &str) -> Problem {
-    Problem::not_found(format!("there is no {what} `{}`; see /v1/{what}s", call.path()))
+    Problem::not_found(format!(
+        "there is no {what} `{}`; see /v1/{what}s",
+        call.path()
+    ))
 }
 
 async fn pool(call: Call) -> Result<Json<serde_json::Value>, Problem> {
-    let request = v1::ListPoolsRequest { stale: call.query::<Stale>()?.stale };
-    let response = call.access.call(async |mut store| store.list_pools(request).await).await?;
+    let request = v1::ListPoolsRequest {
+        stale: call.query::<Stale>()?.stale,
+    };
+    let response = call
+        .access
+        .call(async |mut store| store.list_pools(request).await)
+        .await?;
     let name = call.path().to_lowercase();
     // A part of a pool, or one that has been removed, is known only by its own name.
-    let single =
-        || response.pools.iter().filter(|pool| pool.name == name).min_by_key(|pool| pool.retired).cloned();
-    let pool = merge_pools(&response.pools).remove(name.as_str()).or_else(single);
-    Ok(Json(Wire(pool.ok_or_else(|| missing(&call, "pool"))?).at(response.cluster_time_ms)))
+    let single = || {
+        response
+            .pools
+            .iter()
+            .filter(|pool| pool.name == name)
+            .min_by_key(|pool| pool.retired)
+            .cloned()
+    };
+    let pool = merge_pools(&response.pools)
+        .remove(name.as_str())
+        .or_else(single);
+    Ok(Json(
+        Wire(pool.ok_or_else(|| missing(&call, "pool"))?).at(response.cluster_time_ms),
+    ))
 }
 
 async fn frontend(call: Call) -> Result<Json<Wire<v1::FrontendInfo>>, Problem> {
-    let request = v1::ListFrontendsRequest { stale: call.query::<Stale>()?.stale, latest: true };
-    let sessions = call.access.call(async |mut store| store.list_frontends(request).await).await?.frontends;
-    let latest = sessions.into_iter().rfind(|session| session.name.eq_ignore_ascii_case(call.path()));
-    Ok(Json(Wire(latest.ok_or_else(|| missing(&call, "frontend"))?)))
+    let request = v1::ListFrontendsRequest {
+        stale: call.query::<Stale>()?.stale,
+        latest: true,
+    };
+    let sessions = call
+        .access
+        .call(async |mut store| store.list_frontends(request).await)
+        .await?
+        .frontends;
+    let latest = sessions
+        .into_iter()
+        .rfind(|session| session.name.eq_ignore_ascii_case(call.path()));
+    Ok(Json(Wire(
+        latest.ok_or_else(|| missing(&call, "frontend"))?,
+    )))
 }
 
 async fn node(call: Call) -> Result<Json<Wire<v1::StoreNodeInfo>>, Problem> {
-    let request = v1::ListStoreNodesRequest { stale: call.query::<Stale>()?.stale };
-    let nodes = call.access.call(async |mut store| store.list_store_nodes(request).await).await?.nodes;
+    let request = v1::ListStoreNodesRequest {
+        stale: call.query::<Stale>()?.stale,
+    };
+    let nodes = call
+        .access
+        .call(async |mut store| store.list_store_nodes(request).await)
+        .await?
+        .nodes;
     // While a node is being replaced, two have its name.
-    let named = nodes.into_iter().filter(|node| node.name.eq_ignore_ascii_case(call.path()));
-    Ok(Json(Wire(named.max_by_key(|node| node.reachable).ok_or_else(|| missing(&call, "node"))?)))
+    let named = nodes
+        .into_iter()
+        .filter(|node| node.name.eq_ignore_ascii_case(call.path()));
+    Ok(Json(Wire(
+        named
+            .max_by_key(|node| node.reachable)
+            .ok_or_else(|| missing(&call, "node"))?,
+    )))
 }

@@ -13,10 +13,14 @@ use crate::route::Route;
 pub(super) fn routes() -> Vec<Route> {
     let calls = &["Admin/ApplyNetwork", "Admin/DrainFrontend"];
     vec![
-        Route::new("POST /v1/frontends/{name}/add", "Adds a frontend to the network.", add)
-            .calls(calls)
-            .body::<AddFrontend>()
-            .returns::<FrontendChange>(),
+        Route::new(
+            "POST /v1/frontends/{name}/add",
+            "Adds a frontend to the network.",
+            add,
+        )
+        .calls(calls)
+        .body::<AddFrontend>()
+        .returns::<FrontendChange>(),
         Route::new(
             "POST /v1/frontends/{name}/retire",
             "Drains a frontend and removes it from the network. Repeat until `waits_for` is empty.",
@@ -56,7 +60,8 @@ async fn add(call: Call) -> Result<Json<FrontendChange>, Problem> {
     let name = FrontendId::new(call.path()).map_err(Problem::invalid)?;
     let (AddFrontend { relationships }, mut change) = (call.json()?, FrontendChange::default());
     let mut warn = |warning| change.warnings.push(warning);
-    (change.changed, _) = membership::add(&call.access, name.as_str(), &relationships, &mut warn).await?;
+    (change.changed, _) =
+        membership::add(&call.access, name.as_str(), &relationships, &mut warn).await?;
     Ok(Json(change))
 }
 
@@ -67,7 +72,9 @@ async fn retire(call: Call) -> Result<Json<FrontendChange>, Problem> {
         return Ok(Json(change));
     }
     if !query.confirm {
-        return Err(Problem::unconfirmed(format!("{name} will hand its clients over and leave the network")));
+        return Err(Problem::unconfirmed(format!(
+            "{name} will hand its clients over and leave the network"
+        )));
     }
     change.changed = membership::set_draining(access, name, true).await?;
     let mut warn = |warning| change.warnings.push(warning);

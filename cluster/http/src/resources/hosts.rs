@@ -26,35 +26,50 @@ use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new("GET /v1/hosts", "Lists host reservations, those of the network file first.", list)
-            .calls(&["Admin/ListHosts"])
-            .query::<ListQuery>()
-            .returns::<Page<HostReservation>>(),
+        Route::new(
+            "GET /v1/hosts",
+            "Lists host reservations, those of the network file first.",
+            list,
+        )
+        .calls(&["Admin/ListHosts"])
+        .query::<ListQuery>()
+        .returns::<Page<HostReservation>>(),
         Route::new("GET /v1/hosts/{name}", "Returns a host reservation.", get)
             .calls(&["Admin/ListHosts"])
             .query::<Stale>()
             .conditional()
             .returns::<HostReservation>(),
-        Route::new("PUT /v1/hosts/{name}", "Creates or replaces a host reservation.", put)
-            .calls(&["Admin/PutHosts"])
-            .query::<PutQuery>()
-            .body::<HostReservation>()
-            .body_max(64 << 10)
-            .conditional()
-            .returns::<HostOutcome>(),
-        Route::new("DELETE /v1/hosts/{name}", "Removes a host reservation.", delete)
-            .calls(&["Admin/RemoveHosts"])
-            .conditional()
-            .returns::<HostOutcome>(),
+        Route::new(
+            "PUT /v1/hosts/{name}",
+            "Creates or replaces a host reservation.",
+            put,
+        )
+        .calls(&["Admin/PutHosts"])
+        .query::<PutQuery>()
+        .body::<HostReservation>()
+        .body_max(64 << 10)
+        .conditional()
+        .returns::<HostOutcome>(),
+        Route::new(
+            "DELETE /v1/hosts/{name}",
+            "Removes a host reservation.",
+            delete,
+        )
+        .calls(&["Admin/RemoveHosts"])
+        .conditional()
+        .returns::<HostOutcome>(),
     ]
 }
 
 /// Reads the answer to a lookup.
 pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1::Host, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    let mut fields: serde_json::Map<String, Value> = serde_json::from_slice(body).map_err(|error| {
-        format!("the body is not a JSON object ({error}); send {{}} for the link's ordinary pools")
-    })?;
+    let mut fields: serde_json::Map<String, Value> =
+        serde_json::from_slice(body).map_err(|error| {
+            format!(
+                "the body is not a JSON object ({error}); send {{}} for the link's ordinary pools"
+            )
+        })?;
     // Database rows have nulls, and lifetimes in seconds.
     fields.retain(|_, value| !value.is_null());
     for (key, value) in &mut fields {
@@ -64,7 +79,11 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
     }
     let host: HostReservation = call::parse_json(Value::from(fields).to_string().as_bytes())?;
     let name = host.name.clone().unwrap_or_default();
-    let mut notation = HostNotation::new(if host.options.is_null() { &[] } else { definitions });
+    let mut notation = HostNotation::new(if host.options.is_null() {
+        &[]
+    } else {
+        definitions
+    });
     to_wire(host, &mut notation, &name)
 }
 
@@ -73,23 +92,43 @@ pub(super) async fn resources(
     stale: bool,
     found: Vec<v1::HostInfo>,
 ) -> Result<Vec<HostReservation>, Problem> {
-    let has_options = found.iter().flat_map(|info| &info.host).any(|host| host.options.is_some());
+    let has_options = found
+        .iter()
+        .flat_map(|info| &info.host)
+        .any(|host| host.options.is_some());
     let notation = notation_for(access, stale, has_options).await?;
-    Ok(found.into_iter().map(|info| HostReservation::new(&notation, info)).collect())
+    Ok(found
+        .into_iter()
+        .map(|info| HostReservation::new(&notation, info))
+        .collect())
 }
 
-fn to_wire(mut given: HostReservation, notation: &mut HostNotation, name: &str) -> Result<v1::Host, String> {
+fn to_wire(
+    mut given: HostReservation,
+    notation: &mut HostNotation,
+    name: &str,
+) -> Result<v1::Host, String> {
     if given.name.as_ref().is_some_and(|own| own != name) {
-        return Err("name: differs from the path; to rename a host, remove it and add it again".to_owned());
+        return Err(
+            "name: differs from the path; to rename a host, remove it and add it again".to_owned(),
+        );
     }
     if given.mac.is_some() && !given.macs.is_empty() {
         return Err("mac: cannot be combined with `macs`; keep only one".to_owned());
     }
     given.macs.extend(given.mac.take());
-    if matches!(given.options, Value::Array(_) | Value::Number(_) | Value::Bool(_)) {
-        return Err(r#"options: expected an object such as {"dns_servers": ["2001:db8::53"]}"#.to_owned());
+    if matches!(
+        given.options,
+        Value::Array(_) | Value::Number(_) | Value::Bool(_)
+    ) {
+        return Err(
+            r#"options: expected an object such as {"dns_servers": ["2001:db8::53"]}"#.to_owned(),
+        );
     }
-    let mut host = v1::Host { name: name.to_owned(), ..Default::default() };
+    let mut host = v1::Host {
+        name: name.to_owned(),
+        ..Default::default()
+    };
     for (key, value) in json!(given).as_object().into_iter().flatten() {
         match key.as_str() {
             "resolved" | "source" | "state" => {}
@@ -102,8 +141,16 @@ fn to_wire(mut given: HostReservation, notation: &mut HostNotation, name: &str) 
 }
 
 /// Only options need the network configuration, which can be several megabytes.
-async fn notation_for(access: &StoreAccess, stale: bool, has_options: bool) -> Result<HostNotation, Problem> {
-    Ok(if has_options { notation(access, stale).await? } else { HostNotation::new(&[]) })
+async fn notation_for(
+    access: &StoreAccess,
+    stale: bool,
+    has_options: bool,
+) -> Result<HostNotation, Problem> {
+    Ok(if has_options {
+        notation(access, stale).await?
+    } else {
+        HostNotation::new(&[])
+    })
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -122,34 +169,77 @@ struct ListQuery {
 }
 
 async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
-    let ListQuery { address, link, mac, limit, cursor, stale } = call.query()?;
+    let ListQuery {
+        address,
+        link,
+        mac,
+        limit,
+        cursor,
+        stale,
+    } = call.query()?;
     let at = address.map(|text| text.parse::<Prefix>()).transpose();
-    let at = at.map_err(|why| Problem::invalid(format!("address: {why}")))?.map(Into::into);
+    let at = at
+        .map_err(|why| Problem::invalid(format!("address: {why}")))?
+        .map(Into::into);
     // The store's pages have a fixed size, so a cursor also says how much of one to skip.
-    let (of_file, after, mut skip): (u64, String, usize) =
-        cursor.as_deref().map(call::position).transpose()?.unwrap_or_default();
+    let (of_file, after, mut skip): (u64, String, usize) = cursor
+        .as_deref()
+        .map(call::position)
+        .transpose()?
+        .unwrap_or_default();
     let from = Some(v1::HostsPosition { of_file, after });
-    let mac =
-        mac.as_deref().map(parse_mac).transpose().map_err(|why| Problem::invalid(format!("mac: {why}")))?;
-    let (link, mac) = (link.unwrap_or_default(), mac.map(|mac| mac.0).unwrap_or_default());
-    let mut request = v1::ListHostsRequest { stale, at, from, link, mac, names: Vec::new() };
-    let (limit, mut found, mut next_cursor) = (call::limit(limit)?, Vec::<v1::HostInfo>::new(), None);
+    let mac = mac
+        .as_deref()
+        .map(parse_mac)
+        .transpose()
+        .map_err(|why| Problem::invalid(format!("mac: {why}")))?;
+    let (link, mac) = (
+        link.unwrap_or_default(),
+        mac.map(|mac| mac.0).unwrap_or_default(),
+    );
+    let mut request = v1::ListHostsRequest {
+        stale,
+        at,
+        from,
+        link,
+        mac,
+        names: Vec::new(),
+    };
+    let (limit, mut found, mut next_cursor) =
+        (call::limit(limit)?, Vec::<v1::HostInfo>::new(), None);
     while next_cursor.is_none()
         && let Some(from) = request.from.clone()
     {
-        let mut page = call.access.call(async |mut store| store.list_hosts(request.clone()).await).await?;
+        let mut page = call
+            .access
+            .call(async |mut store| store.list_hosts(request.clone()).await)
+            .await?;
         page.hosts.retain(|info| request.selects(info));
-        let mut hosts = page.hosts.into_iter().enumerate().skip(std::mem::take(&mut skip));
-        found.extend(hosts.by_ref().take(limit - found.len()).map(|(_, info)| info));
+        let mut hosts = page
+            .hosts
+            .into_iter()
+            .enumerate()
+            .skip(std::mem::take(&mut skip));
+        found.extend(
+            hosts
+                .by_ref()
+                .take(limit - found.len())
+                .map(|(_, info)| info),
+        );
         next_cursor = hosts.next().map(|(at, _)| match found.last() {
-            Some(v1::HostInfo { host: Some(last), in_file: false, .. }) => {
-                call::cursor(&(u32::MAX, &last.name, 0))
-            }
+            Some(v1::HostInfo {
+                host: Some(last),
+                in_file: false,
+                ..
+            }) => call::cursor(&(u32::MAX, &last.name, 0)),
             _ => call::cursor(&(from.of_file, from.after, at)),
         });
         request.from = page.next;
     }
-    Ok(Json(Page { items: resources(&call.access, stale, found).await?, next_cursor }))
+    Ok(Json(Page {
+        items: resources(&call.access, stale, found).await?,
+        next_cursor,
+    }))
 }
 
 pub(super) async fn find(
@@ -157,8 +247,16 @@ pub(super) async fn find(
     name: &str,
     stale: bool,
 ) -> Result<Option<v1::HostInfo>, Problem> {
-    let request = v1::ListHostsRequest { stale, names: vec![name.to_owned()], ..Default::default() };
-    Ok(access.call(async |mut store| store.list_hosts(request.clone()).await).await?.hosts.pop())
+    let request = v1::ListHostsRequest {
+        stale,
+        names: vec![name.to_owned()],
+        ..Default::default()
+    };
+    Ok(access
+        .call(async |mut store| store.list_hosts(request.clone()).await)
+        .await?
+        .hosts
+        .pop())
 }
 
 fn not_found(name: &str) -> Problem {
@@ -167,7 +265,13 @@ fn not_found(name: &str) -> Problem {
 
 /// Identifies the settings of a host, which is all that the conditions of a write compare.
 fn digest(info: &v1::HostInfo) -> String {
-    hex(&Sha256::digest(v1::HostInfo { state: 0, ..info.clone() }.encode_to_vec())[..16])
+    hex(&Sha256::digest(
+        v1::HostInfo {
+            state: 0,
+            ..info.clone()
+        }
+        .encode_to_vec(),
+    )[..16])
 }
 
 fn etag(info: &v1::HostInfo) -> String {
@@ -179,7 +283,10 @@ async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
     let info = find(&call.access, &call.path().to_lowercase(), stale)
         .await?
         .ok_or_else(|| not_found(call.path()))?;
-    Ok(([(ETAG, etag(&info))], Json(resources(&call.access, stale, vec![info]).await?.pop())))
+    Ok((
+        [(ETAG, etag(&info))],
+        Json(resources(&call.access, stale, vec![info]).await?.pop()),
+    ))
 }
 
 fn is_conditional(call: &Call) -> bool {
@@ -203,7 +310,9 @@ async fn expected(call: &Call) -> Result<Option<v1::Host>, Problem> {
         )));
     }
     if matches(IF_NONE_MATCH) {
-        return Err(Problem::precondition_failed(format!("host `{name}` already exists")));
+        return Err(Problem::precondition_failed(format!(
+            "host `{name}` already exists"
+        )));
     }
     Ok(current.and_then(|info| info.host))
 }
@@ -231,10 +340,12 @@ impl HostOutcome {
             });
         }
         let waits = after_change(access, answer.waiting).await;
-        let unknown = || vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()];
+        let unknown =
+            || vec!["the change may not be in effect yet; see /v1/reservation-waits".to_owned()];
         Ok(Self {
             changed: result.change() != v1::HostChange::Unchanged,
-            warnings: waits.map_or_else(unknown, |waits| waits.iter().map(WaitView::line).collect()),
+            warnings: waits
+                .map_or_else(unknown, |waits| waits.iter().map(WaitView::line).collect()),
         })
     }
 }
@@ -242,7 +353,9 @@ impl HostOutcome {
 /// Replaces the names of flags and network file keys with those of this API. This works on text, because the store
 /// sends its refusals as text, with the names in the middle of sentences.
 pub(super) fn reword(message: &str) -> String {
-    message.replace("--allow-lease-loss", "allow_lease_loss=true").replace("link_layer", "mac")
+    message
+        .replace("--allow-lease-loss", "allow_lease_loss=true")
+        .replace("link_layer", "mac")
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -255,7 +368,8 @@ struct PutQuery {
 async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
     let (PutQuery { allow_lease_loss }, given) = (call.query()?, call.json::<HostReservation>()?);
     let mut notation = notation_for(&call.access, false, !given.options.is_null()).await?;
-    let host = to_wire(given, &mut notation, call.path()).map_err(|why| Problem::invalid(reword(&why)))?;
+    let host =
+        to_wire(given, &mut notation, call.path()).map_err(|why| Problem::invalid(reword(&why)))?;
     let request = v1::PutHostsRequest {
         hosts: vec![host.clone()],
         replace: !is_conditional(&call),
@@ -263,14 +377,19 @@ async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
         keep_inventory: false,
         refuse_lease_loss: !allow_lease_loss,
     };
-    let answer = call.access.call(async |mut store| store.put_hosts(request.clone()).await).await?;
+    let answer = call
+        .access
+        .call(async |mut store| store.put_hosts(request.clone()).await)
+        .await?;
     let outcome = HostOutcome::new(&call.access, answer).await;
     if outcome.is_err() {
         // Losing a race to create the host is a failed condition too.
         expected(&call).await?;
     }
     let mut outcome = outcome?;
-    outcome.warnings.extend(host_warnings(&call.access, &host).await);
+    outcome
+        .warnings
+        .extend(host_warnings(&call.access, &host).await);
     Ok(Json(outcome))
 }
 
@@ -283,9 +402,14 @@ async fn delete(call: Call) -> Result<impl IntoResponse, Problem> {
     if is_conditional(&call) && request.expected.is_none() {
         return Err(not_found(call.path()));
     }
-    let answer = call.access.call(async |mut store| store.remove_hosts(request.clone()).await).await?;
+    let answer = call
+        .access
+        .call(async |mut store| store.remove_hosts(request.clone()).await)
+        .await?;
     match HostOutcome::new(&call.access, answer).await {
-        Err(_) if find(&call.access, call.path(), false).await?.is_none() => Err(not_found(call.path())),
+        Err(_) if find(&call.access, call.path(), false).await?.is_none() => {
+            Err(not_found(call.path()))
+        }
         outcome => outcome.map(Json),
     }
 }

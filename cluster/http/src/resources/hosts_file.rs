@@ -6,7 +6,9 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, stream};
-use leasehold_client::hosts::{self, Difference, ImportOptions, ImportReport, Refusal, SyncOptions, Warning};
+use leasehold_client::hosts::{
+    self, Difference, ImportOptions, ImportReport, Refusal, SyncOptions, Warning,
+};
 use leasehold_client::model::{HostReservation, source_of};
 use leasehold_common::output::LISTED_MAX;
 use leasehold_config::parser::spreadsheet_text;
@@ -29,17 +31,25 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new("POST /v1/hosts", "Adds and replaces host reservations from a CSV or JSON file.", import)
-            .calls(&["Admin/PutHosts", "Admin/RemoveHosts"])
-            .query::<ImportQuery>()
-            .body::<Vec<HostReservation>>()
-            .accepts("text/csv")
-            .body_max(BYTES_MAX)
-            .returns::<HostImport>(),
-        Route::new("GET /v1/hosts.csv", "Exports the store's host reservations.", export)
-            .calls(&["Admin/ListHosts"])
-            .query::<Stale>()
-            .produces("text/csv"),
+        Route::new(
+            "POST /v1/hosts",
+            "Adds and replaces host reservations from a CSV or JSON file.",
+            import,
+        )
+        .calls(&["Admin/PutHosts", "Admin/RemoveHosts"])
+        .query::<ImportQuery>()
+        .body::<Vec<HostReservation>>()
+        .accepts("text/csv")
+        .body_max(BYTES_MAX)
+        .returns::<HostImport>(),
+        Route::new(
+            "GET /v1/hosts.csv",
+            "Exports the store's host reservations.",
+            export,
+        )
+        .calls(&["Admin/ListHosts"])
+        .query::<Stale>()
+        .produces("text/csv"),
     ]
 }
 
@@ -76,7 +86,14 @@ struct HostImport {
 }
 
 impl From<ImportReport> for HostImport {
-    fn from(ImportReport { mut totals, changes, warnings, .. }: ImportReport) -> Self {
+    fn from(
+        ImportReport {
+            mut totals,
+            changes,
+            warnings,
+            ..
+        }: ImportReport,
+    ) -> Self {
         let warning = |Warning { line, message }| match line {
             Some(line) => format!("line {line}: {message}"),
             None => message,
@@ -102,18 +119,31 @@ impl From<ImportReport> for HostImport {
 
 fn check_lines(text: &str) -> Result<(), Problem> {
     if text.lines().count() > LINES_MAX {
-        let detail = format!("the file exceeds {LINES_MAX} lines; split it, or use `leasehold hosts import`");
-        return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", detail));
+        let detail = format!(
+            "the file exceeds {LINES_MAX} lines; split it, or use `leasehold hosts import`"
+        );
+        return Err(Problem::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "too_large",
+            detail,
+        ));
     }
     // `curl -d` removes line breaks, which would leave a long header and nothing to import.
     if !text.contains(['\n', '\r']) && !text.trim_start().starts_with(['[', '{']) {
-        return Err(Problem::invalid("the file has no rows; with curl, send it with --data-binary @FILE"));
+        return Err(Problem::invalid(
+            "the file has no rows; with curl, send it with --data-binary @FILE",
+        ));
     }
     Ok(())
 }
 
 async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
-    let ImportQuery { dry_run, allow_lease_loss, sync, adopt } = call.query()?;
+    let ImportQuery {
+        dry_run,
+        allow_lease_loss,
+        sync,
+        adopt,
+    } = call.query()?;
     let Call { access, body, .. } = call;
     if adopt && sync.is_none() {
         return Err(Problem::invalid("adopt: requires `sync`"));
@@ -129,7 +159,8 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     let work = move || -> Result<HostImport, Problem> {
         let (text, is_guessed) = spreadsheet_text(&body).map_err(Problem::invalid)?;
         check_lines(&text)?;
-        let import = tokio::time::timeout(TIMEOUT, hosts::import(&access, &text, is_guessed, &options));
+        let import =
+            tokio::time::timeout(TIMEOUT, hosts::import(&access, &text, is_guessed, &options));
         let report = Handle::current().block_on(import).map_err(|_| {
             let detail =
                 "the import was stopped after a minute; repeat it in parts, or use `leasehold hosts import`";
@@ -142,7 +173,8 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
     if report.refused_count > 0 && !dry_run {
         let detail = "some rows were refused, and any others were imported; see `report.refused`";
         return Err(
-            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "rows_refused", detail).with("report", report)
+            Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "rows_refused", detail)
+                .with("report", report),
         );
     }
     Ok(Json(report))
@@ -156,12 +188,21 @@ async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
         if from.is_none() {
             return Ok(None);
         }
-        let request = v1::ListHostsRequest { stale, from, ..Default::default() };
-        let page = access.call(async |mut store| store.list_hosts(request.clone()).await).await;
+        let request = v1::ListHostsRequest {
+            stale,
+            from,
+            ..Default::default()
+        };
+        let page = access
+            .call(async |mut store| store.list_hosts(request.clone()).await)
+            .await;
         page.map(|page| Some((page.hosts, (access, page.next))))
     });
     let rows = pages.map_ok(move |page| {
-        let stored = page.into_iter().filter(|info| source_of(info) == "store").filter_map(|info| info.host);
+        let stored = page
+            .into_iter()
+            .filter(|info| source_of(info) == "store")
+            .filter_map(|info| info.host);
         stored.map(|host| hosts::cells(&notation, host)).collect()
     });
     spreadsheet::download("hosts.csv", hosts::titles(), rows).await

@@ -14,8 +14,7 @@ use crate::problem::Problem;
 use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
-    let summary =
-        "Reserves an active lease for its client, adding to the client's reservation if it has one.";
+    let summary = "Reserves an active lease for its client, adding to the client's reservation if it has one.";
     vec![
         Route::new("POST /v1/leases/{address}/reservation", summary, reserve)
             .calls(&["Admin/PutHosts"])
@@ -45,5 +44,8 @@ async fn reserve(call: Call) -> Result<impl IntoResponse, Problem> {
     let (name, response) = lease::reserve(access, info, name).await?;
     let outcome = HostOutcome::new(access, response).await?;
     let stored = Vec::from_iter(hosts::find(access, &name, false).await?);
-    Ok(Json(ReservedLease { outcome, host: hosts::resources(access, false, stored).await?.pop() }))
+    Ok(Json(ReservedLease {
+        outcome,
+        host: hosts::resources(access, false, stored).await?.pop(),
+    }))
 }

@@ -48,14 +48,22 @@ pub(super) fn routes() -> Vec<Route> {
             .query::<Filter>()
             .query::<Paging>()
             .returns::<ClientLeasePage>(),
-        Route::new("GET /v1/leases.csv", "Exports a consistent snapshot of the leases.", export)
-            .calls(&["Admin/PageLeases"])
-            .query::<Filter>()
-            .produces("text/csv"),
-        Route::new("GET /v1/leases/{address}", "Returns the lease that contains an address.", get)
-            .calls(&["Admin/FindLease"])
-            .query::<Stale>()
-            .returns::<ClientLease>(),
+        Route::new(
+            "GET /v1/leases.csv",
+            "Exports a consistent snapshot of the leases.",
+            export,
+        )
+        .calls(&["Admin/PageLeases"])
+        .query::<Filter>()
+        .produces("text/csv"),
+        Route::new(
+            "GET /v1/leases/{address}",
+            "Returns the lease that contains an address.",
+            get,
+        )
+        .calls(&["Admin/FindLease"])
+        .query::<Stale>()
+        .returns::<ClientLease>(),
         Route::new(
             "POST /v1/leases/{address}/end",
             "Ends a lease. The client finds out at its next Renew.",
@@ -119,8 +127,16 @@ struct Filter {
 }
 
 /// Also accepts the spelling of the command line's tables, such as `PENDING-FREE`.
-fn any_case<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
-    T::deserialize(String::deserialize(from)?.to_lowercase().replace('-', "_").into_deserializer()).map(Some)
+fn any_case<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<Option<T>, D::Error> {
+    T::deserialize(
+        String::deserialize(from)?
+            .to_lowercase()
+            .replace('-', "_")
+            .into_deserializer(),
+    )
+    .map(Some)
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -161,13 +177,28 @@ fn parameter<T>(
     text: Option<String>,
     parse: fn(&str) -> Result<T, String>,
 ) -> Result<Option<T>, Problem> {
-    text.as_deref().map(parse).transpose().map_err(|why| Problem::invalid(format!("{name}: {why}")))
+    text.as_deref()
+        .map(parse)
+        .transpose()
+        .map_err(|why| Problem::invalid(format!("{name}: {why}")))
 }
 
 fn selection(call: &Call) -> Result<v1::ListLeasesRequest, Problem> {
-    let Filter { link, pool, state, kind, mac, duid, stale } = call.query()?;
-    let mac = parameter("mac", mac, parse_mac)?.map(|mac| mac.0).unwrap_or_default();
-    let duid = parameter("duid", duid, parse_duid)?.map(|duid| duid.as_bytes().to_vec()).unwrap_or_default();
+    let Filter {
+        link,
+        pool,
+        state,
+        kind,
+        mac,
+        duid,
+        stale,
+    } = call.query()?;
+    let mac = parameter("mac", mac, parse_mac)?
+        .map(|mac| mac.0)
+        .unwrap_or_default();
+    let duid = parameter("duid", duid, parse_duid)?
+        .map(|duid| duid.as_bytes().to_vec())
+        .unwrap_or_default();
     Ok(v1::ListLeasesRequest {
         stale,
         link: link.unwrap_or_default(),
@@ -183,19 +214,39 @@ fn selection(call: &Call) -> Result<v1::ListLeasesRequest, Problem> {
 
 /// A cursor is the last address of a page, so any node can continue from it.
 async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
-    let Paging { limit, cursor, count } = call.query()?;
-    let (limit, after) = (call::limit(limit)?, cursor.as_deref().map(call::position).transpose()?);
-    let after = parameter("cursor", after, |text| text.parse::<Prefix>().map_err(|why| why.to_string()))?;
-    let request = v1::ListLeasesRequest { after: after.map(Into::into), ..selection(&call)? };
+    let Paging {
+        limit,
+        cursor,
+        count,
+    } = call.query()?;
+    let (limit, after) = (
+        call::limit(limit)?,
+        cursor.as_deref().map(call::position).transpose()?,
+    );
+    let after = parameter("cursor", after, |text| {
+        text.parse::<Prefix>().map_err(|why| why.to_string())
+    })?;
+    let request = v1::ListLeasesRequest {
+        after: after.map(Into::into),
+        ..selection(&call)?
+    };
     let mac = (!request.mac.is_empty()).then(|| Needle::only(Field::Mac, &request.mac));
     let is_wanted = |info: &v1::LeaseInfo| {
-        let prefix = info.lease.as_ref().and_then(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
+        let prefix = info
+            .lease
+            .as_ref()
+            .and_then(|lease| convert::prefix(lease.prefix.as_ref()?).ok());
         prefix > after
             && request.selects(info)
-            && mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(info)))
+            && mac
+                .as_ref()
+                .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_info(info)))
     };
     let read = async |sent_max| {
-        let request = v1::ListLeasesRequest { limit: sent_max, ..request.clone() };
+        let request = v1::ListLeasesRequest {
+            limit: sent_max,
+            ..request.clone()
+        };
         let page = call.access.call(async |mut store| {
             let mut stream = store.list_leases(request.clone()).await?.into_inner();
             let (mut items, mut sent) = (Vec::new(), 0);
@@ -225,22 +276,36 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
             page_size: 1,
             page_token: Vec::new(),
         };
-        total =
-            Some(call.access.call(async |mut store| store.page_leases(request.clone()).await).await?.total);
+        total = Some(
+            call.access
+                .call(async |mut store| store.page_leases(request.clone()).await)
+                .await?
+                .total,
+        );
     }
-    Ok(Json(ClientLeasePage { page: Page { items, next_cursor }, total }))
+    Ok(Json(ClientLeasePage {
+        page: Page { items, next_cursor },
+        total,
+    }))
 }
 
 async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
     let request = selection(&call)?;
-    let rows =
-        stream::try_unfold((call.access.pages(&request), request), |(mut pages, request)| async move {
+    let rows = stream::try_unfold(
+        (call.access.pages(&request), request),
+        |(mut pages, request)| async move {
             let page = pages.next().await;
             page.map(|page| {
-                let rows = page?.leases.iter().filter(|info| request.selects(info)).map(cells).collect();
+                let rows = page?
+                    .leases
+                    .iter()
+                    .filter(|info| request.selects(info))
+                    .map(cells)
+                    .collect();
                 Some((rows, (pages, request)))
             })
-        });
+        },
+    );
     spreadsheet::download("leases.csv", COLUMNS, rows).await
 }
 
@@ -256,7 +321,8 @@ fn cells(info: &v1::LeaseInfo) -> [String; COLUMNS.len()] {
 
 /// The address in the path, with its prefix length or 0.
 fn target(call: &Call) -> Result<(Ipv6Addr, u32), Problem> {
-    parse_with_length(call.path()).map_err(|why| Problem::invalid(format!("`{}`: {why}", call.path())))
+    parse_with_length(call.path())
+        .map_err(|why| Problem::invalid(format!("`{}`: {why}", call.path())))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -266,12 +332,24 @@ pub(super) struct ExpectedClient {
 }
 
 pub(super) async fn find(call: &Call, stale: bool) -> Result<v1::LeaseInfo, Problem> {
-    let request = v1::FindLeaseRequest { stale, address: target(call)?.0.octets().to_vec() };
+    let request = v1::FindLeaseRequest {
+        stale,
+        address: target(call)?.0.octets().to_vec(),
+    };
     let expected = parameter("duid", call.query::<ExpectedClient>()?.duid, parse_duid)?;
-    let info = call.access.call(async |mut store| store.find_lease(request.clone()).await).await?;
-    let holder = info.lease.as_ref().and_then(|lease| Some(lease.binding.as_ref()?.duid.as_slice()));
+    let info = call
+        .access
+        .call(async |mut store| store.find_lease(request.clone()).await)
+        .await?;
+    let holder = info
+        .lease
+        .as_ref()
+        .and_then(|lease| Some(lease.binding.as_ref()?.duid.as_slice()));
     if expected.is_some_and(|duid| holder != Some(duid.as_bytes())) {
-        return Err(Problem::refused(format!("{} is now leased to another client", call.path())));
+        return Err(Problem::refused(format!(
+            "{} is now leased to another client",
+            call.path()
+        )));
     }
     Ok(info)
 }
@@ -284,7 +362,9 @@ async fn check_client(call: &Call) -> Result<(), Problem> {
 }
 
 async fn get(call: Call) -> Result<Json<ClientLease>, Problem> {
-    Ok(Json(ClientLease::from(&find(&call, call.query::<Stale>()?.stale).await?)))
+    Ok(Json(ClientLease::from(
+        &find(&call, call.query::<Stale>()?.stale).await?,
+    )))
 }
 
 /// The address in the path, provided that it still belongs to the expected client.
@@ -295,7 +375,9 @@ async fn checked_address(call: &Call) -> Result<Ipv6Addr, Problem> {
 
 async fn end(call: Call) -> Result<Json<ClientLease>, Problem> {
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(&lease::end(&call.access, address).await?)))
+    Ok(Json(ClientLease::from(
+        &lease::end(&call.access, address).await?,
+    )))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -306,14 +388,22 @@ struct QuarantineQuery {
 }
 
 async fn quarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
-    let for_ms = parameter("for", call.query::<QuarantineQuery>()?.duration, parse_quarantine_ms)?;
+    let for_ms = parameter(
+        "for",
+        call.query::<QuarantineQuery>()?.duration,
+        parse_quarantine_ms,
+    )?;
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(&lease::quarantine(&call.access, address, for_ms).await?)))
+    Ok(Json(ClientLease::from(
+        &lease::quarantine(&call.access, address, for_ms).await?,
+    )))
 }
 
 async fn unquarantine(call: Call) -> Result<Json<ClientLease>, Problem> {
     let address = checked_address(&call).await?;
-    Ok(Json(ClientLease::from(&lease::unquarantine(&call.access, address).await?)))
+    Ok(Json(ClientLease::from(
+        &lease::unquarantine(&call.access, address).await?,
+    )))
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -331,7 +421,13 @@ async fn free(call: Call) -> Result<Json<ClientLease>, Problem> {
         )));
     }
     check_client(&call).await?;
-    let request = v1::FreeLeaseRequest { address: address.octets().to_vec(), prefix_length };
-    let freed = call.access.call(async |mut store| store.free_lease(request.clone()).await).await?;
+    let request = v1::FreeLeaseRequest {
+        address: address.octets().to_vec(),
+        prefix_length,
+    };
+    let freed = call
+        .access
+        .call(async |mut store| store.free_lease(request.clone()).await)
+        .await?;
     Ok(Json(ClientLease::from(&freed)))
 }

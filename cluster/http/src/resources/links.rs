@@ -19,21 +19,41 @@ use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new("GET /v1/links", "Lists the links by name, with their usage and state.", list)
-            .calls(&["Admin/ShowNetwork", "Admin/Status", "Admin/ListPools"])
-            .query::<ListQuery>()
-            .returns::<Page<Link>>(),
-        Route::new("GET /v1/links/{name}/status", "Returns a link's usage and state.", status)
-            .calls(&["Admin/ShowNetwork", "Admin/Status", "Admin/ListPools"])
-            .query::<Stale>()
-            .returns::<Link>(),
-        Route::new("GET /v1/links/{name}", "Returns a link and its pools as they are written.", get)
-            .calls(&["Admin/ShowNetworkSource"])
-            .query::<Stale>()
-            .returns::<LinkTable>(),
-        change_route(Route::new("PUT /v1/links/{name}", "Adds or replaces a link and its pools.", put))
-            .body::<LinkTable>(),
-        change_route(Route::new("DELETE /v1/links/{name}", "Removes a link and its pools.", delete)),
+        Route::new(
+            "GET /v1/links",
+            "Lists the links by name, with their usage and state.",
+            list,
+        )
+        .calls(&["Admin/ShowNetwork", "Admin/Status", "Admin/ListPools"])
+        .query::<ListQuery>()
+        .returns::<Page<Link>>(),
+        Route::new(
+            "GET /v1/links/{name}/status",
+            "Returns a link's usage and state.",
+            status,
+        )
+        .calls(&["Admin/ShowNetwork", "Admin/Status", "Admin/ListPools"])
+        .query::<Stale>()
+        .returns::<Link>(),
+        Route::new(
+            "GET /v1/links/{name}",
+            "Returns a link and its pools as they are written.",
+            get,
+        )
+        .calls(&["Admin/ShowNetworkSource"])
+        .query::<Stale>()
+        .returns::<LinkTable>(),
+        change_route(Route::new(
+            "PUT /v1/links/{name}",
+            "Adds or replaces a link and its pools.",
+            put,
+        ))
+        .body::<LinkTable>(),
+        change_route(Route::new(
+            "DELETE /v1/links/{name}",
+            "Removes a link and its pools.",
+            delete,
+        )),
     ]
 }
 
@@ -50,8 +70,7 @@ impl JsonSchema for LinkTable {
         loosen(&mut schema);
         schema["description"] =
             "The keys of a `[[link]]` in the network file. `pool` lists all of its pools.".into();
-        schema["examples"] =
-            json!([{ "prefixes": ["2001:db8:7::/64"], "pool": [{ "addresses": "2001:db8:7::/64" }] }]);
+        schema["examples"] = json!([{ "prefixes": ["2001:db8:7::/64"], "pool": [{ "addresses": "2001:db8:7::/64" }] }]);
         schema.try_into().expect("an object")
     }
 }
@@ -62,7 +81,9 @@ fn loosen(schema: &mut Value) {
         *schema = super::options::schema();
     } else if let Some(keywords) = schema.as_object_mut() {
         keywords.remove("required");
-        keywords.entry("additionalProperties").and_modify(|allowed| *allowed = true.into());
+        keywords
+            .entry("additionalProperties")
+            .and_modify(|allowed| *allowed = true.into());
         for keyword in keywords.values_mut() {
             loosen(keyword);
         }
@@ -86,28 +107,49 @@ struct ListQuery {
 
 async fn list(call: Call) -> Result<Json<Page<Link>>, Problem> {
     let query: ListQuery = call.query()?;
-    let first: String = query.cursor.as_deref().map(position).transpose()?.unwrap_or_default();
-    let mut links = links::fetch(&call.access, query.stale).await?.split_off(&first).into_values();
+    let first: String = query
+        .cursor
+        .as_deref()
+        .map(position)
+        .transpose()?
+        .unwrap_or_default();
+    let mut links = links::fetch(&call.access, query.stale)
+        .await?
+        .split_off(&first)
+        .into_values();
     let items = links.by_ref().take(limit(query.limit)?).collect();
-    Ok(Json(Page { items, next_cursor: links.next().map(|link| cursor(&link.name)) }))
+    Ok(Json(Page {
+        items,
+        next_cursor: links.next().map(|link| cursor(&link.name)),
+    }))
 }
 
 async fn status(call: Call) -> Result<Json<Link>, Problem> {
     let mut links = links::fetch(&call.access, call.query::<Stale>()?.stale).await?;
-    links.remove(&call.path().to_lowercase()).map(Json).ok_or_else(|| missing(call.path()))
+    links
+        .remove(&call.path().to_lowercase())
+        .map(Json)
+        .ok_or_else(|| missing(call.path()))
 }
 
 async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
     let source = Source::fetch(&call.access, 0, call.query::<Stale>()?.stale).await?;
     let name = call.path().to_owned();
-    let link = blocking(move || written_link(&source.files, &name)).await?.map_err(Problem::refused)?;
-    Ok((source.tag.header(), Json(link.ok_or_else(|| missing(call.path()))?)))
+    let link = blocking(move || written_link(&source.files, &name))
+        .await?
+        .map_err(Problem::refused)?;
+    Ok((
+        source.tag.header(),
+        Json(link.ok_or_else(|| missing(call.path()))?),
+    ))
 }
 
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     // A forgotten body must not empty the link.
     if call.body.trim_ascii().is_empty() {
-        return Err(Problem::invalid("the body is empty; send the link as a JSON object"));
+        return Err(Problem::invalid(
+            "the body is empty; send the link as a JSON object",
+        ));
     }
     check_upload_size([&*String::from_utf8_lossy(&call.body)]).map_err(Problem::invalid)?;
     let LinkTable(link) = call.json()?;
@@ -119,9 +161,14 @@ async fn delete(call: Call) -> Result<Json<NetworkChange>, Problem> {
 }
 
 async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, Problem> {
-    let (base, name) = (Source::fetch(&call.access, 0, false).await?, call.path().to_owned());
+    let (base, name) = (
+        Source::fetch(&call.access, 0, false).await?,
+        call.path().to_owned(),
+    );
     blocking(move || {
-        let existed = written_link(&base.files, &name).map_err(Problem::refused)?.is_some();
+        let existed = written_link(&base.files, &name)
+            .map_err(Problem::refused)?
+            .is_some();
         let note = match (existed, &link) {
             (false, None) => return Err(missing(&name)),
             (false, Some(_)) => format!("link {name} added"),
@@ -129,7 +176,15 @@ async fn draft(call: &Call, link: Option<Map<String, Value>>) -> Result<Draft, P
             (true, None) => format!("link {name} removed"),
         };
         let source = edit_link(&base.files, &name, link).map_err(Problem::invalid)?;
-        Draft::edited(source, note, Edit { base, link: Some(name), existed })
+        Draft::edited(
+            source,
+            note,
+            Edit {
+                base,
+                link: Some(name),
+                existed,
+            },
+        )
     })
     .await?
 }

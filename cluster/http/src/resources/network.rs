@@ -9,7 +9,9 @@ use leasehold_client::network::{
     active_network, as_file, fetch_version, require_valid, source_files, stored_source,
 };
 use leasehold_config::parser::{Checked, check_upload_size, is_json, uploaded_text};
-use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, compare, edit_like, network_view};
+use leasehold_config::{
+    ConfigError, ConfigErrors, NetworkConfig, compare, edit_like, network_view,
+};
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use schemars::JsonSchema;
@@ -30,21 +32,38 @@ const BODY_MAX: usize = 5 << 20;
 const NAME_MAX: usize = 255;
 
 pub(super) fn routes() -> Vec<Route> {
-    let read =
-        |route: Route| route.calls(&["Admin/ShowNetwork"]).query::<Stale>().returns::<Map<String, Value>>();
-    let upload = |route: Route| route.body::<NetworkUpload>().accepts("application/toml").body_max(BODY_MAX);
+    let read = |route: Route| {
+        route
+            .calls(&["Admin/ShowNetwork"])
+            .query::<Stale>()
+            .returns::<Map<String, Value>>()
+    };
+    let upload = |route: Route| {
+        route
+            .body::<NetworkUpload>()
+            .accepts("application/toml")
+            .body_max(BODY_MAX)
+    };
     vec![
         read(Route::new(
             "GET /v1/network",
             "Returns the network as a JSON network file, with defaults.",
             get,
         )),
-        change_route(upload(Route::new("PUT /v1/network", "Applies a network file in TOML or JSON.", put))),
-        Route::new("GET /v1/network/source", "Returns the network's files, with their comments.", source)
-            .calls(&["Admin/ShowNetworkSource"])
-            .query::<SourceQuery>()
-            .returns::<NetworkFiles>()
-            .produces("text/plain"),
+        change_route(upload(Route::new(
+            "PUT /v1/network",
+            "Applies a network file in TOML or JSON.",
+            put,
+        ))),
+        Route::new(
+            "GET /v1/network/source",
+            "Returns the network's files, with their comments.",
+            source,
+        )
+        .calls(&["Admin/ShowNetworkSource"])
+        .query::<SourceQuery>()
+        .returns::<NetworkFiles>()
+        .produces("text/plain"),
         upload(Route::new(
             "POST /v1/network/check",
             "Lists the errors and warnings in a network file.",
@@ -135,28 +154,54 @@ async fn get_version(call: Call) -> Result<Response, Problem> {
 
 fn version(call: &Call) -> Result<u64, Problem> {
     let version = call.path().parse().ok().filter(|version| *version > 0);
-    version.ok_or_else(|| Problem::invalid("the version must be a number from /v1/network/versions"))
+    version
+        .ok_or_else(|| Problem::invalid("the version must be a number from /v1/network/versions"))
 }
 
 async fn show(call: &Call, version: u64) -> Result<Response, Problem> {
     let stored = fetch_version(&call.access, version, call.query::<Stale>()?.stale).await?;
     blocking(move || {
         let view = network_view(&require_valid(Network::from_wire(&stored))?);
-        Ok((Tag { version: stored.version, source: None }.header(), Json(view)).into_response())
+        Ok((
+            Tag {
+                version: stored.version,
+                source: None,
+            }
+            .header(),
+            Json(view),
+        )
+            .into_response())
     })
     .await?
 }
 
 async fn source(call: Call) -> Result<Response, Problem> {
-    let SourceQuery { version, raw, stale } = call.query()?;
-    let Source { mut files, is_generated: generated, tag } =
-        Source::fetch(&call.access, version, stale).await?;
+    let SourceQuery {
+        version,
+        raw,
+        stale,
+    } = call.query()?;
+    let Source {
+        mut files,
+        is_generated: generated,
+        tag,
+    } = Source::fetch(&call.access, version, stale).await?;
     match (raw, files.len()) {
         (true, 1) => Ok((tag.header(), files.remove(0).text).into_response()),
-        (true, count) => Err(Problem::refused(format!("the network has {count} files; omit `raw`"))),
+        (true, count) => Err(Problem::refused(format!(
+            "the network has {count} files; omit `raw`"
+        ))),
         (false, _) => {
             let files = NetworkFile::list(files);
-            Ok((tag.header(), Json(NetworkFiles { version: tag.version, files, generated })).into_response())
+            Ok((
+                tag.header(),
+                Json(NetworkFiles {
+                    version: tag.version,
+                    files,
+                    generated,
+                }),
+            )
+                .into_response())
         }
     }
 }
@@ -169,16 +214,23 @@ async fn read(call: &Call) -> Result<Result<Checked<NetworkConfig>, ConfigErrors
         if !is_json(&text) {
             return Ok(NetworkConfig::check_text("network.toml", &text));
         }
-        if !matches!(serde_json::from_str(&text), Ok(NetworkUpload { files: Some(_) })) {
+        if !matches!(
+            serde_json::from_str(&text),
+            Ok(NetworkUpload { files: Some(_) })
+        ) {
             return Ok(NetworkConfig::check_text("network.json", &text));
         }
         let NetworkFiles { files, .. } = serde_json::from_str(&text).map_err(Problem::invalid)?;
         check_upload_size(files.iter().map(|file| file.text.as_str())).map_err(Problem::invalid)?;
         // Every error repeats the name.
         if files.iter().any(|file| file.name.len() > NAME_MAX) {
-            return Err(Problem::invalid(format!("files: a name exceeds the limit of {NAME_MAX} bytes")));
+            return Err(Problem::invalid(format!(
+                "files: a name exceeds the limit of {NAME_MAX} bytes"
+            )));
         }
-        let files = files.into_iter().map(|NetworkFile { name, text }| v1::SourceFile { name, text });
+        let files = files
+            .into_iter()
+            .map(|NetworkFile { name, text }| v1::SourceFile { name, text });
         Ok(NetworkConfig::check_files(&Vec::from_iter(files)))
     })
     .await?
@@ -188,7 +240,13 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     apply(&call, async || {
         let file = read(&call).await?.map_err(invalid_file)?;
         let source = source_files(&file);
-        let draft = Draft { source, file, note: String::new(), edit: None, warnings: Vec::new() };
+        let draft = Draft {
+            source,
+            file,
+            note: String::new(),
+            edit: None,
+            warnings: Vec::new(),
+        };
         if matches!(&draft.source[..], [only] if is_json(&only.text))
             && let Some(active) = active_network(&call.access).await?
         {
@@ -200,9 +258,18 @@ async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
 }
 
 /// Putting back what GET returned must not replace a source that has comments, so this makes the same changes there.
-async fn keep_source(access: &StoreAccess, active: v1::Network, mut draft: Draft) -> Result<Draft, Problem> {
-    let Some(wanted) = resolve(access, &active, &draft.file, false).await? else { return Ok(draft) };
-    let (wanted, mut reached) = (Arc::new(wanted), require_valid(Network::from_wire(&active))?);
+async fn keep_source(
+    access: &StoreAccess,
+    active: v1::Network,
+    mut draft: Draft,
+) -> Result<Draft, Problem> {
+    let Some(wanted) = resolve(access, &active, &draft.file, false).await? else {
+        return Ok(draft);
+    };
+    let (wanted, mut reached) = (
+        Arc::new(wanted),
+        require_valid(Network::from_wire(&active))?,
+    );
     let base = Source::fetch(access, 0, false).await?;
     let has_comments = !base.is_generated && !base.files.iter().all(|file| is_json(&file.text));
     let (mut source, mut file) = (base.files, None);
@@ -218,12 +285,25 @@ async fn keep_source(access: &StoreAccess, active: v1::Network, mut draft: Draft
             Some(edited.and_then(|files| Some((NetworkConfig::check_files(&files).ok()?, files))))
         });
         let (checked, edited) = match (edit.await?, file) {
-            (None, None) => return Ok(Draft { source: Vec::new(), ..draft }),
-            (None, Some(file)) => return Ok(Draft { file, source, ..draft }),
+            (None, None) => {
+                return Ok(Draft {
+                    source: Vec::new(),
+                    ..draft
+                });
+            }
+            (None, Some(file)) => {
+                return Ok(Draft {
+                    file,
+                    source,
+                    ..draft
+                });
+            }
             (Some(Some(edited)), _) if has_comments => edited,
             _ => break,
         };
-        let Some(result) = resolve(access, &active, &checked, false).await? else { break };
+        let Some(result) = resolve(access, &active, &checked, false).await? else {
+            break;
+        };
         (reached, source, file) = (result, edited, Some(checked));
     }
     if has_comments {
@@ -255,15 +335,34 @@ async fn rollback(call: Call) -> Result<Json<NetworkChange>, Problem> {
 
 async fn check(call: Call) -> Result<Json<NetworkCheck>, Problem> {
     let (CheckQuery { diff }, file) = (call.query()?, read(&call).await?);
-    let mut all = Vec::from_iter(file.as_ref().map_or_else(|errors| &errors.0, |file| &file.warnings));
+    let mut all = Vec::from_iter(
+        file.as_ref()
+            .map_or_else(|errors| &errors.0, |file| &file.warnings),
+    );
     all.sort_by_key(|problem| problem.is_warning);
     let problems = all.iter().take(PROBLEMS_MAX).map(|&problem| {
-        let ConfigError { file, line, field, message, is_warning } = problem.clone();
-        FileProblem { file: file.display().to_string(), line, field, message, is_warning }
+        let ConfigError {
+            file,
+            line,
+            field,
+            message,
+            is_warning,
+        } = problem.clone();
+        FileProblem {
+            file: file.display().to_string(),
+            line,
+            field,
+            message,
+            is_warning,
+        }
     });
     let more = all.len().saturating_sub(PROBLEMS_MAX);
-    let mut result =
-        NetworkCheck { valid: file.is_ok(), problems: problems.collect(), more, differences: None };
+    let mut result = NetworkCheck {
+        valid: file.is_ok(),
+        problems: problems.collect(),
+        more,
+        differences: None,
+    };
     if diff
         && let Ok(file) = file
         && let Some(active) = active_network(&call.access).await?

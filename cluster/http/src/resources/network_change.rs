@@ -9,7 +9,9 @@ use leasehold_client::network::{
 };
 use leasehold_common::exit::Failure;
 use leasehold_config::parser::Checked;
-use leasehold_config::{ConfigError, ConfigErrors, NetworkConfig, compare, resolve_against, without_file};
+use leasehold_config::{
+    ConfigError, ConfigErrors, NetworkConfig, compare, resolve_against, without_file,
+};
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use prost::Message;
@@ -38,7 +40,10 @@ pub(super) struct NetworkFile {
 
 impl NetworkFile {
     pub(super) fn list(files: Vec<v1::SourceFile>) -> Vec<Self> {
-        files.into_iter().map(|v1::SourceFile { name, text }| Self { name, text }).collect()
+        files
+            .into_iter()
+            .map(|v1::SourceFile { name, text }| Self { name, text })
+            .collect()
     }
 }
 
@@ -51,19 +56,33 @@ pub(super) struct Source {
 
 impl Source {
     /// 0 selects the active version.
-    pub(super) async fn fetch(access: &StoreAccess, version: u64, stale: bool) -> Result<Self, Problem> {
+    pub(super) async fn fetch(
+        access: &StoreAccess,
+        version: u64,
+        stale: bool,
+    ) -> Result<Self, Problem> {
         let network = fetch_version(access, version, stale).await?;
         let mut files = stored_source(access, version, stale).await?;
-        let tag = Tag { version: network.version, source: Some(digest(&files)) };
+        let tag = Tag {
+            version: network.version,
+            source: Some(digest(&files)),
+        };
         if files.is_empty() && version == 0 {
             files = earlier_source(access, network.clone(), stale).await?;
         }
         let is_generated = files.is_empty();
         if is_generated {
             let text = blocking(move || as_text(&network)).await??;
-            files.push(v1::SourceFile { name: "network.toml".to_owned(), text });
+            files.push(v1::SourceFile {
+                name: "network.toml".to_owned(),
+                text,
+            });
         }
-        Ok(Self { files, is_generated, tag })
+        Ok(Self {
+            files,
+            is_generated,
+            tag,
+        })
     }
 }
 
@@ -74,7 +93,10 @@ async fn earlier_source(
     stale: bool,
 ) -> Result<Vec<v1::SourceFile>, Problem> {
     let request = v1::ListNetworkVersionsRequest { stale };
-    let versions = match access.call(async |mut store| store.list_network_versions(request).await).await {
+    let versions = match access
+        .call(async |mut store| store.list_network_versions(request).await)
+        .await
+    {
         Err(error) if error.code() == tonic::Code::Unimplemented => Vec::new(),
         response => response?.versions,
     };
@@ -83,10 +105,14 @@ async fn earlier_source(
         if files.is_empty() {
             continue;
         }
-        let (Ok(file), files) = blocking(move || (NetworkConfig::check_files(&files), files)).await? else {
+        let (Ok(file), files) =
+            blocking(move || (NetworkConfig::check_files(&files), files)).await?
+        else {
             break;
         };
-        let is_current = differences(access, active, &file, stale).await?.is_some_and(|all| all.is_empty());
+        let is_current = differences(access, active, &file, stale)
+            .await?
+            .is_some_and(|all| all.is_empty());
         return Ok(if is_current { files } else { Vec::new() });
     }
     Ok(Vec::new())
@@ -102,7 +128,12 @@ pub(super) async fn differences(
     let new = resolve(access, &active, file, stale).await?;
     blocking(move || {
         let found = compare(&Network::from_wire(&active).ok()?, &new?);
-        Some(found.into_iter().map(|difference| difference.text).collect())
+        Some(
+            found
+                .into_iter()
+                .map(|difference| difference.text)
+                .collect(),
+        )
     })
     .await
 }
@@ -128,23 +159,36 @@ pub(super) struct Tag {
 
 impl Tag {
     pub(super) fn header(&self) -> [(HeaderName, String); 1] {
-        let source = self.source.as_ref().map(|digest| format!("-{digest}")).unwrap_or_default();
+        let source = self
+            .source
+            .as_ref()
+            .map(|digest| format!("-{digest}"))
+            .unwrap_or_default();
         [(header::ETAG, format!("\"{}{source}\"", self.version))]
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let (version, source) = text.split_once('-').map_or((text, None), |(a, b)| (a, Some(b.to_owned())));
-        Some(Self { version: version.parse().ok().filter(|version| *version > 0)?, source })
+        let (version, source) = text
+            .split_once('-')
+            .map_or((text, None), |(a, b)| (a, Some(b.to_owned())));
+        Some(Self {
+            version: version.parse().ok().filter(|version| *version > 0)?,
+            source,
+        })
     }
 
     /// The first tag in a header that describes the active network.
     async fn active_in(call: &Call, name: HeaderName) -> Result<Option<Self>, Problem> {
-        let given: Vec<_> =
-            conditions::tags(&call.headers, name).into_iter().filter_map(Self::parse).collect();
+        let given: Vec<_> = conditions::tags(&call.headers, name)
+            .into_iter()
+            .filter_map(Self::parse)
+            .collect();
         if given.is_empty() {
             return Ok(None);
         }
-        let Some(active) = active_network(&call.access).await? else { return Ok(None) };
+        let Some(active) = active_network(&call.access).await? else {
+            return Ok(None);
+        };
         let source = digest(&stored_source(&call.access, 0, false).await?);
         let is_active = |tag: &Self| {
             tag.version == active.version && tag.source.as_ref().is_none_or(|own| *own == source)
@@ -154,13 +198,21 @@ impl Tag {
 
     /// Checks the tags of a request, and returns the one that must still be active when the change is committed.
     async fn required(call: &Call) -> Result<Option<Self>, Problem> {
-        if Self::active_in(call, header::IF_NONE_MATCH).await?.is_some() {
-            return Err(Problem::precondition_failed("the network matches If-None-Match"));
+        if Self::active_in(call, header::IF_NONE_MATCH)
+            .await?
+            .is_some()
+        {
+            return Err(Problem::precondition_failed(
+                "the network matches If-None-Match",
+            ));
         }
         if !call.headers.contains_key(header::IF_MATCH) || is_any(call, header::IF_MATCH) {
             return Ok(None);
         }
-        Self::active_in(call, header::IF_MATCH).await?.map(Some).ok_or_else(changed)
+        Self::active_in(call, header::IF_MATCH)
+            .await?
+            .map(Some)
+            .ok_or_else(changed)
     }
 }
 
@@ -227,7 +279,11 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Validates an edited source. The caller sent no file, so errors and warnings name none.
-    pub(super) fn edited(source: Vec<v1::SourceFile>, note: String, edit: Edit) -> Result<Self, Problem> {
+    pub(super) fn edited(
+        source: Vec<v1::SourceFile>,
+        note: String,
+        edit: Edit,
+    ) -> Result<Self, Problem> {
         let describe = |found: &[ConfigError]| without_file(&source, edit.link.as_deref(), found);
         let mut file = NetworkConfig::check_files(&source).map_err(|mut errors| {
             errors.0.retain(|error| !error.is_warning);
@@ -235,7 +291,13 @@ impl Draft {
         })?;
         let mut warnings = describe(&std::mem::take(&mut file.warnings));
         warnings.truncate(PROBLEMS_MAX);
-        Ok(Self { file, source, note, edit: Some(edit), warnings })
+        Ok(Self {
+            file,
+            source,
+            note,
+            edit: Some(edit),
+            warnings,
+        })
     }
 }
 
@@ -248,7 +310,11 @@ pub(super) struct Edit {
 
 /// Describes a route whose handler calls [`apply`].
 pub(super) fn change_route(route: Route) -> Route {
-    route.calls(&["Admin/ApplyNetwork"]).query::<ChangeQuery>().returns::<NetworkChange>().conditional()
+    route
+        .calls(&["Admin/ApplyNetwork"])
+        .query::<ChangeQuery>()
+        .returns::<NetworkChange>()
+        .conditional()
 }
 
 /// Applies a draft. If another change gets in between, starts again, unless the caller requires a version.
@@ -269,7 +335,9 @@ pub(super) async fn apply(
             return Err(changed());
         }
     }
-    Err(Problem::refused("other callers keep changing the network; try again"))
+    Err(Problem::refused(
+        "other callers keep changing the network; try again",
+    ))
 }
 
 /// Returns `None` if the network is not the expected one.
@@ -279,10 +347,21 @@ async fn attempt(
     required: Option<&Tag>,
     draft: Draft,
 ) -> Result<Option<NetworkChange>, Problem> {
-    let (access, Draft { file, mut source, note, edit, mut warnings }) = (&call.access, draft);
+    let (
+        access,
+        Draft {
+            file,
+            mut source,
+            note,
+            edit,
+            mut warnings,
+        },
+    ) = (&call.access, draft);
     if let Some(edit) = &edit {
-        let subject =
-            edit.link.as_ref().map_or_else(|| "the network".to_owned(), |name| format!("link `{name}`"));
+        let subject = edit
+            .link
+            .as_ref()
+            .map_or_else(|| "the network".to_owned(), |name| format!("link `{name}`"));
         check_existence(call, &subject, edit.existed)?;
     }
     let base = edit.as_ref().map(|edit| &edit.base);
@@ -297,9 +376,17 @@ async fn attempt(
     }
     let tags = || required.into_iter().chain(base.map(|base| &base.tag));
     let version = tags().next().map_or(0, |tag| tag.version);
-    let plan =
-        Plan::new(access, &file, source, version, query.only.as_deref(), query.note.clone().unwrap_or(note));
-    let Some(plan) = unless_outdated(plan.await)? else { return Ok(None) };
+    let plan = Plan::new(
+        access,
+        &file,
+        source,
+        version,
+        query.only.as_deref(),
+        query.note.clone().unwrap_or(note),
+    );
+    let Some(plan) = unless_outdated(plan.await)? else {
+        return Ok(None);
+    };
     // The store saves a source after its version. The plan's dry run has waited for that.
     for expected in tags().filter_map(|tag| tag.source.as_ref()) {
         if digest(&stored_source(access, 0, false).await?) != *expected {
@@ -310,7 +397,12 @@ async fn attempt(
         check_existence(call, "the network", plan.based_on > 0)?;
     }
     warnings.extend(plan.warnings.iter().cloned());
-    warnings.extend(plan.file_warnings.iter().take(PROBLEMS_MAX).map(ToString::to_string));
+    warnings.extend(
+        plan.file_warnings
+            .iter()
+            .take(PROBLEMS_MAX)
+            .map(ToString::to_string),
+    );
     let mut change = NetworkChange {
         changed: plan.change.is_changed(),
         dry_run: query.dry_run,
@@ -328,12 +420,19 @@ async fn attempt(
     if change.disruptive && !query.allow_lease_loss {
         let detail = "clients would lose their leases or their server. Nothing was changed; review the change \
                       with dry_run=true, and add allow_lease_loss=true if this is intended";
-        return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail).with("effects", change.effects));
+        return Err(Problem::new(StatusCode::CONFLICT, "lease_loss", detail)
+            .with("effects", change.effects));
     }
-    let applied = plan.apply(access, Some(change.based_on), !query.allow_lease_loss).await;
+    let applied = plan
+        .apply(access, Some(change.based_on), !query.allow_lease_loss)
+        .await;
     Ok(unless_outdated(applied)?.map(|applied| {
         change.warnings.extend(applied.late_notes());
-        NetworkChange { changed: applied.is_changed(), version: applied.version, ..change }
+        NetworkChange {
+            changed: applied.is_changed(),
+            version: applied.version,
+            ..change
+        }
     }))
 }
 
@@ -352,7 +451,9 @@ fn unless_outdated<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> 
 
 fn check_existence(call: &Call, subject: &str, exists: bool) -> Result<(), Problem> {
     if exists && is_any(call, header::IF_NONE_MATCH) {
-        return Err(Problem::precondition_failed(format!("{subject} exists already")));
+        return Err(Problem::precondition_failed(format!(
+            "{subject} exists already"
+        )));
     }
     // An ETag covers the whole network, so it can also guard the creation of a link.
     if !exists && is_any(call, header::IF_MATCH) {

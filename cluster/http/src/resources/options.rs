@@ -17,12 +17,20 @@ use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new("GET /v1/network/options", "Returns the network's options as they are written.", get)
-            .calls(&["Admin/ShowNetworkSource"])
-            .query::<Stale>()
-            .returns::<Options>(),
-        change_route(Route::new("PUT /v1/network/options", "Replaces the network's options.", put))
-            .body::<Options>(),
+        Route::new(
+            "GET /v1/network/options",
+            "Returns the network's options as they are written.",
+            get,
+        )
+        .calls(&["Admin/ShowNetworkSource"])
+        .query::<Stale>()
+        .returns::<Options>(),
+        change_route(Route::new(
+            "PUT /v1/network/options",
+            "Replaces the network's options.",
+            put,
+        ))
+        .body::<Options>(),
     ]
 }
 
@@ -49,22 +57,43 @@ impl JsonSchema for Options {
 }
 
 async fn get(call: Call) -> Result<impl IntoResponse, Problem> {
-    let Source { files, tag, .. } = Source::fetch(&call.access, 0, call.query::<Stale>()?.stale).await?;
-    Ok((tag.header(), Json(blocking(move || written_options(&files)).await?.map_err(Problem::refused)?)))
+    let Source { files, tag, .. } =
+        Source::fetch(&call.access, 0, call.query::<Stale>()?.stale).await?;
+    Ok((
+        tag.header(),
+        Json(
+            blocking(move || written_options(&files))
+                .await?
+                .map_err(Problem::refused)?,
+        ),
+    ))
 }
 
 async fn put(call: Call) -> Result<Json<NetworkChange>, Problem> {
     // A forgotten body must not remove all options.
     if call.body.trim_ascii().is_empty() {
-        return Err(Problem::invalid("the body is empty; send the options as a JSON object"));
+        return Err(Problem::invalid(
+            "the body is empty; send the options as a JSON object",
+        ));
     }
     check_upload_size([&*String::from_utf8_lossy(&call.body)]).map_err(Problem::invalid)?;
     let Options(options) = call.json()?;
     apply(&call, async || {
-        let (base, options) = (Source::fetch(&call.access, 0, false).await?, options.clone());
+        let (base, options) = (
+            Source::fetch(&call.access, 0, false).await?,
+            options.clone(),
+        );
         blocking(move || {
             let source = edit_options(&base.files, options).map_err(Problem::invalid)?;
-            Draft::edited(source, "options changed".to_owned(), Edit { base, link: None, existed: true })
+            Draft::edited(
+                source,
+                "options changed".to_owned(),
+                Edit {
+                    base,
+                    link: None,
+                    existed: true,
+                },
+            )
         })
         .await?
     })

@@ -92,7 +92,12 @@ impl From<v1::Holding> for HistoryMatch {
     fn from(holding: v1::Holding) -> Self {
         let resource = ClientLease::of_assignment(&holding);
         let holder = holding.holder.unwrap_or_default();
-        let ClientView { lease: address, duid, link, .. } = (&holder).into();
+        let ClientView {
+            lease: address,
+            duid,
+            link,
+            ..
+        } = (&holder).into();
         let [from, until] = [holding.from_unix_ms, holding.until_unix_ms].map(format_timestamp);
         Self {
             address,
@@ -108,12 +113,26 @@ impl From<v1::Holding> for HistoryMatch {
 }
 
 async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
-    let SearchQuery { q: text, partial, limit, stale } = call.query()?;
+    let SearchQuery {
+        q: text,
+        partial,
+        limit,
+        stale,
+    } = call.query()?;
     let limit = limit.unwrap_or(100);
     if !(1..=1000).contains(&limit) {
         return Err(Problem::invalid("limit: expected a number from 1 to 1000"));
     }
-    let answer = find::search(&call.access, &v1::SearchRequest { stale, text, partial, limit }).await?;
+    let answer = find::search(
+        &call.access,
+        &v1::SearchRequest {
+            stale,
+            text,
+            partial,
+            limit,
+        },
+    )
+    .await?;
     let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
     let (history, mut hosts) = (answer.history.unwrap_or_default(), Vec::new());
     let mut results = SearchResults {
@@ -122,14 +141,28 @@ async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
         more: answer.more || history.more,
         ..Default::default()
     };
-    for v1::SearchResult { record, matched_by, partial } in answer.results {
+    for v1::SearchResult {
+        record,
+        matched_by,
+        partial,
+    } in answer.results
+    {
         match record {
-            Some(Record::Lease(info)) => {
-                results.leases.push(LeaseMatch { lease: ClientLease::from(&*info), matched_by, partial })
-            }
+            Some(Record::Lease(info)) => results.leases.push(LeaseMatch {
+                lease: ClientLease::from(&*info),
+                matched_by,
+                partial,
+            }),
             Some(Record::Registration(info)) => {
-                let RegistrationView { address, link, duid, since, valid_until, frontend, .. } =
-                    RegistrationView::new(&info, answer.cluster_time_ms, &clock);
+                let RegistrationView {
+                    address,
+                    link,
+                    duid,
+                    since,
+                    valid_until,
+                    frontend,
+                    ..
+                } = RegistrationView::new(&info, answer.cluster_time_ms, &clock);
                 results.registrations.push(RegistrationMatch {
                     address,
                     link,

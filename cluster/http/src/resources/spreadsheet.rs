@@ -22,12 +22,17 @@ pub(super) async fn download<const N: usize>(
     first.extend(pages.try_next().await?.unwrap_or_default());
     let chunks = stream::iter([Ok(first)]).chain(pages).map(|rows| {
         let mut out = csv::Writer::from_writer(Vec::new());
-        rows.map_err(io::Error::other)?.into_iter().try_for_each(|row| out.write_record(row))?;
+        rows.map_err(io::Error::other)?
+            .into_iter()
+            .try_for_each(|row| out.write_record(row))?;
         out.into_inner().map_err(csv::IntoInnerError::into_error)
     });
     let headers = [
         (CONTENT_TYPE, "text/csv; charset=utf-8".to_owned()),
-        (CONTENT_DISPOSITION, format!("attachment; filename=\"{file}\"")),
+        (
+            CONTENT_DISPOSITION,
+            format!("attachment; filename=\"{file}\""),
+        ),
     ];
     Ok((headers, Body::from_stream(SendWrapper::new(chunks))).into_response())
 }

@@ -36,8 +36,16 @@ struct Status {
 async fn get(call: Call) -> Result<Json<Status>, Problem> {
     let mut cluster = Snapshot::fetch(&call.access, call.query::<Stale>()?.stale).await?;
     // On a store node these describe the node's certificate, which the status already covers.
-    if call.access.security().identity().is_some_and(|own| own.role() == Role::Store) {
+    if call
+        .access
+        .security()
+        .identity()
+        .is_some_and(|own| own.role() == Role::Store)
+    {
         cluster.profile.clear();
     }
-    Ok(Json(Status { findings: health::assess(&cluster), status: Wire(cluster.status) }))
+    Ok(Json(Status {
+        findings: health::assess(&cluster),
+        status: Wire(cluster.status),
+    }))
 }

@@ -38,6 +38,8 @@ pub(super) fn is_cross_origin(headers: &HeaderMap, scheme: &str) -> bool {
 
 /// Guards plain HTTP against DNS rebinding. Any port is accepted, to allow `ssh -L`.
 pub(super) fn is_loopback_host(headers: &HeaderMap) -> bool {
-    let host = headers.get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let host = headers
+        .get(HOST)
+        .and_then(|host| Authority::try_from(host.as_bytes()).ok());
     host.is_some_and(|named| ["127.0.0.1", "localhost", "[::1]"].contains(&named.host()))
 }

@@ -70,7 +70,10 @@ impl Caller {
 /// The callers that a server accepts.
 pub(super) enum Callers {
     /// The holders of a cluster's tokens and certificates.
-    Cluster { name: String, authenticate: Authenticate },
+    Cluster {
+        name: String,
+        authenticate: Authenticate,
+    },
     /// Whoever has the key acts as the profile. It is not a cookie, because browsers send those to every port.
     Profile { key: String, source: String },
 }
@@ -101,15 +104,31 @@ impl Callers {
                     Credential::Token(_) => LoginMethod::Token,
                 };
                 let expires = rfc_3339(principal.expires_unix_secs);
-                let caller = Caller { expires, ..Caller::new(Some(&principal.identity), method) };
-                Ok((caller, access.on_behalf_of(&Forwarded { credential, address: peer.address })))
+                let caller = Caller {
+                    expires,
+                    ..Caller::new(Some(&principal.identity), method)
+                };
+                Ok((
+                    caller,
+                    access.on_behalf_of(&Forwarded {
+                        credential,
+                        address: peer.address,
+                    }),
+                ))
             }
             // The time taken to compare hashes reveals nothing about the key.
             Self::Profile { key, source }
                 if bearer(headers)?.map(Sha256::digest) == Some(Sha256::digest(key)) =>
             {
-                let caller = Caller::new(access.security().identity().as_ref(), LoginMethod::Profile);
-                Ok((Caller { source: Some(source.clone()), ..caller }, access.clone()))
+                let caller =
+                    Caller::new(access.security().identity().as_ref(), LoginMethod::Profile);
+                Ok((
+                    Caller {
+                        source: Some(source.clone()),
+                        ..caller
+                    },
+                    access.clone(),
+                ))
             }
             Self::Profile { .. } => Err(unauthenticated(
                 "open the link printed by `leasehold console`; the access key is missing or invalid",
@@ -119,7 +138,9 @@ impl Callers {
 }
 
 pub(super) fn rfc_3339(unix_secs: i64) -> Option<String> {
-    jiff::Timestamp::from_second(unix_secs).ok().map(|time| time.to_string())
+    jiff::Timestamp::from_second(unix_secs)
+        .ok()
+        .map(|time| time.to_string())
 }
 
 /// The prefix keeps other hosts of the domain from setting the cookie.
@@ -130,16 +151,22 @@ pub(super) fn cookie_name(cluster: &str) -> String {
 fn cookie<'h>(headers: &'h HeaderMap, cluster: &str) -> Option<&'h str> {
     let start = cookie_name(cluster) + "=";
     // Split the bytes, because other applications' cookies may not be ASCII.
-    let mut pairs =
-        headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    let mut pairs = headers
+        .get_all(COOKIE)
+        .iter()
+        .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(&start))
 }
 
 fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
-    let Some(value) = headers.get(AUTHORIZATION) else { return Ok(None) };
+    let Some(value) = headers.get(AUTHORIZATION) else {
+        return Ok(None);
+    };
     match value.to_str().ok().and_then(|text| text.split_once(' ')) {
         Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(Some(token.trim())),
-        _ => Err(unauthenticated("invalid Authorization header: expected `Bearer TOKEN`")),
+        _ => Err(unauthenticated(
+            "invalid Authorization header: expected `Bearer TOKEN`",
+        )),
     }
 }
 

@@ -60,7 +60,11 @@ impl Gate {
             rate,
             connections: Quota::new("connections", 128, 512),
             requests: Quota::new("requests in progress", 64, 256),
-            uploads: Quota::new("uploads above 1 MiB or without Content-Length in progress", 2, 4),
+            uploads: Quota::new(
+                "uploads above 1 MiB or without Content-Length in progress",
+                2,
+                4,
+            ),
             // A connection to a store node carries 100 calls, and streams must not take them all.
             streams: Quota::new("open watches and downloads", 16, 64),
         }
@@ -81,12 +85,19 @@ impl Gate {
                 _ => Ok(response),
             };
         }
-        if browser::is_cross_origin(request.headers(), if is_local { "http://" } else { "https://" }) {
+        if browser::is_cross_origin(
+            request.headers(),
+            if is_local { "http://" } else { "https://" },
+        ) {
             return forbidden(
                 "other web pages may not use this API; open the console, or call it from a program",
             );
         }
-        let (caller, access) = match self.callers.identify(request.headers(), peer, &self.access).await {
+        let (caller, access) = match self
+            .callers
+            .identify(request.headers(), peer, &self.access)
+            .await
+        {
             Err(problem) if problem.status == StatusCode::UNAUTHORIZED => {
                 self.admit_anonymous(peer).await?;
                 return Err(problem);
@@ -101,7 +112,11 @@ impl Gate {
             peer.protected.get_or_init(|| permit);
         }
         let _request = self.requests.take(&label)?;
-        let is_upload = request.body().size_hint().upper().is_none_or(|len| len > SMALL_BODY_MAX);
+        let is_upload = request
+            .body()
+            .size_hint()
+            .upper()
+            .is_none_or(|len| len > SMALL_BODY_MAX);
         let _upload = is_upload.then(|| self.uploads.take(&label)).transpose()?;
 
         request.extensions_mut().insert(access);
@@ -127,10 +142,14 @@ impl Gate {
     /// rarely slow down by themselves.
     async fn admit_anonymous(&self, peer: &Peer) -> Result<(), Problem> {
         let source = match peer.address.ip() {
-            IpAddr::V6(address) => format!("{}/64", Ipv6Addr::from_bits(address.to_bits() >> 64 << 64)),
+            IpAddr::V6(address) => {
+                format!("{}/64", Ipv6Addr::from_bits(address.to_bits() >> 64 << 64))
+            }
             address => address.to_string(),
         };
-        let admitted = self.rate.admit(&format!("an anonymous client at {source}"), Instant::now());
+        let admitted = self
+            .rate
+            .admit(&format!("an anonymous client at {source}"), Instant::now());
         if admitted.is_err() {
             tokio::time::sleep(ANONYMOUS_DELAY).await;
         }
@@ -156,7 +175,9 @@ impl Gate {
         }
         let mut response = result.into_response();
         for (name, value) in browser::HEADERS {
-            response.headers_mut().insert(name, HeaderValue::from_static(value));
+            response
+                .headers_mut()
+                .insert(name, HeaderValue::from_static(value));
         }
         response
     }

@@ -20,11 +20,17 @@ pub(super) struct Rate {
 
 impl Rate {
     pub(super) fn new(per_second: u32) -> Self {
-        Self { per_second, used_until: Mutex::default() }
+        Self {
+            per_second,
+            used_until: Mutex::default(),
+        }
     }
 
     pub(super) fn admit(&self, caller: &str, now: Instant) -> Result<(), Problem> {
-        let mut callers = self.used_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self
+            .used_until
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         callers.retain(|_, until| *until > now);
         let until = callers.entry(caller.to_owned()).or_insert(now);
         if *until >= now + BURST {
@@ -51,14 +57,22 @@ pub(super) type Permit = Arc<str>;
 
 impl Quota {
     pub(super) fn new(what: &'static str, per_caller: usize, total: usize) -> Self {
-        Self { what, per_caller, total, held: Mutex::default() }
+        Self {
+            what,
+            per_caller,
+            total,
+            held: Mutex::default(),
+        }
     }
 
     pub(super) fn take(&self, caller: &str) -> Result<Permit, Problem> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         held.retain(|permit| Arc::strong_count(permit) > 1);
         let own = held.iter().filter(|permit| ***permit == *caller).count();
-        for (who, count, limit) in [(caller, own, self.per_caller), ("this node", held.len(), self.total)] {
+        for (who, count, limit) in [
+            (caller, own, self.per_caller),
+            ("this node", held.len(), self.total),
+        ] {
             if count >= limit {
                 return Err(too_many(format!(
                     "{who} already has {limit} {}; retry when one has ended",
@@ -86,14 +100,22 @@ mod tests {
         let admitted = |caller, secs| {
             let mut count = 0;
             for _ in 0..99 {
-                if rate.admit(caller, start + Duration::from_secs(secs)).is_ok() {
+                if rate
+                    .admit(caller, start + Duration::from_secs(secs))
+                    .is_ok()
+                {
                     count += 1;
                 }
             }
             count
         };
         assert_eq!(
-            [admitted("a", 0), admitted("b", 0), admitted("a", 1), admitted("a", 60)],
+            [
+                admitted("a", 0),
+                admitted("b", 0),
+                admitted("a", 1),
+                admitted("a", 60)
+            ],
             [20, 20, 10, 20]
         );
     }
@@ -102,7 +124,10 @@ mod tests {
     fn a_quota_applies_per_caller_and_in_total() {
         let quota = Quota::new("streams", 2, 3);
         let taken = ["a", "a", "a", "b", "c"].map(|caller| quota.take(caller));
-        assert_eq!(taken.each_ref().map(Result::is_ok), [true, true, false, true, false]);
+        assert_eq!(
+            taken.each_ref().map(Result::is_ok),
+            [true, true, false, true, false]
+        );
         drop(taken);
         assert!(quota.take("a").is_ok());
     }

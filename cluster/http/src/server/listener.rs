@@ -48,8 +48,13 @@ pub struct Stats {
 impl Stats {
     /// The number of responses with each outcome.
     pub fn responses(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let counts = self.responses.iter().map(|count| count.load(Ordering::Relaxed));
-        ["ok", "denied", "limited", "refused", "failed"].into_iter().zip(counts)
+        let counts = self
+            .responses
+            .iter()
+            .map(|count| count.load(Ordering::Relaxed));
+        ["ok", "denied", "limited", "refused", "failed"]
+            .into_iter()
+            .zip(counts)
     }
 
     pub fn connections(&self) -> usize {
@@ -79,7 +84,10 @@ impl Server {
         let server = Arc::new(self);
         let (mut newest, mut tasks) = (HalfOpen::new(CONNECTIONS_MAX), JoinSet::new());
         loop {
-            server.stats.connections.store(tasks.len(), Ordering::Relaxed);
+            server
+                .stats
+                .connections
+                .store(tasks.len(), Ordering::Relaxed);
             let accepted = tokio::select! {
                 biased;
                 Some(ended) = tasks.join_next() => {
@@ -95,7 +103,11 @@ impl Server {
                 continue;
             };
             let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-            let peer = Arc::new(Peer { address, chain: OnceLock::new(), protected: OnceLock::new() });
+            let peer = Arc::new(Peer {
+                address,
+                chain: OnceLock::new(),
+                protected: OnceLock::new(),
+            });
             let (server, key, own) = (Arc::clone(&server), newest.next_key(), Arc::clone(&peer));
             let task = tasks.spawn(async move {
                 if let Err(error) = server.connection(stream, &own).await {
@@ -140,14 +152,24 @@ impl Server {
         self.http(stream, peer).await
     }
 
-    async fn http(&self, stream: impl AsyncRead + AsyncWrite + Unpin, peer: &Peer) -> io::Result<()> {
+    async fn http(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        peer: &Peer,
+    ) -> io::Result<()> {
         let service = hyper::service::service_fn(|request: Request<Incoming>| async move {
             let response = self.gate.handle(request.map(Body::new), peer).await;
             self.stats.count(response.status());
             Ok::<_, Infallible>(response)
         });
         let mut builder = http1::Builder::new();
-        builder.timer(TokioTimer::new()).header_read_timeout(IDLE_MAX).max_buf_size(HEAD_LEN_MAX);
-        builder.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
+        builder
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_MAX)
+            .max_buf_size(HEAD_LEN_MAX);
+        builder
+            .serve_connection(TokioIo::new(stream), service)
+            .await
+            .map_err(io::Error::other)
     }
 }

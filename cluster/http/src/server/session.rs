@@ -14,17 +14,25 @@ use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new("GET /v1/session", "Shows the caller's name and role.", show).returns::<Caller>(),
-        Route::new("POST /v1/session", "Exchanges a bearer token for a session cookie.", log_in)
-            .calls(&["Credentials/CreateSession"])
+        Route::new("GET /v1/session", "Shows the caller's name and role.", show)
             .returns::<Caller>(),
+        Route::new(
+            "POST /v1/session",
+            "Exchanges a bearer token for a session cookie.",
+            log_in,
+        )
+        .calls(&["Credentials/CreateSession"])
+        .returns::<Caller>(),
         Route::new("DELETE /v1/session", "Ends the caller's session.", log_out)
             .calls(&["Credentials/DeleteSession"]),
     ]
 }
 
 fn caller(call: &Call) -> Caller {
-    call.extensions.get::<Caller>().expect("the gate adds the caller").clone()
+    call.extensions
+        .get::<Caller>()
+        .expect("the gate adds the caller")
+        .clone()
 }
 
 async fn show(call: Call) -> Result<impl IntoResponse, Problem> {
@@ -33,22 +41,42 @@ async fn show(call: Call) -> Result<impl IntoResponse, Problem> {
 
 async fn log_in(call: Call) -> Result<impl IntoResponse, Problem> {
     let request = v1::CreateSessionRequest::default();
-    let session =
-        call.access.call_on(async |node| CredentialsClient::new(node).create_session(request).await).await?;
-    let (mut caller, until) = (caller(&call), session.info.unwrap_or_default().expires_unix_secs);
+    let session = call
+        .access
+        .call_on(async |node| CredentialsClient::new(node).create_session(request).await)
+        .await?;
+    let (mut caller, until) = (
+        caller(&call),
+        session.info.unwrap_or_default().expires_unix_secs,
+    );
     (caller.method, caller.expires) = (LoginMethod::Session, rfc_3339(until));
-    Ok((set_cookie(&caller, &session.token, until - jiff::Timestamp::now().as_second()), Json(caller)))
+    Ok((
+        set_cookie(
+            &caller,
+            &session.token,
+            until - jiff::Timestamp::now().as_second(),
+        ),
+        Json(caller),
+    ))
 }
 
 async fn log_out(call: Call) -> Result<impl IntoResponse, Problem> {
     let request = v1::DeleteSessionRequest {};
-    let ended =
-        call.access.call_on(async |node| CredentialsClient::new(node).delete_session(request).await).await;
+    let ended = call
+        .access
+        .call_on(async |node| CredentialsClient::new(node).delete_session(request).await)
+        .await;
     // The browser forgets the session even if the store has no quorum.
-    Ok((set_cookie(&caller(&call), "", 0), ended.map(|_| StatusCode::NO_CONTENT).map_err(Problem::from)))
+    Ok((
+        set_cookie(&caller(&call), "", 0),
+        ended.map(|_| StatusCode::NO_CONTENT).map_err(Problem::from),
+    ))
 }
 
 fn set_cookie(caller: &Caller, value: &str, secs: i64) -> [(HeaderName, String); 1] {
     let name = cookie_name(&caller.cluster);
-    [(SET_COOKIE, format!("{name}={value}; Max-Age={secs}; Path=/; Secure; HttpOnly; SameSite=Strict"))]
+    [(
+        SET_COOKIE,
+        format!("{name}={value}; Max-Age={secs}; Path=/; Secure; HttpOnly; SameSite=Strict"),
+    )]
 }

@@ -23,8 +23,9 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub(super) async fn with_length(response: Response) -> Result<Response, Problem> {
     static SPACE: Semaphore = Semaphore::const_new(TOTAL_KIB_MAX);
     let failed = |why: String| {
-        let detail =
-            format!("cannot buffer this download: {why}; use HTTP/1.1 (in nginx, `proxy_http_version 1.1`)");
+        let detail = format!(
+            "cannot buffer this download: {why}; use HTTP/1.1 (in nginx, `proxy_http_version 1.1`)"
+        );
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail)
     };
     let unwritable = |error: io::Error| failed(error.to_string());
@@ -32,12 +33,19 @@ pub(super) async fn with_length(response: Response) -> Result<Response, Problem>
     let (mut chunks, mut permits, mut len) = (body.into_data_stream(), Vec::new(), 0);
     let mut file = File::from_std(tempfile::tempfile().map_err(unwritable)?);
     let interrupted = |error| {
-        Problem::from_code(tonic::Code::Unavailable, format!("the download was interrupted: {error}"))
+        Problem::from_code(
+            tonic::Code::Unavailable,
+            format!("the download was interrupted: {error}"),
+        )
     };
     while let Some(chunk) = chunks.try_next().await.map_err(interrupted)? {
-        let permit = SPACE.try_acquire_many(u32::try_from(chunk.len().div_ceil(1024)).unwrap_or(u32::MAX));
-        permits
-            .push(permit.map_err(|_| failed(format!("the limit is {} GiB in total", TOTAL_KIB_MAX >> 20)))?);
+        let permit =
+            SPACE.try_acquire_many(u32::try_from(chunk.len().div_ceil(1024)).unwrap_or(u32::MAX));
+        permits.push(
+            permit.map_err(|_| {
+                failed(format!("the limit is {} GiB in total", TOTAL_KIB_MAX >> 20))
+            })?,
+        );
         file.write_all(&chunk).await.map_err(unwritable)?;
         len += chunk.len();
     }

@@ -57,11 +57,17 @@ impl Node {
             });
         }
         let access = StoreAccess::new(vec![self.address.to_string()], self.security).shared();
-        let callers = Callers::Cluster { name, authenticate: self.authenticate };
+        let callers = Callers::Cluster {
+            name,
+            authenticate: self.authenticate,
+        };
 
         let failed = |error| {
             let remedy = "choose another address or port for `listen` under [http]";
-            Failure::other(format!("cannot serve HTTPS on {}: {error}; {remedy}", config.listen))
+            Failure::other(format!(
+                "cannot serve HTTPS on {}: {error}; {remedy}",
+                config.listen
+            ))
         };
         let socket = std::net::TcpListener::bind(config.listen).map_err(failed)?;
         // The default backlog of 128 overflows when many clients connect at once.
@@ -70,7 +76,11 @@ impl Node {
             .and_then(|()| socket.set_nonblocking(true))
             .map_err(failed)?;
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build().map_err(failed)?;
+        let runtime = runtime
+            .enable_all()
+            .thread_stack_size(STACK_BYTES)
+            .build()
+            .map_err(failed)?;
         let listener = {
             let _context = runtime.enter();
             TcpListener::from_std(socket).map_err(failed)?
@@ -78,9 +88,21 @@ impl Node {
         let stats = Arc::<Stats>::default();
         let shared = Arc::clone(&stats);
         let serve = move || {
-            let gate =
-                Gate::new(access, callers, Rate::new(config.requests_per_second), files, self.is_ready);
-            runtime.block_on(Server { gate, tls: Some(tls), stats }.run(listener))
+            let gate = Gate::new(
+                access,
+                callers,
+                Rate::new(config.requests_per_second),
+                files,
+                self.is_ready,
+            );
+            runtime.block_on(
+                Server {
+                    gate,
+                    tls: Some(tls),
+                    stats,
+                }
+                .run(listener),
+            )
         };
         std::thread::Builder::new()
             .name("http".to_owned())
@@ -104,8 +126,23 @@ pub struct Local {
 impl Local {
     /// Serves plain HTTP on a loopback listener. Needs a current-thread runtime.
     pub async fn serve(self, listener: TcpListener, files: Files) -> Infallible {
-        let callers = Callers::Profile { key: self.key, source: self.source };
-        let gate = Gate::new(self.access, callers, Rate::new(u32::MAX), files, Arc::new(|| true));
-        Server { gate, tls: None, stats: Arc::default() }.run(listener).await
+        let callers = Callers::Profile {
+            key: self.key,
+            source: self.source,
+        };
+        let gate = Gate::new(
+            self.access,
+            callers,
+            Rate::new(u32::MAX),
+            files,
+            Arc::new(|| true),
+        );
+        Server {
+            gate,
+            tls: None,
+            stats: Arc::default(),
+        }
+        .run(listener)
+        .await
     }
 }

@@ -27,8 +27,16 @@ use crate::stats::Percentiles;
 
 /// One frontend with priorities, and one without.
 const VARIANTS: [Variant; 2] = [
-    Variant { name: "fe-a", link: "with", link_address: Ipv6Addr::new(0x2001, 0xdb8, 0xa, 0, 0, 0, 0, 1) },
-    Variant { name: "fe-b", link: "without", link_address: Ipv6Addr::new(0x2001, 0xdb8, 0xb, 0, 0, 0, 0, 1) },
+    Variant {
+        name: "fe-a",
+        link: "with",
+        link_address: Ipv6Addr::new(0x2001, 0xdb8, 0xa, 0, 0, 0, 0, 1),
+    },
+    Variant {
+        name: "fe-b",
+        link: "without",
+        link_address: Ipv6Addr::new(0x2001, 0xdb8, 0xb, 0, 0, 0, 0, 1),
+    },
 ];
 
 const NETWORK: &str = r#"
@@ -108,10 +116,12 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
     let names = VARIANTS.map(|variant| variant.name);
     let mut cluster = start_cluster(dir.path(), &names, NETWORK, |layout| {
         let file = layout.config_file(VARIANTS[1].name);
-        let text =
-            std::fs::read_to_string(&file).map_err(|e| Failure::other(format!("{}: {e}", file.display())))?;
+        let text = std::fs::read_to_string(&file)
+            .map_err(|e| Failure::other(format!("{}: {e}", file.display())))?;
         let text = text + "\n[overload]\npriorities = false\n";
-        layout.write(&file, &text).map_err(|e| LocalError::from(e).into())
+        layout
+            .write(&file, &text)
+            .map_err(|e| LocalError::from(e).into())
     })?;
     let mut runs: [Vec<VariantRun>; 2] = [Vec::new(), Vec::new()];
     for number in 1..=command.runs {
@@ -146,8 +156,10 @@ pub(super) fn run(command: &AvalancheCommand) -> Result<(), Failure> {
 
 fn plan(command: &AvalancheCommand, cluster: &LocalCluster, variant: &Variant, seed: u64) -> Plan {
     let frontends = cluster.layout().frontends().iter();
-    let servers: Vec<SocketAddrV6> =
-        frontends.filter(|(name, _)| name == variant.name).map(|(_, address)| *address).collect();
+    let servers: Vec<SocketAddrV6> = frontends
+        .filter(|(name, _)| name == variant.name)
+        .map(|(_, address)| *address)
+        .collect();
     Plan {
         duration: AVALANCHE_DURATION_DEFAULT,
         avalanche: Some(Avalanche {
@@ -160,7 +172,11 @@ fn plan(command: &AvalancheCommand, cluster: &LocalCluster, variant: &Variant, s
     }
 }
 
-fn measure(cluster: &mut LocalCluster, plan: &Plan, variant: &Variant) -> Result<VariantRun, Failure> {
+fn measure(
+    cluster: &mut LocalCluster,
+    plan: &Plan,
+    variant: &Variant,
+) -> Result<VariantRun, Failure> {
     let before = cpu_times(cluster)?;
     let dropped_before = dropped_by_kernel(cluster, variant)?;
     let report = Run::start(plan.clone())?.join()?.report;
@@ -170,24 +186,47 @@ fn measure(cluster: &mut LocalCluster, plan: &Plan, variant: &Variant) -> Result
         return Err(Failure::new(ExitKind::CheckFailed, report));
     }
     check_store(cluster, plan, variant, &report)?;
-    let used = before.iter().zip(&after).filter(|((name, _), _)| name == variant.name);
-    let frontend_cpu = used.map(|((_, a), (_, b))| b.used.saturating_sub(a.used)).sum();
+    let used = before
+        .iter()
+        .zip(&after)
+        .filter(|((name, _), _)| name == variant.name);
+    let frontend_cpu = used
+        .map(|((_, a), (_, b))| b.used.saturating_sub(a.used))
+        .sum();
     let dropped_by_kernel = dropped_by_kernel(cluster, variant)?.saturating_sub(dropped_before);
-    Ok(VariantRun { report, frontend_cpu, dropped_by_kernel })
+    Ok(VariantRun {
+        report,
+        frontend_cpu,
+        dropped_by_kernel,
+    })
 }
 
 /// How many datagrams to a frontend the kernel has dropped so far, because the receive buffer was full.
 fn dropped_by_kernel(cluster: &LocalCluster, variant: &Variant) -> Result<u64, Failure> {
     const TABLE: &str = "/proc/net/udp6";
-    let text = std::fs::read_to_string(TABLE).map_err(|e| Failure::other(format!("{TABLE}: {e}")))?;
+    let text =
+        std::fs::read_to_string(TABLE).map_err(|e| Failure::other(format!("{TABLE}: {e}")))?;
     let frontends = cluster.layout().frontends();
-    let address = frontends.iter().find(|(name, _)| name == variant.name).map(|(_, address)| *address);
-    let port_suffix = address.map(|address| format!(":{:04X}", address.port())).unwrap_or_default();
+    let address = frontends
+        .iter()
+        .find(|(name, _)| name == variant.name)
+        .map(|(_, address)| *address);
+    let port_suffix = address
+        .map(|address| format!(":{:04X}", address.port()))
+        .unwrap_or_default();
     // The second column is the local address and port in hexadecimal, the last one the number of drops.
-    let row =
-        text.lines().find(|line| line.split_whitespace().nth(1).is_some_and(|at| at.ends_with(&port_suffix)));
+    let row = text.lines().find(|line| {
+        line.split_whitespace()
+            .nth(1)
+            .is_some_and(|at| at.ends_with(&port_suffix))
+    });
     let drops = row.and_then(|row| row.split_whitespace().last()?.parse().ok());
-    drops.ok_or_else(|| Failure::other(format!("{TABLE} does not show the socket of {}", variant.name)))
+    drops.ok_or_else(|| {
+        Failure::other(format!(
+            "{TABLE} does not show the socket of {}",
+            variant.name
+        ))
+    })
 }
 
 /// Checks that every bound client has a lease in the store, and that none has two.
@@ -197,11 +236,17 @@ fn check_store(
     variant: &Variant,
     report: &Report,
 ) -> Result<(), Failure> {
-    let request = v1::ListLeasesRequest { link: variant.link.to_owned(), ..v1::ListLeasesRequest::default() };
+    let request = v1::ListLeasesRequest {
+        link: variant.link.to_owned(),
+        ..v1::ListLeasesRequest::default()
+    };
     let leases = cluster.leases_matching(&request)?;
     let mut lease_counts: BTreeMap<u32, u32> = BTreeMap::new();
     for lease in leases.iter().filter_map(|info| info.lease.as_ref()) {
-        let duid = lease.binding.as_ref().map(|binding| binding.duid.as_slice());
+        let duid = lease
+            .binding
+            .as_ref()
+            .map(|binding| binding.duid.as_slice());
         if let Some(client) = duid.and_then(|duid| ClientDuid::client_of(plan.run_number(), duid)) {
             *lease_counts.entry(client).or_default() += 1;
         }
@@ -236,7 +281,10 @@ impl fmt::Display for Comparison<'_> {
         writeln!(f)?;
         let bound = |metric: fn(&Percentiles) -> u64| {
             move |run: &VariantRun| {
-                run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(metric(&a.bound_after)) / 1e6)
+                run.report
+                    .avalanche
+                    .as_ref()
+                    .map_or(0.0, |a| as_f64(metric(&a.bound_after)) / 1e6)
             }
         };
         self.line(f, "all clients bound (s)", 3, &bound(|p| p.max_us))?;
@@ -250,7 +298,11 @@ impl fmt::Display for Comparison<'_> {
         ] {
             let of_part = |metric: fn(&Percentiles) -> u64| {
                 move |run: &VariantRun| {
-                    let part = run.report.avalanche.as_ref().and_then(|a| a.by_part.get(part));
+                    let part = run
+                        .report
+                        .avalanche
+                        .as_ref()
+                        .and_then(|a| a.by_part.get(part));
                     part.map_or(0.0, |part| as_f64(metric(&part.bound_after)) / 1e6)
                 }
             };
@@ -259,20 +311,38 @@ impl fmt::Display for Comparison<'_> {
             self.line(f, "  p99", 3, &of_part(|p| p.p99_us))?;
         }
         self.line(f, "clients not bound", 0, &|run| {
-            run.report.avalanche.as_ref().map_or(0.0, |a| f64::from(a.unbound))
+            run.report
+                .avalanche
+                .as_ref()
+                .map_or(0.0, |a| f64::from(a.unbound))
         })?;
-        self.line(f, "messages sent", 0, &|run| as_f64(run.report.datagrams_sent))?;
-        self.line(f, "  retransmissions", 0, &|run| as_f64(run.report.retransmissions.values().sum()))?;
-        self.line(f, "requests dropped by the kernel", 0, &|run| as_f64(run.dropped_by_kernel))?;
-        self.line(f, "duplicate responses", 0, &|run| as_f64(run.report.late_answers))?;
-        self.line(f, "addresses assigned twice", 0, &|run| as_f64(run.report.double_promises))?;
+        self.line(f, "messages sent", 0, &|run| {
+            as_f64(run.report.datagrams_sent)
+        })?;
+        self.line(f, "  retransmissions", 0, &|run| {
+            as_f64(run.report.retransmissions.values().sum())
+        })?;
+        self.line(f, "requests dropped by the kernel", 0, &|run| {
+            as_f64(run.dropped_by_kernel)
+        })?;
+        self.line(f, "duplicate responses", 0, &|run| {
+            as_f64(run.report.late_answers)
+        })?;
+        self.line(f, "addresses assigned twice", 0, &|run| {
+            as_f64(run.report.double_promises)
+        })?;
         self.line(f, "all clients started (s)", 3, &|run| {
-            run.report.avalanche.as_ref().map_or(0.0, |a| as_f64(a.begun_within_ms) / 1e3)
+            run.report
+                .avalanche
+                .as_ref()
+                .map_or(0.0, |a| as_f64(a.begun_within_ms) / 1e3)
         })?;
         self.line(f, "responses dropped by the generator", 0, &|run| {
             as_f64(run.report.datagrams_dropped_here)
         })?;
-        self.line(f, "frontend CPU time (s)", 2, &|run| run.frontend_cpu.as_secs_f64())
+        self.line(f, "frontend CPU time (s)", 2, &|run| {
+            run.frontend_cpu.as_secs_f64()
+        })
     }
 }
 
@@ -286,7 +356,11 @@ impl Comparison<'_> {
     ) -> fmt::Result {
         write!(f, "  {label:<34}")?;
         for runs in self.0 {
-            write!(f, "{:>12.digits$}", median(runs.iter().map(metric).collect()))?;
+            write!(
+                f,
+                "{:>12.digits$}",
+                median(runs.iter().map(metric).collect())
+            )?;
         }
         writeln!(f)
     }

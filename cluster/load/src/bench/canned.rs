@@ -9,8 +9,8 @@ use clap::Args;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_frontend::io::{
-    InterfaceTable, Outbox, PacketHandler, PacketLoop, Received, ReplyPath, SendLimit, ServerSocket,
-    SocketConfig, Waker,
+    InterfaceTable, Outbox, PacketHandler, PacketLoop, Received, ReplyPath, SendLimit,
+    ServerSocket, SocketConfig, Waker,
 };
 use leasehold_frontend_core::codec::wire::{msg, opt};
 use leasehold_proto::time::LocalTime;
@@ -30,7 +30,10 @@ pub(super) struct CannedCommand {
 /// Serves until the process is killed.
 pub(super) fn run(command: &CannedCommand) -> Result<(), Failure> {
     let serve = || -> Result<(), Box<dyn std::error::Error>> {
-        let config = SocketConfig { local: command.listen, receive_buffer_len: RECEIVE_BUFFER_LEN };
+        let config = SocketConfig {
+            local: command.listen,
+            receive_buffer_len: RECEIVE_BUFFER_LEN,
+        };
         let packets = PacketLoop {
             socket: Arc::new(ServerSocket::open(&config)?),
             interfaces: Arc::new(InterfaceTable::default()),
@@ -77,14 +80,25 @@ fn write_response(forward: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let (header, relay_options) = forward.split_first_chunk::<RELAY_HEADER_LEN>()?;
     let ([kind, transaction @ ..], options) =
         option(relay_options, opt::RELAY_MESSAGE)?.split_first_chunk::<4>()?;
-    let (duid, iaid) = (option(options, opt::CLIENT_ID)?, option(options, opt::IA_NA)?.first_chunk::<4>()?);
+    let (duid, iaid) = (
+        option(options, opt::CLIENT_ID)?,
+        option(options, opt::IA_NA)?.first_chunk::<4>()?,
+    );
     out.push(msg::RELAY_REPLY);
     out.extend(&header[1..]);
     if let Some(port) = option(relay_options, opt::RELAY_SOURCE_PORT) {
         write_option(out, opt::RELAY_SOURCE_PORT, port)?;
     }
-    write_header(out, opt::RELAY_MESSAGE, 4 * 4 + duid.len() + SERVER_DUID.len() + IA_LEN)?;
-    out.push(if *kind == msg::SOLICIT { msg::ADVERTISE } else { msg::REPLY });
+    write_header(
+        out,
+        opt::RELAY_MESSAGE,
+        4 * 4 + duid.len() + SERVER_DUID.len() + IA_LEN,
+    )?;
+    out.push(if *kind == msg::SOLICIT {
+        msg::ADVERTISE
+    } else {
+        msg::REPLY
+    });
     out.extend(transaction);
     write_option(out, opt::CLIENT_ID, duid)?;
     write_option(out, opt::SERVER_ID, &SERVER_DUID)?;
@@ -105,7 +119,11 @@ impl PacketHandler for CannedServer {
         if write_response(packet.bytes, &mut self.0).is_some() {
             out.push(
                 &self.0,
-                ReplyPath { destination: packet.source, interface_index: 0, source: packet.reply_source() },
+                ReplyPath {
+                    destination: packet.source,
+                    interface_index: 0,
+                    source: packet.reply_source(),
+                },
             );
         }
     }
@@ -129,14 +147,24 @@ mod tests {
     #[test]
     fn answers_complete_messages_and_ignores_truncated_ones() {
         let mut request = vec![msg::REQUEST, 1, 2, 3];
-        write_option(&mut request, opt::CLIENT_ID, &[0, 3, 0, 1, 2, 0, 0, 0, 0, 7]);
+        write_option(
+            &mut request,
+            opt::CLIENT_ID,
+            &[0, 3, 0, 1, 2, 0, 0, 0, 0, 7],
+        );
         write_option(&mut request, opt::IA_NA, &[9; 12]);
         let mut forward = vec![msg::RELAY_FORWARD; RELAY_HEADER_LEN];
         write_option(&mut forward, opt::RELAY_MESSAGE, &request);
         let mut answer = Vec::new();
         write_response(&forward, &mut answer).unwrap();
         let reply = ServerMessage::decode(unwrap_relay_reply(&answer).unwrap().payload).unwrap();
-        assert_eq!(reply.ias[0].leases().next().unwrap().bits, 0x0c0c_0c0c_0c0c_0c0c_0001_0200_0000_0007);
-        assert!((0..forward.len()).all(|len| write_response(&forward[..len], &mut Vec::new()).is_none()));
+        assert_eq!(
+            reply.ias[0].leases().next().unwrap().bits,
+            0x0c0c_0c0c_0c0c_0c0c_0001_0200_0000_0007
+        );
+        assert!(
+            (0..forward.len())
+                .all(|len| write_response(&forward[..len], &mut Vec::new()).is_none())
+        );
     }
 }

@@ -24,12 +24,20 @@ pub(super) fn start_cluster(
     let binary = std::env::current_exe()
         .map_err(|e| Failure::other(format!("cannot locate the leasehold binary: {e}")))?;
     let names = frontends.iter().map(|name| (*name).to_owned()).collect();
-    let options = Options { dir: dir.to_owned(), binary, stores: 3, frontends: names };
+    let options = Options {
+        dir: dir.to_owned(),
+        binary,
+        stores: 3,
+        frontends: names,
+    };
     let mut cluster = LocalCluster::create(options)?;
     customize(cluster.layout())?;
     cluster.start_all()?;
     let network = dir.join("network.toml");
-    cluster.layout().write(&network, network_text).map_err(LocalError::from)?;
+    cluster
+        .layout()
+        .write(&network, network_text)
+        .map_err(LocalError::from)?;
     cluster.apply_network(&network)?;
     cluster.wait_serving(frontends)?;
     Ok(cluster)
@@ -37,14 +45,31 @@ pub(super) fn start_cluster(
 
 /// Waits until the store has all leases.
 pub(super) fn wait_all_reported(cluster: &mut LocalCluster) -> Result<(), LocalError> {
-    cluster.wait_until("all leases to reach the store", Duration::from_secs(60), |cluster| {
-        let dirty: u64 = cluster.frontends().map_err(|e| e.to_string())?.iter().map(|f| f.dirty_leases).sum();
-        if dirty == 0 { Ok(Some(())) } else { Err(format!("{dirty} leases are unreported")) }
-    })
+    cluster.wait_until(
+        "all leases to reach the store",
+        Duration::from_secs(60),
+        |cluster| {
+            let dirty: u64 = cluster
+                .frontends()
+                .map_err(|e| e.to_string())?
+                .iter()
+                .map(|f| f.dirty_leases)
+                .sum();
+            if dirty == 0 {
+                Ok(Some(()))
+            } else {
+                Err(format!("{dirty} leases are unreported"))
+            }
+        },
+    )
 }
 
 pub(super) fn cpu_times(cluster: &LocalCluster) -> Result<Vec<(String, CpuTime)>, Failure> {
-    cluster.pids().into_iter().map(|(name, pid)| Ok((name, cpu_time(pid).map_err(Failure::other)?))).collect()
+    cluster
+        .pids()
+        .into_iter()
+        .map(|(name, pid)| Ok((name, cpu_time(pid).map_err(Failure::other)?)))
+        .collect()
 }
 
 pub(super) fn median(mut values: Vec<f64>) -> f64 {

@@ -102,17 +102,22 @@ pub fn run(command: &BenchCommand) -> Result<(), Failure> {
     for number in 1..=command.runs {
         let seed = u64::from(number);
         let plan = new_lease_plan(command, &cluster, seed);
-        let measurement =
-            measure(&mut cluster, &plan, |r| (r.leases_given, r.new_lease.p50_us, r.new_lease.p99_us))?;
+        let measurement = measure(&mut cluster, &plan, |r| {
+            (r.leases_given, r.new_lease.p50_us, r.new_lease.p99_us)
+        })?;
         output::print(format_args!(
             "run {number}: {:>8.0} four-message exchanges/s",
             measurement.per_second
         ))?;
         new_leases.push(measurement);
         let plan = renewal_plan(command, &cluster, seed + 1_000_000);
-        let measurement =
-            measure(&mut cluster, &plan, |r| (r.renewals_answered, r.renewal.p50_us, r.renewal.p99_us))?;
-        output::print(format_args!("run {number}: {:>8.0} renewals/s", measurement.per_second))?;
+        let measurement = measure(&mut cluster, &plan, |r| {
+            (r.renewals_answered, r.renewal.p50_us, r.renewal.p99_us)
+        })?;
+        output::print(format_args!(
+            "run {number}: {:>8.0} renewals/s",
+            measurement.per_second
+        ))?;
         renewals.push(measurement);
     }
     output::print(format_args!(
@@ -120,8 +125,14 @@ pub fn run(command: &BenchCommand) -> Result<(), Failure> {
         command.runs,
         command.duration.as_secs_f64(),
         command.in_flight,
-        Medians { label: "four-message exchanges", measurements: &new_leases },
-        Medians { label: "renewals", measurements: &renewals }
+        Medians {
+            label: "four-message exchanges",
+            measurements: &new_leases
+        },
+        Medians {
+            label: "renewals",
+            measurements: &renewals
+        }
     ))
 }
 
@@ -133,7 +144,11 @@ fn new_lease_plan(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> 
         in_flight: Some(command.in_flight),
         duration: command.duration,
         seed,
-        ..Plan::relayed(servers(cluster), LINK_ADDRESS, u32::try_from(clients).unwrap_or(u32::MAX))
+        ..Plan::relayed(
+            servers(cluster),
+            LINK_ADDRESS,
+            u32::try_from(clients).unwrap_or(u32::MAX),
+        )
     }
 }
 
@@ -153,7 +168,12 @@ fn renewal_plan(command: &BenchCommand, cluster: &LocalCluster, seed: u64) -> Pl
 }
 
 fn servers(cluster: &LocalCluster) -> Vec<std::net::SocketAddrV6> {
-    cluster.layout().frontends().iter().map(|(_, address)| *address).collect()
+    cluster
+        .layout()
+        .frontends()
+        .iter()
+        .map(|(_, address)| *address)
+        .collect()
 }
 
 fn measure(
@@ -175,10 +195,18 @@ fn measure(
         .zip(&after)
         .map(|((name, a), (_, b))| {
             let used = b.used.saturating_sub(a.used);
-            (name.clone(), used.as_secs_f64() * 1e6 / as_f64(count.max(1)))
+            (
+                name.clone(),
+                used.as_secs_f64() * 1e6 / as_f64(count.max(1)),
+            )
         })
         .collect();
-    Ok(Measurement { per_second: as_f64(count) / report.seconds, p50_us, p99_us, cpu_us })
+    Ok(Measurement {
+        per_second: as_f64(count) / report.seconds,
+        p50_us,
+        p99_us,
+        cpu_us,
+    })
 }
 
 struct Medians<'a> {
@@ -188,8 +216,9 @@ struct Medians<'a> {
 
 impl fmt::Display for Medians<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let all =
-            |metric: &dyn Fn(&Measurement) -> f64| median(self.measurements.iter().map(metric).collect());
+        let all = |metric: &dyn Fn(&Measurement) -> f64| {
+            median(self.measurements.iter().map(metric).collect())
+        };
         let millis = |us: f64| us / 1000.0;
         writeln!(
             f,
@@ -199,8 +228,11 @@ impl fmt::Display for Medians<'_> {
             millis(all(&|p| as_f64(p.p50_us))),
             millis(all(&|p| as_f64(p.p99_us))),
         )?;
-        let names: Vec<&String> =
-            self.measurements.first().map(|p| p.cpu_us.keys().collect()).unwrap_or_default();
+        let names: Vec<&String> = self
+            .measurements
+            .first()
+            .map(|p| p.cpu_us.keys().collect())
+            .unwrap_or_default();
         let mut sum = 0.0;
         write!(f, "    CPU time per operation:")?;
         for name in names {

@@ -163,11 +163,17 @@ impl Client {
     /// Creates an idle client.
     #[must_use]
     pub fn new(duid: ClientDuid, iaid: u32, behaviour: &Behaviour, seed: u64) -> Self {
-        let kinds = [(behaviour.addresses, IaKind::Na), (behaviour.prefixes, IaKind::Pd)];
+        let kinds = [
+            (behaviour.addresses, IaKind::Na),
+            (behaviour.prefixes, IaKind::Pd),
+        ];
         let associations = kinds
             .into_iter()
             .filter(|(enabled, _)| *enabled)
-            .map(|(_, kind)| Association { kind, leases: SmallVec::new() })
+            .map(|(_, kind)| Association {
+                kind,
+                leases: SmallVec::new(),
+            })
             .collect();
         Self {
             duid,
@@ -215,7 +221,9 @@ impl Client {
 
     /// The leases that the client holds. Expired ones are included until the next poll.
     pub fn leases(&self) -> impl Iterator<Item = (IaKind, HeldLease)> {
-        self.associations.iter().flat_map(|ia| ia.leases.iter().map(|lease| (ia.kind, *lease)))
+        self.associations
+            .iter()
+            .flat_map(|ia| ia.leases.iter().map(|lease| (ia.kind, *lease)))
     }
 
     /// Starts soliciting, from any state.
@@ -234,7 +242,14 @@ impl Client {
     pub fn extend(&mut self, now: LocalTime, rebind: bool) {
         if self.phase == Phase::Bound {
             self.waiting_since = now;
-            self.enter(now, if rebind { Phase::Rebinding } else { Phase::Renewing });
+            self.enter(
+                now,
+                if rebind {
+                    Phase::Rebinding
+                } else {
+                    Phase::Renewing
+                },
+            );
         }
     }
 
@@ -285,7 +300,9 @@ impl Client {
             return Ok(polled);
         }
         self.advance(now, &mut polled);
-        let Some(kind) = self.phase.message_kind() else { return Ok(polled) };
+        let Some(kind) = self.phase.message_kind() else {
+            return Ok(polled);
+        };
         let is_retransmission = match self.retry {
             None => {
                 self.send_first(now, kind);
@@ -303,13 +320,19 @@ impl Client {
         };
         self.deadline = self.wake_at();
         self.write(now, kind, behaviour, out)?;
-        polled.sent = Some(Transmission { kind, is_retransmission });
+        polled.sent = Some(Transmission {
+            kind,
+            is_retransmission,
+        });
         Ok(polled)
     }
 
     /// Applies the state transitions for T1, T2 and lease expiry.
     fn advance(&mut self, now: LocalTime, polled: &mut PollOutcome) {
-        if !matches!(self.phase, Phase::Bound | Phase::Renewing | Phase::Rebinding) {
+        if !matches!(
+            self.phase,
+            Phase::Bound | Phase::Renewing | Phase::Rebinding
+        ) {
             return;
         }
         for ia in &mut self.associations {
@@ -321,7 +344,14 @@ impl Client {
             self.start(now);
         } else if self.phase == Phase::Bound {
             self.waiting_since = now;
-            self.enter(now, if now >= self.t2_at { Phase::Rebinding } else { Phase::Renewing });
+            self.enter(
+                now,
+                if now >= self.t2_at {
+                    Phase::Rebinding
+                } else {
+                    Phase::Renewing
+                },
+            );
         } else if self.phase == Phase::Renewing && now >= self.t2_at {
             self.enter(now, Phase::Rebinding);
         }
@@ -365,7 +395,10 @@ impl Client {
     }
 
     fn first_expiry(&self) -> LocalTime {
-        self.leases().map(|(_, lease)| lease.valid_until).min().unwrap_or(LocalTime::NEVER)
+        self.leases()
+            .map(|(_, lease)| lease.valid_until)
+            .min()
+            .unwrap_or(LocalTime::NEVER)
     }
 
     fn write(
@@ -375,7 +408,10 @@ impl Client {
         behaviour: &Behaviour,
         out: &mut Writer<'_>,
     ) -> Result<(), EncodeError> {
-        let to_one_server = matches!(self.phase, Phase::Requesting | Phase::Renewing | Phase::Releasing);
+        let to_one_server = matches!(
+            self.phase,
+            Phase::Requesting | Phase::Renewing | Phase::Releasing
+        );
         let message = Message {
             kind,
             transaction: self.transaction,
@@ -384,8 +420,10 @@ impl Client {
             elapsed_centisecs: self.retry.map_or(0, |retry| retry.elapsed_centisecs(now)),
             rapid_commit: self.phase == Phase::Soliciting && behaviour.rapid_commit,
         };
-        let ias =
-            self.associations.iter().filter(|ia| self.phase != Phase::Releasing || !ia.leases.is_empty());
+        let ias = self
+            .associations
+            .iter()
+            .filter(|ia| self.phase != Phase::Releasing || !ia.leases.is_empty());
         let ias = ias.map(|ia| OutgoingIa {
             kind: ia.kind,
             iaid: self.iaid,

@@ -48,11 +48,18 @@ impl Client {
     }
 
     /// Handles a further response to the last answered message, which may also assign leases.
-    fn handle_late(&self, message: &ServerMessage<'_>, promises: &mut Vec<ReceivedLease>) -> ResponseOutcome {
+    fn handle_late(
+        &self,
+        message: &ServerMessage<'_>,
+        promises: &mut Vec<ReceivedLease>,
+    ) -> ResponseOutcome {
         if Some(message.transaction_id) != self.answered_transaction {
             return ResponseOutcome::Unexpected;
         }
-        let holds = matches!(self.phase, Phase::Bound | Phase::Renewing | Phase::Rebinding);
+        let holds = matches!(
+            self.phase,
+            Phase::Bound | Phase::Renewing | Phase::Rebinding
+        );
         if holds
             && message.kind == ServerMessageKind::Reply
             && message.client_id == Some(self.duid.as_bytes())
@@ -80,19 +87,26 @@ impl Client {
             return Err(Fault::ClientId);
         }
         let server = message.server_id.ok_or(Fault::ServerId)?;
-        let to_one_server = matches!(self.phase, Phase::Requesting | Phase::Renewing | Phase::Releasing);
+        let to_one_server = matches!(
+            self.phase,
+            Phase::Requesting | Phase::Renewing | Phase::Releasing
+        );
         if to_one_server && server != self.server.as_slice() {
             return Err(Fault::ServerId);
         }
         let latency = now.saturating_since(retry.first_at());
         let offer = message.kind == ServerMessageKind::Advertise;
-        let rapid = self.phase == Phase::Soliciting && message.rapid_commit && behaviour.rapid_commit;
+        let rapid =
+            self.phase == Phase::Soliciting && message.rapid_commit && behaviour.rapid_commit;
         let solicits = self.phase == Phase::Soliciting;
         let is_expected_kind = if offer { solicits } else { !solicits || rapid };
         if !is_expected_kind {
             return Err(Fault::Kind);
         }
-        let refused = message.status.map(|status| status.code).filter(|code| *code != status::SUCCESS);
+        let refused = message
+            .status
+            .map(|status| status.code)
+            .filter(|code| *code != status::SUCCESS);
         if self.phase == Phase::Releasing {
             self.mark_answered();
             self.reset();
@@ -123,8 +137,9 @@ impl Client {
         message: &ServerMessage<'_>,
         promises: &mut Vec<ReceivedLease>,
     ) -> Result<SmallVec<[IaVerdict; 2]>, Fault> {
-        let is_ours =
-            |kind: IaKind, iaid: u32| iaid == self.iaid && self.associations.iter().any(|ia| ia.kind == kind);
+        let is_ours = |kind: IaKind, iaid: u32| {
+            iaid == self.iaid && self.associations.iter().any(|ia| ia.kind == kind)
+        };
         if message.ias.iter().any(|ia| !is_ours(ia.kind, ia.iaid)) {
             return Err(Fault::IaUnrequested);
         }
@@ -132,9 +147,17 @@ impl Client {
         let mut verdicts = SmallVec::new();
         for ia in &self.associations {
             let received = only_ia(message, ia.kind, self.iaid)?;
-            let held: SmallVec<[Prefix; 2]> =
-                if extends { ia.leases.iter().map(|lease| lease.prefix).collect() } else { SmallVec::new() };
-            verdicts.push(check_ia(received, &held, !extends || held.is_empty(), promises)?);
+            let held: SmallVec<[Prefix; 2]> = if extends {
+                ia.leases.iter().map(|lease| lease.prefix).collect()
+            } else {
+                SmallVec::new()
+            };
+            verdicts.push(check_ia(
+                received,
+                &held,
+                !extends || held.is_empty(),
+                promises,
+            )?);
         }
         Ok(verdicts)
     }
@@ -151,7 +174,10 @@ impl Client {
             ia.leases.extend(
                 offered
                     .filter_map(|lease| Prefix::new(lease.bits, u32::from(lease.len_bits)).ok())
-                    .map(|prefix| HeldLease { prefix, valid_until: LocalTime::ZERO }),
+                    .map(|prefix| HeldLease {
+                        prefix,
+                        valid_until: LocalTime::ZERO,
+                    }),
             );
         }
     }
@@ -167,40 +193,63 @@ impl Client {
     ) -> ResponseOutcome {
         let request = self.phase.message_kind().unwrap_or(MessageKind::Request);
         let extends = matches!(self.phase, Phase::Renewing | Phase::Rebinding);
-        let has_lease = promises.iter().any(|promise| promise.valid != Lifetime::ZERO);
+        let has_lease = promises
+            .iter()
+            .any(|promise| promise.valid != Lifetime::ZERO);
         if !has_lease && !extends {
             return self.handle_refusal(now, false, first_refusal(verdicts));
         }
         self.mark_answered();
-        let held_before: SmallVec<[Prefix; 2]> =
-            if extends { self.leases().map(|(_, lease)| lease.prefix).collect() } else { SmallVec::new() };
+        let held_before: SmallVec<[Prefix; 2]> = if extends {
+            self.leases().map(|(_, lease)| lease.prefix).collect()
+        } else {
+            SmallVec::new()
+        };
         for ia in &mut self.associations {
             ia.leases.clear();
-            let is_kind = |promise: &&ReceivedLease| promise.prefix.is_address() == (ia.kind == IaKind::Na);
-            let kept = promises.iter().filter(is_kind).filter(|promise| promise.valid != Lifetime::ZERO);
+            let is_kind =
+                |promise: &&ReceivedLease| promise.prefix.is_address() == (ia.kind == IaKind::Na);
+            let kept = promises
+                .iter()
+                .filter(is_kind)
+                .filter(|promise| promise.valid != Lifetime::ZERO);
             ia.leases.extend(kept.map(|promise| HeldLease {
                 prefix: promise.prefix,
                 valid_until: ends_at(now, promise.valid),
             }));
         }
         let mut lost = 0;
-        for held in
-            held_before.into_iter().filter(|held| !self.leases().any(|(_, lease)| lease.prefix == *held))
+        for held in held_before
+            .into_iter()
+            .filter(|held| !self.leases().any(|(_, lease)| lease.prefix == *held))
         {
             lost += 1;
             // The client stops using it, whether the server sent lifetime 0 or NoBinding.
-            promises.push(ReceivedLease { prefix: held, preferred: Lifetime::ZERO, valid: Lifetime::ZERO });
+            promises.push(ReceivedLease {
+                prefix: held,
+                preferred: Lifetime::ZERO,
+                valid: Lifetime::ZERO,
+            });
         }
         if !has_lease {
             self.start(now);
-            return ResponseOutcome::Lost { leases: lost, request, latency };
+            return ResponseOutcome::Lost {
+                leases: lost,
+                request,
+                latency,
+            };
         }
         self.server.clear();
         self.server.extend_from_slice(server);
         self.phase = Phase::Bound;
         self.retry = None;
         self.set_timers(now, behaviour, verdicts, promises);
-        ResponseOutcome::Bound { request, latency, waited: now.saturating_since(self.waiting_since), lost }
+        ResponseOutcome::Bound {
+            request,
+            latency,
+            waited: now.saturating_since(self.waiting_since),
+            lost,
+        }
     }
 
     fn set_timers(
@@ -210,10 +259,20 @@ impl Client {
         verdicts: &[IaVerdict],
         promises: &[ReceivedLease],
     ) {
-        let preferred = promises.iter().filter(|p| p.valid != Lifetime::ZERO).map(|p| p.preferred).min();
-        let (default_t1, default_t2) = t1_t2(preferred.unwrap_or(Lifetime::ZERO), Timers::default());
+        let preferred = promises
+            .iter()
+            .filter(|p| p.valid != Lifetime::ZERO)
+            .map(|p| p.preferred)
+            .min();
+        let (default_t1, default_t2) =
+            t1_t2(preferred.unwrap_or(Lifetime::ZERO), Timers::default());
         let timer = |times: fn(&IaVerdict) -> u32, default: Lifetime| {
-            verdicts.iter().map(times).filter(|secs| *secs != 0).min().map_or(default, Lifetime::from_wire)
+            verdicts
+                .iter()
+                .map(times)
+                .filter(|secs| *secs != 0)
+                .min()
+                .map_or(default, Lifetime::from_wire)
         };
         self.t2_at = ends_at(now, timer(|verdict| verdict.t2_secs, default_t2));
         let t1_at = match behaviour.renew_after {
@@ -223,7 +282,12 @@ impl Client {
         self.deadline = t1_at.min(self.t2_at).min(self.first_expiry());
     }
 
-    fn handle_refusal(&mut self, now: LocalTime, keep_retrying: bool, status: u16) -> ResponseOutcome {
+    fn handle_refusal(
+        &mut self,
+        now: LocalTime,
+        keep_retrying: bool,
+        status: u16,
+    ) -> ResponseOutcome {
         // A refused Solicit, Renew or Rebind is retransmitted on its timer. Otherwise the client starts over with a
         // Solicit.
         if !keep_retrying && !matches!(self.phase, Phase::Renewing | Phase::Rebinding) {
@@ -242,9 +306,16 @@ impl Client {
 }
 
 fn first_refusal(verdicts: &[IaVerdict]) -> u16 {
-    verdicts.iter().find_map(|verdict| verdict.refused).unwrap_or(status::UNSPEC_FAIL)
+    verdicts
+        .iter()
+        .find_map(|verdict| verdict.refused)
+        .unwrap_or(status::UNSPEC_FAIL)
 }
 
 fn ends_at(now: LocalTime, lifetime: Lifetime) -> LocalTime {
-    if lifetime.to_wire() == INFINITY_SECS { LocalTime::NEVER } else { now + lifetime.as_duration() }
+    if lifetime.to_wire() == INFINITY_SECS {
+        LocalTime::NEVER
+    } else {
+        now + lifetime.as_duration()
+    }
 }

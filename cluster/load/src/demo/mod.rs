@@ -19,6 +19,9 @@ pub fn run(command: &DemoCommand) -> Result<(), Failure> {
     if verdict.is_clean() {
         Ok(())
     } else {
-        Err(Failure::new(ExitKind::CheckFailed, "the demo failed; see the report above"))
+        Err(Failure::new(
+            ExitKind::CheckFailed,
+            "the demo failed; see the report above",
+        ))
     }
 }

@@ -112,7 +112,12 @@ pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
     let start = Instant::now();
     let dir = WorkDir::create(command)?;
     let (mut cluster, http) = bring_up(dir.path.clone())?;
-    let servers: Vec<_> = cluster.layout().frontends().iter().map(|(_, address)| *address).collect();
+    let servers: Vec<_> = cluster
+        .layout()
+        .frontends()
+        .iter()
+        .map(|(_, address)| *address)
+        .collect();
     print_line(
         "clients",
         &format!(
@@ -128,7 +133,10 @@ pub(super) fn run(command: &DemoCommand) -> Result<Verdict, Failure> {
         Run::start(new_clients(command, &servers, total))?,
     ];
     let before = run_schedule(&mut cluster, &runs, total)?;
-    let outcomes = runs.into_iter().map(Run::join).collect::<Result<Vec<_>, _>>()?;
+    let outcomes = runs
+        .into_iter()
+        .map(Run::join)
+        .collect::<Result<Vec<_>, _>>()?;
     let after = settle(&mut cluster, &outcomes)?;
     let verdict = Verdict::evaluate(&outcomes, &before, &after, start.elapsed());
     if command.keep {
@@ -150,14 +158,21 @@ impl WorkDir {
     fn create(command: &DemoCommand) -> Result<Self, Failure> {
         let failed = |message: String, e: std::io::Error| Failure::other(format!("{message}: {e}"));
         if let Some(path) = &command.folder {
-            std::fs::create_dir(path).map_err(|e| failed(format!("cannot create {}", path.display()), e))?;
-            return Ok(Self { path: path.clone(), temporary: None });
+            std::fs::create_dir(path)
+                .map_err(|e| failed(format!("cannot create {}", path.display()), e))?;
+            return Ok(Self {
+                path: path.clone(),
+                temporary: None,
+            });
         }
         let temporary = tempfile::Builder::new()
             .prefix("leasehold-demo-")
             .tempdir()
             .map_err(|e| failed("cannot create a temporary directory".to_owned(), e))?;
-        Ok(Self { path: temporary.path().to_owned(), temporary: Some(temporary) })
+        Ok(Self {
+            path: temporary.path().to_owned(),
+            temporary: Some(temporary),
+        })
     }
 
     fn keep(self) {
@@ -171,23 +186,39 @@ impl WorkDir {
 fn bring_up(dir: PathBuf) -> Result<(LocalCluster, SocketAddrV6), Failure> {
     let binary = std::env::current_exe()
         .map_err(|e| Failure::other(format!("cannot locate the leasehold binary: {e}")))?;
-    let options = Options { dir, binary, stores: 3, frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()] };
+    let options = Options {
+        dir,
+        binary,
+        stores: 3,
+        frontends: vec!["fe-a".to_owned(), "fe-b".to_owned()],
+    };
     let mut cluster = LocalCluster::create(options)?;
     let http = cluster.layout().enable_http().map_err(LocalError::from)?;
     print_line(
         "files",
-        &format!("wrote certificates and configuration files to {}", cluster.layout().dir().display()),
+        &format!(
+            "wrote certificates and configuration files to {}",
+            cluster.layout().dir().display()
+        ),
     )?;
     cluster.start_all()?;
     let leader = cluster.leader()?;
-    print_line("store", &format!("started 3 nodes with mutual TLS; {leader} is the leader"))?;
+    print_line(
+        "store",
+        &format!("started 3 nodes with mutual TLS; {leader} is the leader"),
+    )?;
     let network = cluster.layout().dir().join("network.toml");
-    cluster.layout().write(&network, NETWORK).map_err(LocalError::from)?;
+    cluster
+        .layout()
+        .write(&network, NETWORK)
+        .map_err(LocalError::from)?;
     let version = cluster.apply_network(&network)?;
     cluster.wait_serving(&["fe-a", "fe-b"])?;
     print_line(
         "frontends",
-        &format!("started fe-a (active) and fe-b (standby) with network configuration version {version}"),
+        &format!(
+            "started fe-a (active) and fe-b (standby) with network configuration version {version}"
+        ),
     )?;
     Ok((cluster, http[0]))
 }
@@ -223,12 +254,20 @@ fn new_clients(command: &DemoCommand, servers: &[SocketAddrV6], total: Duration)
         seed: 2,
         in_flight: None,
         rate_per_sec: Some(f64::from(command.newcomers)),
-        ..Plan::relayed(servers.to_vec(), LINK_ADDRESS, command.newcomers.saturating_mul(seconds))
+        ..Plan::relayed(
+            servers.to_vec(),
+            LINK_ADDRESS,
+            command.newcomers.saturating_mul(seconds),
+        )
     }
 }
 
 /// Runs the schedule. Returns the leases that were committed just before each failure.
-fn run_schedule(cluster: &mut LocalCluster, runs: &[Run], total: Duration) -> Result<Committed, Failure> {
+fn run_schedule(
+    cluster: &mut LocalCluster,
+    runs: &[Run],
+    total: Duration,
+) -> Result<Committed, Failure> {
     let bar = progress_bar(total);
     let start = Instant::now();
     let mut committed = Committed::new();
@@ -266,7 +305,9 @@ fn run_schedule(cluster: &mut LocalCluster, runs: &[Run], total: Duration) -> Re
                 cluster.start(&leader)?;
                 format!("restarted {leader}; {now} is the new leader")
             }
-            Step::End => "stopping the clients and checking their leases against the store".to_owned(),
+            Step::End => {
+                "stopping the clients and checking their leases against the store".to_owned()
+            }
         };
         bar.suspend(|| print_line(&format!("{:>4.1} s", start.elapsed().as_secs_f64()), &line))?;
     }
@@ -279,8 +320,10 @@ fn settle(cluster: &mut LocalCluster, outcomes: &[Outcome]) -> Result<Committed,
     let mut latest = Committed::new();
     let result = cluster.wait_until("all leases to reach the store", SETTLE_TIMEOUT, |cluster| {
         latest = active(&cluster.leases().map_err(|e| e.to_string())?);
-        let all =
-            outcomes.iter().flat_map(|o| &o.held).all(|held| latest.get(&held.prefix) == Some(&held.duid));
+        let all = outcomes
+            .iter()
+            .flat_map(|o| &o.held)
+            .all(|held| latest.get(&held.prefix) == Some(&held.duid));
         Ok(all.then_some(()))
     });
     match result {
@@ -325,21 +368,38 @@ fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Fa
     let program = layout.binary().display();
     let admin = format!("{program} -c {}", layout.profile_file().display());
     let mut lines = vec!["\nThe cluster is still running. Try these commands:".to_owned()];
-    for action in ["status", "leases --limit 10", "ranges", "frontends", "nodes", "network show"] {
+    for action in [
+        "status",
+        "leases --limit 10",
+        "ranges",
+        "frontends",
+        "nodes",
+        "network show",
+    ] {
         lines.push(format!("    {admin} {action}"));
     }
     for (name, _) in layout.frontends() {
-        lines
-            .push(format!("    {program} frontend-status --socket {}", layout.status_socket(name).display()));
+        lines.push(format!(
+            "    {program} frontend-status --socket {}",
+            layout.status_socket(name).display()
+        ));
     }
-    let servers: Vec<String> = layout.frontends().iter().map(|(_, a)| format!("--server {a}")).collect();
+    let servers: Vec<String> = layout
+        .frontends()
+        .iter()
+        .map(|(_, a)| format!("--server {a}"))
+        .collect();
     lines.push(format!(
         "    {program} load --relay --link-address {LINK_ADDRESS} {} --clients 1000",
         servers.join(" ")
     ));
     let url = format!("https://localhost:{}", http.port());
-    lines.push(format!("The console and HTTP API are at {url}. Log in with a token:"));
-    lines.push(format!("    TOKEN=$({admin} token create --api --name demo --role admin); echo $TOKEN"));
+    lines.push(format!(
+        "The console and HTTP API are at {url}. Log in with a token:"
+    ));
+    lines.push(format!(
+        "    TOKEN=$({admin} token create --api --name demo --role admin); echo $TOKEN"
+    ));
     lines.push(format!(
         "    curl --cacert {}/ca.pem -H \"Authorization: Bearer $TOKEN\" {url}/v1/pools",
         layout.certificates().display()
@@ -348,7 +408,15 @@ fn print_next_steps(cluster: &LocalCluster, http: SocketAddrV6) -> Result<(), Fa
         "Logs are in {}/*.log. To stop the cluster and delete its files, run:",
         layout.dir().display()
     ));
-    let pids: Vec<String> = cluster.pids().iter().map(|(_, pid)| pid.to_string()).collect();
-    lines.push(format!("    kill {}; rm -r {}", pids.join(" "), layout.dir().display()));
+    let pids: Vec<String> = cluster
+        .pids()
+        .iter()
+        .map(|(_, pid)| pid.to_string())
+        .collect();
+    lines.push(format!(
+        "    kill {}; rm -r {}",
+        pids.join(" "),
+        layout.dir().display()
+    ));
     output::print(lines.join("\n"))
 }

@@ -50,7 +50,11 @@ impl Verdict {
         after: &Committed,
         elapsed: Duration,
     ) -> Self {
-        let mut verdict = Self { committed: before.len(), elapsed, ..Self::default() };
+        let mut verdict = Self {
+            committed: before.len(),
+            elapsed,
+            ..Self::default()
+        };
         for (prefix, duid) in before {
             let held = runs.iter().flat_map(|run| &run.held);
             if after.get(prefix) != Some(duid) && !uses_another(held, *prefix, duid) {
@@ -64,25 +68,37 @@ impl Verdict {
             verdict.leases_assigned += report.leases_given;
             verdict.renewals_answered += report.renewals_answered;
             let ms = |a: u64, b: u64| Duration::from_millis(a.max(b));
-            verdict.longest_new_lease =
-                verdict.longest_new_lease.max(ms(waits.new_lease_ms, waits.unanswered_new_lease_ms));
-            verdict.longest_renewal =
-                verdict.longest_renewal.max(ms(waits.renewal_ms, waits.unanswered_renewal_ms));
+            verdict.longest_new_lease = verdict
+                .longest_new_lease
+                .max(ms(waits.new_lease_ms, waits.unanswered_new_lease_ms));
+            verdict.longest_renewal = verdict
+                .longest_renewal
+                .max(ms(waits.renewal_ms, waits.unanswered_renewal_ms));
             verdict.unanswered_at_end += report.clients_unanswered;
             verdict.assigned_twice += report.double_promises;
             verdict.invalid_responses += report.wrong_answers.values().sum::<u64>();
             verdict.expired_or_withdrawn += report.leases_expired + report.leases_lost;
             for held in &run.held {
                 // Each run finds double promises among its own clients. This finds those between the two runs.
-                if owners.insert(held.prefix, held).is_some_and(|other| other.duid != held.duid) {
+                if owners
+                    .insert(held.prefix, held)
+                    .is_some_and(|other| other.duid != held.duid)
+                {
                     verdict.assigned_twice += 1;
                 }
                 if after.get(&held.prefix) != Some(&held.duid) {
                     let of_client = |(_, duid): &(&Prefix, &Vec<u8>)| **duid == held.duid;
-                    let instead: Vec<String> =
-                        after.iter().filter(of_client).map(|(prefix, _)| prefix.to_string()).collect();
+                    let instead: Vec<String> = after
+                        .iter()
+                        .filter(of_client)
+                        .map(|(prefix, _)| prefix.to_string())
+                        .collect();
                     let duid: String = held.duid.iter().map(|byte| format!("{byte:02x}")).collect();
-                    let has = if instead.is_empty() { "nothing".to_owned() } else { instead.join(", ") };
+                    let has = if instead.is_empty() {
+                        "nothing".to_owned()
+                    } else {
+                        instead.join(", ")
+                    };
                     verdict.promised_not_in_store.push(format!(
                         "{} held by client {duid} (the store has {has} for this client)",
                         held.prefix
@@ -106,7 +122,11 @@ impl Verdict {
 }
 
 /// Whether the client holds other addresses (or prefixes), and not this one.
-fn uses_another<'h>(held: impl Iterator<Item = &'h FinalLease>, lease: Prefix, duid: &[u8]) -> bool {
+fn uses_another<'h>(
+    held: impl Iterator<Item = &'h FinalLease>,
+    lease: Prefix,
+    duid: &[u8],
+) -> bool {
     let mut theirs = held
         .filter(|held| held.duid == duid && held.prefix.is_address() == lease.is_address())
         .map(|held| held.prefix)
@@ -122,22 +142,45 @@ impl fmt::Display for Verdict {
             ("successful renewals", self.renewals_answered.to_string()),
             ("longest wait for a new lease", ms(self.longest_new_lease)),
             ("longest wait for a renewal", ms(self.longest_renewal)),
-            ("clients still waiting at the end", self.unanswered_at_end.to_string()),
-            ("leases committed before the failures", self.committed.to_string()),
-            ("committed leases lost", self.committed_lost.len().to_string()),
-            ("client leases missing from the store", self.promised_not_in_store.len().to_string()),
-            ("addresses or prefixes assigned twice", self.assigned_twice.to_string()),
-            ("leases expired or withdrawn", self.expired_or_withdrawn.to_string()),
+            (
+                "clients still waiting at the end",
+                self.unanswered_at_end.to_string(),
+            ),
+            (
+                "leases committed before the failures",
+                self.committed.to_string(),
+            ),
+            (
+                "committed leases lost",
+                self.committed_lost.len().to_string(),
+            ),
+            (
+                "client leases missing from the store",
+                self.promised_not_in_store.len().to_string(),
+            ),
+            (
+                "addresses or prefixes assigned twice",
+                self.assigned_twice.to_string(),
+            ),
+            (
+                "leases expired or withdrawn",
+                self.expired_or_withdrawn.to_string(),
+            ),
             ("invalid responses", self.invalid_responses.to_string()),
             ("total time", format!("{:.1} s", self.elapsed.as_secs_f64())),
         ];
-        writeln!(f, "Result: {}", if self.is_clean() { "PASSED" } else { "FAILED" })?;
+        writeln!(
+            f,
+            "Result: {}",
+            if self.is_clean() { "PASSED" } else { "FAILED" }
+        )?;
         for (label, value) in rows {
             writeln!(f, "  {label:<44}{value:>10}")?;
         }
-        for (how, prefixes) in
-            [("lost", &self.committed_lost), ("missing from the store", &self.promised_not_in_store)]
-        {
+        for (how, prefixes) in [
+            ("lost", &self.committed_lost),
+            ("missing from the store", &self.promised_not_in_store),
+        ] {
             for prefix in prefixes.iter().take(10) {
                 writeln!(f, "  {how}: {prefix}")?;
             }
@@ -152,7 +195,10 @@ mod tests {
     use leasehold_frontend_core::codec::ia::IaKind;
 
     fn committed(entries: &[(u128, u8)]) -> Committed {
-        entries.iter().map(|(bits, client)| (Prefix::address(*bits), vec![*client])).collect()
+        entries
+            .iter()
+            .map(|(bits, client)| (Prefix::address(*bits), vec![*client]))
+            .collect()
     }
 
     #[test]
@@ -174,8 +220,14 @@ mod tests {
         };
         let all = [held(1, 1), held(2, 2)];
         assert!(uses_another(all.iter(), Prefix::address(3), &[1]));
-        assert!(!uses_another(all.iter(), Prefix::address(1), &[1]), "it holds just this one");
-        assert!(!uses_another(all.iter(), Prefix::address(3), &[9]), "it holds nothing");
+        assert!(
+            !uses_another(all.iter(), Prefix::address(1), &[1]),
+            "it holds just this one"
+        );
+        assert!(
+            !uses_another(all.iter(), Prefix::address(3), &[9]),
+            "it holds nothing"
+        );
     }
 
     #[test]

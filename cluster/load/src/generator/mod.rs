@@ -101,7 +101,12 @@ impl Generator {
         let clients = (0..plan.clients)
             .map(|n| {
                 let seed = plan.seed ^ (u64::from(n) * 0x1_0000_0001);
-                Client::new(ClientDuid::new(plan.run_number(), n), n, &plan.behaviour, seed)
+                Client::new(
+                    ClientDuid::new(plan.run_number(), n),
+                    n,
+                    &plan.behaviour,
+                    seed,
+                )
             })
             .collect();
         Self {
@@ -153,8 +158,10 @@ impl Generator {
         let outcome = change(self);
         let client = &self.clients[index];
         let after = client.phase();
-        self.in_flight = self.in_flight + u32::from(after.is_waiting()) - u32::from(before.is_waiting());
-        self.bound = self.bound + u32::from(after == Phase::Bound) - u32::from(before == Phase::Bound);
+        self.in_flight =
+            self.in_flight + u32::from(after.is_waiting()) - u32::from(before.is_waiting());
+        self.bound =
+            self.bound + u32::from(after == Phase::Bound) - u32::from(before == Phase::Bound);
         if before != after
             && let Some(since) = client.waiting_since()
         {
@@ -204,7 +211,11 @@ impl Generator {
         self.stats.expired += u64::from(polled.expired);
         let Some(sent) = polled.sent else { return };
         if sent.is_retransmission {
-            *self.stats.retransmissions.entry(sent.kind.name()).or_default() += 1;
+            *self
+                .stats
+                .retransmissions
+                .entry(sent.kind.name())
+                .or_default() += 1;
             // The cached source address may have been removed.
             for path in self.paths.iter_mut() {
                 path.source = None;
@@ -225,7 +236,9 @@ impl Generator {
             self.schedule(number, LocalTime::NEVER);
             if self.clients[number as usize].phase() == Phase::Bound {
                 match self.stage {
-                    Stage::Running { .. } if self.plan.renews_when_due => self.poll(now, number, out),
+                    Stage::Running { .. } if self.plan.renews_when_due => {
+                        self.poll(now, number, out)
+                    }
                     Stage::Running { .. } => self.ready.push_back(number),
                     _ => {}
                 }
@@ -239,11 +252,16 @@ impl Generator {
     fn start_exchanges(&mut self, now: LocalTime, out: &mut Outbox) {
         if let Some(interval) = self.interval {
             // An avalanche must reach its full size, so it may catch up over its whole window.
-            let catch_up_max = self.plan.avalanche.map_or(CATCH_UP_MAX, |avalanche| avalanche.window);
+            let catch_up_max = self
+                .plan
+                .avalanche
+                .map_or(CATCH_UP_MAX, |avalanche| avalanche.window);
             self.next_start = self.next_start.max(now - catch_up_max.max(interval));
         }
         while out.len() < SENT_PER_TICK_MAX && self.can_start(now) {
-            let Some(number) = self.ready.pop_front() else { break };
+            let Some(number) = self.ready.pop_front() else {
+                break;
+            };
             if let Some(interval) = self.interval {
                 self.next_start = self.next_start + interval;
             }
@@ -258,10 +276,14 @@ impl Generator {
                     self.update_client(number, |this| this.clients[number as usize].start(now));
                     self.poll(now, number, out);
                 }
-                (Phase::Bound, Stage::Running { .. }) if !self.plan.cycle => self.poll(now, number, out),
+                (Phase::Bound, Stage::Running { .. }) if !self.plan.cycle => {
+                    self.poll(now, number, out)
+                }
                 (Phase::Bound, Stage::Draining { .. }) if self.plan.release_at_end => {
                     // The grace period runs from the last Release, however many there are.
-                    self.stage = Stage::Draining { until: now.max(self.next_start) + self.plan.grace };
+                    self.stage = Stage::Draining {
+                        until: now.max(self.next_start) + self.plan.grace,
+                    };
                     self.release(now, number, out);
                 }
                 (Phase::Bound, _) => self.release(now, number, out),
@@ -277,10 +299,14 @@ impl Generator {
 
     /// Starts the Renew or Rebind of a returning avalanche client.
     fn start_returning(&mut self, now: LocalTime, number: ClientNumber, out: &mut Outbox) {
-        let Some(tally) = &mut self.avalanche else { return };
+        let Some(tally) = &mut self.avalanche else {
+            return;
+        };
         tally.record_start(now);
         let rebind = tally.cohort(number) == Cohort::Rebind;
-        self.update_client(number, |this| this.clients[number as usize].extend(now, rebind));
+        self.update_client(number, |this| {
+            this.clients[number as usize].extend(now, rebind)
+        });
         self.poll(now, number, out);
     }
 
@@ -298,32 +324,53 @@ impl Generator {
                 self.started = now;
                 self.next_start = now;
                 self.stage = match &self.plan.avalanche {
-                    None => Stage::Running { until: now + self.plan.duration },
+                    None => Stage::Running {
+                        until: now + self.plan.duration,
+                    },
                     Some(avalanche) => {
-                        self.ready.retain(|number| avalanche.cohort(*number) != Cohort::Solicit);
-                        Stage::WarmingUp { until: now + WARM_UP_TIMEOUT }
+                        self.ready
+                            .retain(|number| avalanche.cohort(*number) != Cohort::Solicit);
+                        Stage::WarmingUp {
+                            until: now + WARM_UP_TIMEOUT,
+                        }
                     }
                 };
             }
-            Stage::WarmingUp { until } if now >= until || self.stop_requested() || self.is_idle() => {
+            Stage::WarmingUp { until }
+                if now >= until || self.stop_requested() || self.is_idle() =>
+            {
                 self.ready.clear();
-                self.stage = Stage::Settling { until: now + SETTLE_TIME };
+                self.stage = Stage::Settling {
+                    until: now + SETTLE_TIME,
+                };
             }
-            Stage::Settling { until } if now >= until || self.stop_requested() => self.start_avalanche(now),
+            Stage::Settling { until } if now >= until || self.stop_requested() => {
+                self.start_avalanche(now)
+            }
             Stage::Running { until }
                 if now >= until || self.stop_requested() || self.is_avalanche_complete() =>
             {
                 self.ended = now;
-                self.done_in_time = (self.stats.exchanges_done(), self.stats.new_lease.histogram.len());
+                self.done_in_time = (
+                    self.stats.exchanges_done(),
+                    self.stats.new_lease.histogram.len(),
+                );
                 self.still_waiting = self.longest_waits(now);
-                self.stage = Stage::Draining { until: now + self.plan.grace };
+                self.stage = Stage::Draining {
+                    until: now + self.plan.grace,
+                };
                 self.next_start = self.next_start.min(now);
                 self.ready.clear();
                 if self.plan.release_at_end || self.plan.cycle {
                     // Clients that get no lease stay in flight, so raise the limit by their number.
-                    self.in_flight_max = self.in_flight_max.map(|max| max.saturating_add(self.in_flight));
-                    let bound =
-                        self.clients.iter().zip(0..).filter(|(client, _)| client.phase() == Phase::Bound);
+                    self.in_flight_max = self
+                        .in_flight_max
+                        .map(|max| max.saturating_add(self.in_flight));
+                    let bound = self
+                        .clients
+                        .iter()
+                        .zip(0..)
+                        .filter(|(client, _)| client.phase() == Phase::Bound);
                     self.ready = bound.map(|(_, number)| number).collect();
                 }
             }
@@ -345,12 +392,16 @@ impl Generator {
     }
 
     fn is_avalanche_complete(&self) -> bool {
-        self.avalanche.as_ref().is_some_and(AvalancheTally::is_complete)
+        self.avalanche
+            .as_ref()
+            .is_some_and(AvalancheTally::is_complete)
     }
 
     /// Starts the avalanche, and resets all counters.
     fn start_avalanche(&mut self, now: LocalTime) {
-        let Some(avalanche) = self.plan.avalanche else { return };
+        let Some(avalanche) = self.plan.avalanche else {
+            return;
+        };
         // A client that could not get a lease beforehand counts as new.
         let cohort = |(client, number): (&Client, ClientNumber)| match client.phase() {
             Phase::Bound => avalanche.cohort(number),
@@ -364,7 +415,9 @@ impl Generator {
         self.stats = Stats::new();
         self.progress.shares.reset();
         (self.started, self.next_start) = (now, now);
-        self.stage = Stage::Running { until: now + self.plan.duration };
+        self.stage = Stage::Running {
+            until: now + self.plan.duration,
+        };
     }
 
     /// The longest current waits, for a new lease and for a renewal.
@@ -382,7 +435,10 @@ impl Generator {
             }
             Duration::ZERO
         };
-        (longest(&mut self.waiting_new, true), longest(&mut self.waiting_renewal, false))
+        (
+            longest(&mut self.waiting_new, true),
+            longest(&mut self.waiting_renewal, false),
+        )
     }
 
     fn publish_progress(&mut self, now: LocalTime) {
@@ -390,7 +446,11 @@ impl Generator {
         let stats = &self.stats;
         let done = |exchange: Exchange| stats.exchanges[exchange as usize].histogram.len();
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let end = if self.ended > LocalTime::ZERO { self.ended } else { now };
+        let end = if self.ended > LocalTime::ZERO {
+            self.ended
+        } else {
+            now
+        };
         self.progress.show(&Snapshot {
             elapsed_ms: ms(end.saturating_since(self.started)),
             exchanges: stats.exchanges_done(),
@@ -421,7 +481,11 @@ impl PacketHandler for Generator {
     fn handle(&mut self, now: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
         // Cache the source address. Having the kernel select it for every message costs a tenth of the generator's
         // time.
-        if let Some(path) = self.paths.iter_mut().find(|path| path.destination == packet.source) {
+        if let Some(path) = self
+            .paths
+            .iter_mut()
+            .find(|path| path.destination == packet.source)
+        {
             path.source = Some(packet.destination)
                 .filter(|local| !local.is_unicast_link_local() && !local.is_multicast());
         }

@@ -30,15 +30,18 @@ impl Generator {
         let Ok(message) = ServerMessage::decode(unwrapped.payload) else {
             return self.stats.discard("malformed");
         };
-        let addressee =
-            message.client_id.and_then(|duid| ClientDuid::client_of(self.plan.run_number(), duid));
+        let addressee = message
+            .client_id
+            .and_then(|duid| ClientDuid::client_of(self.plan.run_number(), duid));
         let Some(number) = addressee.filter(|number| *number < self.plan.clients) else {
             return self.stats.discard("unknown_client");
         };
         if !unwrapped.header_matches || unwrapped.client.is_some_and(|client| client != number) {
             return self.record_fault(number, Fault::RelayHeader);
         }
-        if cross_check::is_sampled(self.stats.received) && !cross_check::agrees(unwrapped.payload, &message) {
+        if cross_check::is_sampled(self.stats.received)
+            && !cross_check::agrees(unwrapped.payload, &message)
+        {
             return self.record_fault(number, Fault::DecoderMismatch);
         }
         let mut promises = std::mem::take(&mut self.promises);
@@ -58,7 +61,10 @@ impl Generator {
 
     fn check_promises(&mut self, now: LocalTime, number: ClientNumber, promises: &[ReceivedLease]) {
         for promise in promises {
-            if let Some(duplicate) = self.oracle.record_promise(now, number, promise.prefix, promise.valid) {
+            if let Some(duplicate) =
+                self.oracle
+                    .record_promise(now, number, promise.prefix, promise.valid)
+            {
                 self.stats.duplicates += 1;
                 if self.stats.duplicate_examples.len() < EXAMPLES_MAX {
                     self.stats.duplicate_examples.push(format!(
@@ -86,8 +92,14 @@ impl Generator {
                 self.stats.record_exchange(Exchange::Offer, latency);
                 self.poll(now, number, out);
             }
-            ResponseOutcome::Bound { request, latency, waited, lost } => {
-                self.stats.record_exchange(Exchange::for_reply_to(request), latency);
+            ResponseOutcome::Bound {
+                request,
+                latency,
+                waited,
+                lost,
+            } => {
+                self.stats
+                    .record_exchange(Exchange::for_reply_to(request), latency);
                 self.stats.lost += u64::from(lost);
                 if let Some(tally) = &mut self.avalanche {
                     tally.record_bound(now, number);
@@ -96,13 +108,19 @@ impl Generator {
                     MessageKind::Renew | MessageKind::Rebind => self.stats.renewal.record(waited),
                     _ => self.stats.new_lease.record(waited),
                 }
-                if self.plan.cycle || self.plan.release_at_end && matches!(self.stage, Stage::Draining { .. })
+                if self.plan.cycle
+                    || self.plan.release_at_end && matches!(self.stage, Stage::Draining { .. })
                 {
                     self.ready.push_back(number);
                 }
             }
-            ResponseOutcome::Lost { leases, request, latency } => {
-                self.stats.record_exchange(Exchange::for_reply_to(request), latency);
+            ResponseOutcome::Lost {
+                leases,
+                request,
+                latency,
+            } => {
+                self.stats
+                    .record_exchange(Exchange::for_reply_to(request), latency);
                 self.stats.lost += u64::from(leases);
                 self.poll(now, number, out);
             }
@@ -112,7 +130,9 @@ impl Generator {
                     self.ready.push_back(number);
                 }
             }
-            ResponseOutcome::Refused { status } => *self.stats.refused.entry(status).or_default() += 1,
+            ResponseOutcome::Refused { status } => {
+                *self.stats.refused.entry(status).or_default() += 1
+            }
             ResponseOutcome::Late => self.stats.late += 1,
             ResponseOutcome::Unexpected => self.stats.discard("transaction"),
             ResponseOutcome::Invalid(fault) => self.record_fault(number, fault),
@@ -122,7 +142,9 @@ impl Generator {
     fn record_fault(&mut self, number: ClientNumber, fault: Fault) {
         *self.stats.faults.entry(fault).or_default() += 1;
         if self.stats.fault_examples.len() < EXAMPLES_MAX {
-            self.stats.fault_examples.push(format!("client {number}: {fault}"));
+            self.stats
+                .fault_examples
+                .push(format!("client {number}: {fault}"));
         }
     }
 }

@@ -35,7 +35,10 @@ pub struct Options {
 #[derive(Debug, thiserror::Error)]
 pub enum LayoutError {
     #[error("{}: {source}", path.display())]
-    File { path: PathBuf, source: std::io::Error },
+    File {
+        path: PathBuf,
+        source: std::io::Error,
+    },
     #[error("no free port on [::1]: {0}; check that IPv6 is enabled on the loopback interface")]
     Port(std::io::Error),
     #[error(transparent)]
@@ -71,15 +74,31 @@ impl Layout {
             .iter()
             .map(|name| Ok((name.clone(), free_address()?)))
             .collect::<Result<_, LayoutError>>()?;
-        let files =
-            NodeFiles { cluster: CLUSTER, stores, security: Security::Tls { dir: "certs", has_crl: true } };
-        let layout = Self { options, files, frontends };
+        let files = NodeFiles {
+            cluster: CLUSTER,
+            stores,
+            security: Security::Tls {
+                dir: "certs",
+                has_crl: true,
+            },
+        };
+        let layout = Self {
+            options,
+            files,
+            frontends,
+        };
         layout.write_certificates()?;
         for (name, address) in &layout.files.stores {
-            layout.write(&layout.config_file(name), &layout.files.store(name, *address, ""))?;
+            layout.write(
+                &layout.config_file(name),
+                &layout.files.store(name, *address, ""),
+            )?;
         }
         for (name, address) in &layout.frontends {
-            layout.write(&layout.config_file(name), &layout.frontend_text(name, *address))?;
+            layout.write(
+                &layout.config_file(name),
+                &layout.frontend_text(name, *address),
+            )?;
         }
         layout.write(&layout.profile_file(), &layout.files.profile("admin"))?;
         Ok(layout)
@@ -90,7 +109,10 @@ impl Layout {
     pub fn enable_http(&self) -> Result<Vec<SocketAddrV6>, LayoutError> {
         let enable = |(name, address): &(String, SocketAddrV6)| {
             let http = free_address()?;
-            let text = format!("{}\n[http]\nlisten = \"{http}\"\n", self.files.store(name, *address, ""));
+            let text = format!(
+                "{}\n[http]\nlisten = \"{http}\"\n",
+                self.files.store(name, *address, "")
+            );
             self.write(&self.config_file(name), &text).map(|()| http)
         };
         self.files.stores.iter().map(enable).collect()
@@ -149,7 +171,10 @@ impl Layout {
     }
 
     pub fn write(&self, path: &Path, text: &str) -> Result<(), LayoutError> {
-        std::fs::write(path, text).map_err(|source| LayoutError::File { path: path.to_owned(), source })
+        std::fs::write(path, text).map_err(|source| LayoutError::File {
+            path: path.to_owned(),
+            source,
+        })
     }
 
     /// The certificate directory.
@@ -161,10 +186,24 @@ impl Layout {
     fn write_certificates(&self) -> Result<(), LayoutError> {
         let dir = self.certificates();
         let ca = CertificateAuthority::create(&dir, CLUSTER)?;
-        let stores = self.files.stores.iter().map(|(name, _)| (Role::Store, name.as_str()));
-        let frontends = self.frontends.iter().map(|(name, _)| (Role::Frontend, name.as_str()));
+        let stores = self
+            .files
+            .stores
+            .iter()
+            .map(|(name, _)| (Role::Store, name.as_str()));
+        let frontends = self
+            .frontends
+            .iter()
+            .map(|(name, _)| (Role::Frontend, name.as_str()));
         for (role, name) in stores.chain(frontends).chain([(Role::Admin, "admin")]) {
-            ca.issue_for_hosts(role, name, &hosts_of("[::1]:0"), Validity::days(VALID_DAYS)?, &dir, false)?;
+            ca.issue_for_hosts(
+                role,
+                name,
+                &hosts_of("[::1]:0"),
+                Validity::days(VALID_DAYS)?,
+                &dir,
+                false,
+            )?;
         }
         Ok(())
     }
@@ -173,7 +212,11 @@ impl Layout {
         // Omit the status socket if its path would be too long.
         let socket = self.status_socket(name);
         let fits = socket.as_os_str().len() <= SOCKET_PATH_MAX;
-        let socket = if fits { format!("status_socket = \"{name}.sock\"\n") } else { String::new() };
+        let socket = if fits {
+            format!("status_socket = \"{name}.sock\"\n")
+        } else {
+            String::new()
+        };
         self.files.frontend(name, Some(address), &socket)
     }
 }

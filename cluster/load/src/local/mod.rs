@@ -26,7 +26,10 @@ pub enum LocalError {
     Layout(#[from] LayoutError),
     /// A process could not be started or signalled.
     #[error("{name}: {source}")]
-    Process { name: String, source: std::io::Error },
+    Process {
+        name: String,
+        source: std::io::Error,
+    },
     #[error("{name} exited unexpectedly ({status}); last lines of {}:\n{tail}", log.display())]
     Exited {
         name: String,
@@ -80,12 +83,22 @@ impl LocalCluster {
         let member = |name: &str, kind: &str| Member {
             name: name.to_owned(),
             program: layout.binary().to_owned(),
-            arguments: vec![kind.to_owned(), "-c".to_owned(), layout.config_file(name).display().to_string()],
+            arguments: vec![
+                kind.to_owned(),
+                "-c".to_owned(),
+                layout.config_file(name).display().to_string(),
+            ],
             log: layout.log_file(name),
             child: None,
         };
-        let stores = layout.stores().iter().map(|(name, _)| member(name, "store"));
-        let frontends = layout.frontends().iter().map(|(name, _)| member(name, "frontend"));
+        let stores = layout
+            .stores()
+            .iter()
+            .map(|(name, _)| member(name, "store"));
+        let frontends = layout
+            .frontends()
+            .iter()
+            .map(|(name, _)| member(name, "frontend"));
         let members = stores.chain(frontends).collect();
         let profile = AdminProfile::load(&layout.profile_file()).map_err(LayoutError::from)?;
         let security = profile.security.open().map_err(LayoutError::from)?;
@@ -94,8 +107,17 @@ impl LocalCluster {
             .worker_threads(1)
             .enable_all()
             .build()
-            .map_err(|source| LocalError::Process { name: "runtime".to_owned(), source })?;
-        Ok(Self { layout, members, access, runtime, keep_running: false })
+            .map_err(|source| LocalError::Process {
+                name: "runtime".to_owned(),
+                source,
+            })?;
+        Ok(Self {
+            layout,
+            members,
+            access,
+            runtime,
+            keep_running: false,
+        })
     }
 
     /// The cluster's files.
@@ -143,8 +165,15 @@ impl LocalCluster {
         if member.child.is_some() {
             return Ok(());
         }
-        let failed = |source| LocalError::Process { name: name.to_owned(), source };
-        let log = File::options().create(true).append(true).open(&member.log).map_err(failed)?;
+        let failed = |source| LocalError::Process {
+            name: name.to_owned(),
+            source,
+        };
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(&member.log)
+            .map_err(failed)?;
         let child = Command::new(&member.program)
             .args(&member.arguments)
             .args(arguments)
@@ -160,13 +189,21 @@ impl LocalCluster {
     /// The pid of a running process.
     #[must_use]
     pub fn pid(&self, name: &str) -> Option<u32> {
-        self.members.iter().find(|m| m.name == name)?.child.as_ref().map(Child::id)
+        self.members
+            .iter()
+            .find(|m| m.name == name)?
+            .child
+            .as_ref()
+            .map(Child::id)
     }
 
     /// The pids of all running processes, by name.
     #[must_use]
     pub fn pids(&self) -> Vec<(String, u32)> {
-        self.members.iter().filter_map(|m| Some((m.name.clone(), m.child.as_ref()?.id()))).collect()
+        self.members
+            .iter()
+            .filter_map(|m| Some((m.name.clone(), m.child.as_ref()?.id())))
+            .collect()
     }
 
     /// Sends SIGKILL and waits for the process to exit.
@@ -176,7 +213,10 @@ impl LocalCluster {
     /// Fails if the process is unknown or not running.
     pub fn kill(&mut self, name: &str) -> Result<(), LocalError> {
         let mut child = self.take_child(name)?;
-        let failed = |source| LocalError::Process { name: name.to_owned(), source };
+        let failed = |source| LocalError::Process {
+            name: name.to_owned(),
+            source,
+        };
         child.kill().map_err(failed)?;
         child.wait().map_err(failed)?;
         Ok(())
@@ -191,7 +231,10 @@ impl LocalCluster {
     pub fn stop(&mut self, name: &str, timeout: Duration) -> Result<ExitStatus, LocalError> {
         self.signal(name, nix::sys::signal::Signal::SIGTERM)?;
         let mut child = self.take_child(name)?;
-        let failed = |source| LocalError::Process { name: name.to_owned(), source };
+        let failed = |source| LocalError::Process {
+            name: name.to_owned(),
+            source,
+        };
         let started = Instant::now();
         while started.elapsed() < timeout {
             if let Some(status) = child.try_wait().map_err(failed)? {
@@ -213,13 +256,21 @@ impl LocalCluster {
     /// # Errors
     ///
     /// Fails if the process is unknown or not running.
-    pub fn signal(&mut self, name: &str, signal: nix::sys::signal::Signal) -> Result<(), LocalError> {
-        let not_running =
-            || LocalError::Process { name: name.to_owned(), source: std::io::ErrorKind::NotFound.into() };
+    pub fn signal(
+        &mut self,
+        name: &str,
+        signal: nix::sys::signal::Signal,
+    ) -> Result<(), LocalError> {
+        let not_running = || LocalError::Process {
+            name: name.to_owned(),
+            source: std::io::ErrorKind::NotFound.into(),
+        };
         let pid = self.pid(name).ok_or_else(not_running)?;
         let pid = nix::unistd::Pid::from_raw(i32::try_from(pid).map_err(|_| not_running())?);
-        nix::sys::signal::kill(pid, signal)
-            .map_err(|errno| LocalError::Process { name: name.to_owned(), source: errno.into() })
+        nix::sys::signal::kill(pid, signal).map_err(|errno| LocalError::Process {
+            name: name.to_owned(),
+            source: errno.into(),
+        })
     }
 
     /// Checks that every started process is still running.
@@ -229,29 +280,43 @@ impl LocalCluster {
     /// Returns the first process that has exited, with the tail of its log.
     pub fn check_alive(&mut self) -> Result<(), LocalError> {
         for member in &mut self.members {
-            let Some(child) = &mut member.child else { continue };
-            let status = child
-                .try_wait()
-                .map_err(|source| LocalError::Process { name: member.name.clone(), source })?;
+            let Some(child) = &mut member.child else {
+                continue;
+            };
+            let status = child.try_wait().map_err(|source| LocalError::Process {
+                name: member.name.clone(),
+                source,
+            })?;
             if let Some(status) = status {
                 member.child = None;
                 let (name, log) = (member.name.clone(), member.log.clone());
                 let tail = tail(&log);
-                return Err(LocalError::Exited { name, status, log, tail });
+                return Err(LocalError::Exited {
+                    name,
+                    status,
+                    log,
+                    tail,
+                });
             }
         }
         Ok(())
     }
 
     fn member(&mut self, name: &str) -> Result<&mut Member, LocalError> {
-        self.members.iter_mut().find(|m| m.name == name).ok_or_else(|| LocalError::Unknown(name.to_owned()))
+        self.members
+            .iter_mut()
+            .find(|m| m.name == name)
+            .ok_or_else(|| LocalError::Unknown(name.to_owned()))
     }
 
     fn take_child(&mut self, name: &str) -> Result<Child, LocalError> {
-        self.member(name)?.child.take().ok_or_else(|| LocalError::Process {
-            name: name.to_owned(),
-            source: std::io::ErrorKind::NotFound.into(),
-        })
+        self.member(name)?
+            .child
+            .take()
+            .ok_or_else(|| LocalError::Process {
+                name: name.to_owned(),
+                source: std::io::ErrorKind::NotFound.into(),
+            })
     }
 }
 

@@ -41,23 +41,41 @@ impl NodeFiles {
     /// A frontend's file. `keys` are further lines of `[frontend]`.
     #[must_use]
     pub fn frontend(&self, name: &str, listen: Option<SocketAddrV6>, keys: &str) -> String {
-        let mut text = format!("[frontend]\nname = \"{name}\"\ncluster = \"{}\"\n", self.cluster);
+        let mut text = format!(
+            "[frontend]\nname = \"{name}\"\ncluster = \"{}\"\n",
+            self.cluster
+        );
         if let Some(listen) = listen {
-            text += &format!("listen_address = \"{}\"\nlisten_port = {}\n", listen.ip(), listen.port());
+            text += &format!(
+                "listen_address = \"{}\"\nlisten_port = {}\n",
+                listen.ip(),
+                listen.port()
+            );
         }
         // Clusters on one machine would otherwise share the default lock file.
-        text += &format!("store = [{}]\nlock_file = \"{name}.lock\"\n{keys}", self.store_list());
+        text += &format!(
+            "store = [{}]\nlock_file = \"{name}.lock\"\n{keys}",
+            self.store_list()
+        );
         self.with_security(&text, Role::Frontend, name)
     }
 
     /// The profile of the administrator with this name.
     #[must_use]
     pub fn profile(&self, name: &str) -> String {
-        self.with_security(&format!("[admin]\nstore = [{}]\n", self.store_list()), Role::Admin, name)
+        self.with_security(
+            &format!("[admin]\nstore = [{}]\n", self.store_list()),
+            Role::Admin,
+            name,
+        )
     }
 
     fn store_list(&self) -> String {
-        let addresses: Vec<String> = self.stores.iter().map(|(_, a)| format!("\"{a}\"")).collect();
+        let addresses: Vec<String> = self
+            .stores
+            .iter()
+            .map(|(_, a)| format!("\"{a}\""))
+            .collect();
         addresses.join(", ")
     }
 
@@ -65,7 +83,11 @@ impl NodeFiles {
         match self.security {
             Security::Tls { dir, has_crl } => {
                 let stem = format!("{dir}/{role}-{name}");
-                let crl = if has_crl { format!("crl = \"{dir}/crl.pem\"\n") } else { String::new() };
+                let crl = if has_crl {
+                    format!("crl = \"{dir}/crl.pem\"\n")
+                } else {
+                    String::new()
+                };
                 format!(
                     "{tables}\n[tls]\nca = \"{dir}/ca.pem\"\ncert = \"{stem}.pem\"\nkey = \"{stem}.key\"\n{crl}"
                 )

@@ -24,7 +24,11 @@ impl LocalCluster {
         request: impl AsyncFn(&StoreAccess) -> Result<T, AdminError>,
     ) -> Result<T, LocalError> {
         self.wait_until(what, STORE_TIMEOUT, |cluster| {
-            cluster.runtime.block_on(request(&cluster.access)).map(Some).map_err(|e| e.to_string())
+            cluster
+                .runtime
+                .block_on(request(&cluster.access))
+                .map(Some)
+                .map_err(|e| e.to_string())
         })
     }
 
@@ -48,7 +52,11 @@ impl LocalCluster {
             };
             self.check_alive()?;
             if started.elapsed() > timeout {
-                return Err(LocalError::Timeout { what: what.to_owned(), waited: timeout, last });
+                return Err(LocalError::Timeout {
+                    what: what.to_owned(),
+                    waited: timeout,
+                    last,
+                });
             }
             // Back off, because polling adds load to the cluster.
             std::thread::sleep((started.elapsed() / 2).clamp(POLL_INTERVAL, 15 * POLL_INTERVAL));
@@ -62,7 +70,9 @@ impl LocalCluster {
     /// See [`LocalCluster::query`].
     pub fn status(&mut self) -> Result<v1::StatusAnswer, LocalError> {
         self.query("the cluster status", async |access| {
-            access.call(async |mut store| store.status(v1::StatusRequest { stale: false }).await).await
+            access
+                .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
+                .await
         })
     }
 
@@ -84,7 +94,9 @@ impl LocalCluster {
         &mut self,
         request: &v1::ListLeasesRequest,
     ) -> Result<Vec<v1::LeaseInfo>, LocalError> {
-        self.query("the list of leases", async |access| access.leases(request).await)
+        self.query("the list of leases", async |access| {
+            access.leases(request).await
+        })
     }
 
     /// The store's view of the frontends.
@@ -94,8 +106,13 @@ impl LocalCluster {
     /// See [`LocalCluster::query`].
     pub fn frontends(&mut self) -> Result<Vec<v1::FrontendInfo>, LocalError> {
         self.query("the list of frontends", async |access| {
-            let request = v1::ListFrontendsRequest { stale: false, latest: false };
-            access.call(async |mut store| store.list_frontends(request).await).await
+            let request = v1::ListFrontendsRequest {
+                stale: false,
+                latest: false,
+            };
+            access
+                .call(async |mut store| store.list_frontends(request).await)
+                .await
         })
         .map(|response| response.frontends)
     }
@@ -118,9 +135,14 @@ impl LocalCluster {
     /// When it has errors, or the store refuses it.
     pub fn apply_network(&mut self, file: &Path) -> Result<u64, LocalError> {
         let config = NetworkConfig::load(file).map_err(LayoutError::from)?;
-        let request = v1::ApplyNetworkRequest { network: Some(config.to_wire()), ..Default::default() };
+        let request = v1::ApplyNetworkRequest {
+            network: Some(config.to_wire()),
+            ..Default::default()
+        };
         self.query("the network configuration to be applied", async |access| {
-            access.call(async |mut store| store.apply_network(request.clone()).await).await
+            access
+                .call(async |mut store| store.apply_network(request.clone()).await)
+                .await
         })
         .map(|response| response.version)
     }

@@ -14,7 +14,12 @@ use crate::client::{Behaviour, Client, Phase, ResponseOutcome};
 use crate::message::ClientDuid;
 use crate::validation::{Fault, ReceivedLease};
 
-const BOTH: Behaviour = Behaviour { addresses: true, prefixes: true, rapid_commit: false, renew_after: None };
+const BOTH: Behaviour = Behaviour {
+    addresses: true,
+    prefixes: true,
+    rapid_commit: false,
+    renew_after: None,
+};
 
 /// A client with a simulated clock.
 struct Fixture {
@@ -28,7 +33,13 @@ struct Fixture {
 impl Fixture {
     fn new(behaviour: Behaviour) -> Self {
         let client = Client::new(ClientDuid::new(1, 5), 77, &behaviour, 42);
-        Self { client, behaviour, now: LocalTime::from_millis(1000), sent: Vec::new(), promises: Vec::new() }
+        Self {
+            client,
+            behaviour,
+            now: LocalTime::from_millis(1000),
+            sent: Vec::new(),
+            promises: Vec::new(),
+        }
     }
 
     fn started(behaviour: Behaviour) -> Self {
@@ -40,7 +51,10 @@ impl Fixture {
     /// The message that the client sends now, if any.
     fn poll(&mut self) -> Option<(MessageKind, bool)> {
         let mut writer = Writer::new(&mut self.sent, 1232);
-        let polled = self.client.poll(self.now, &self.behaviour, &mut writer).unwrap();
+        let polled = self
+            .client
+            .poll(self.now, &self.behaviour, &mut writer)
+            .unwrap();
         polled.sent.map(|sent| (sent.kind, sent.is_retransmission))
     }
 
@@ -53,7 +67,8 @@ impl Fixture {
 
     fn receive(&mut self, bytes: &[u8]) -> ResponseOutcome {
         let message = ServerMessage::decode(bytes).unwrap();
-        self.client.handle(self.now, &self.behaviour, &message, &mut self.promises)
+        self.client
+            .handle(self.now, &self.behaviour, &message, &mut self.promises)
     }
 
     /// Delivers the server's response to the last message.
@@ -70,9 +85,15 @@ impl Fixture {
         let mut fx = Self::started(behaviour);
         let server = Server::new(Quirk::None);
         fx.poll().unwrap();
-        assert!(matches!(fx.exchange(&server), ResponseOutcome::Offered { .. }));
+        assert!(matches!(
+            fx.exchange(&server),
+            ResponseOutcome::Offered { .. }
+        ));
         assert_eq!(fx.poll(), Some((MessageKind::Request, false)));
-        assert!(matches!(fx.exchange(&server), ResponseOutcome::Bound { .. }));
+        assert!(matches!(
+            fx.exchange(&server),
+            ResponseOutcome::Bound { .. }
+        ));
         fx
     }
 }
@@ -83,21 +104,43 @@ fn four_messages_bind_an_address_and_a_prefix() {
     let server = Server::new(Quirk::None);
     assert_eq!(fx.poll(), Some((MessageKind::Solicit, false)));
     fx.advance(Duration::from_millis(20));
-    assert_eq!(fx.exchange(&server), ResponseOutcome::Offered { latency: Duration::from_millis(20) });
+    assert_eq!(
+        fx.exchange(&server),
+        ResponseOutcome::Offered {
+            latency: Duration::from_millis(20)
+        }
+    );
     assert!(fx.promises.is_empty(), "an offer promises nothing");
     assert_eq!(fx.poll(), Some((MessageKind::Request, false)));
     {
         let decoded = decode(&fx.sent).unwrap();
         let request = &decoded.message;
         assert_eq!(request.server_id, Some(SERVER_DUID.as_slice()));
-        let requested: Vec<_> =
-            request.ias.iter().flat_map(|ia| ia.leases().map(|lease| lease.bits)).collect();
-        assert_eq!(requested, [lease_of(5, IaKind::Na).bits(), lease_of(5, IaKind::Pd).bits()]);
+        let requested: Vec<_> = request
+            .ias
+            .iter()
+            .flat_map(|ia| ia.leases().map(|lease| lease.bits))
+            .collect();
+        assert_eq!(
+            requested,
+            [
+                lease_of(5, IaKind::Na).bits(),
+                lease_of(5, IaKind::Pd).bits()
+            ]
+        );
     }
     fx.advance(Duration::from_millis(30));
     let bound = fx.exchange(&server);
     let (latency, waited) = (Duration::from_millis(30), Duration::from_millis(50));
-    assert_eq!(bound, ResponseOutcome::Bound { request: MessageKind::Request, latency, waited, lost: 0 });
+    assert_eq!(
+        bound,
+        ResponseOutcome::Bound {
+            request: MessageKind::Request,
+            latency,
+            waited,
+            lost: 0
+        }
+    );
     assert_eq!(fx.promises.len(), 2);
     assert_eq!(fx.client.phase(), Phase::Bound);
     assert_eq!(fx.client.next_deadline(), fx.now + Duration::from_secs(500));
@@ -105,13 +148,28 @@ fn four_messages_bind_an_address_and_a_prefix() {
 
 #[test]
 fn rapid_commit_takes_two_messages_only_when_asked_for() {
-    let server = Server { rapid_commit: true, ..Server::new(Quirk::None) };
-    let mut fx = Fixture::started(Behaviour { rapid_commit: true, ..BOTH });
+    let server = Server {
+        rapid_commit: true,
+        ..Server::new(Quirk::None)
+    };
+    let mut fx = Fixture::started(Behaviour {
+        rapid_commit: true,
+        ..BOTH
+    });
     fx.poll().unwrap();
-    assert!(matches!(fx.exchange(&server), ResponseOutcome::Bound { request: MessageKind::Solicit, .. }));
+    assert!(matches!(
+        fx.exchange(&server),
+        ResponseOutcome::Bound {
+            request: MessageKind::Solicit,
+            ..
+        }
+    ));
     let mut fx = Fixture::started(BOTH);
     fx.poll().unwrap();
-    assert!(matches!(fx.exchange(&server), ResponseOutcome::Offered { .. }));
+    assert!(matches!(
+        fx.exchange(&server),
+        ResponseOutcome::Offered { .. }
+    ));
 }
 
 #[test]
@@ -189,7 +247,10 @@ fn renewal_wait_spans_renew_and_rebind() {
 
 #[test]
 fn renew_after_overrides_t1() {
-    let behaviour = Behaviour { renew_after: Some(Duration::from_secs(3)), ..BOTH };
+    let behaviour = Behaviour {
+        renew_after: Some(Duration::from_secs(3)),
+        ..BOTH
+    };
     let mut fx = Fixture::bound(behaviour);
     let bound_at = fx.now;
     assert_eq!(fx.wait(), Some((MessageKind::Renew, false)));
@@ -205,11 +266,17 @@ fn rfc_9915_18_2_7_a_release_is_sent_four_times() {
         assert_eq!(fx.wait(), Some((MessageKind::Release, true)));
     }
     assert_eq!(fx.wait(), None);
-    assert_eq!((fx.client.phase(), fx.client.next_deadline()), (Phase::Idle, LocalTime::NEVER));
+    assert_eq!(
+        (fx.client.phase(), fx.client.next_deadline()),
+        (Phase::Idle, LocalTime::NEVER)
+    );
     let mut fx = Fixture::bound(BOTH);
     fx.client.release(fx.now);
     fx.poll().unwrap();
-    assert!(matches!(fx.exchange(&Server::new(Quirk::None)), ResponseOutcome::Released { .. }));
+    assert!(matches!(
+        fx.exchange(&Server::new(Quirk::None)),
+        ResponseOutcome::Released { .. }
+    ));
     assert_eq!(fx.client.leases().count(), 0);
 }
 
@@ -223,15 +290,25 @@ fn invalid_responses_are_classified_and_ignored() {
     ] {
         let mut fx = Fixture::started(BOTH);
         fx.poll().unwrap();
-        assert_eq!(fx.exchange(&Server::new(quirk)), ResponseOutcome::Invalid(fault), "{quirk:?}");
+        assert_eq!(
+            fx.exchange(&Server::new(quirk)),
+            ResponseOutcome::Invalid(fault),
+            "{quirk:?}"
+        );
         assert_eq!(fx.client.phase(), Phase::Soliciting);
     }
     let mut fx = Fixture::bound(BOTH);
     fx.wait().unwrap();
-    assert_eq!(fx.exchange(&Server::new(Quirk::OtherServer)), ResponseOutcome::Invalid(Fault::ServerId));
+    assert_eq!(
+        fx.exchange(&Server::new(Quirk::OtherServer)),
+        ResponseOutcome::Invalid(Fault::ServerId)
+    );
     assert!(fx.promises.is_empty());
     assert!(
-        matches!(fx.exchange(&Server::new(Quirk::None)), ResponseOutcome::Bound { .. }),
+        matches!(
+            fx.exchange(&Server::new(Quirk::None)),
+            ResponseOutcome::Bound { .. }
+        ),
         "a valid response is still accepted"
     );
 }
@@ -239,7 +316,10 @@ fn invalid_responses_are_classified_and_ignored() {
 #[test]
 fn late_response_still_reports_its_leases() {
     let mut fx = Fixture::bound(BOTH);
-    assert_eq!(fx.exchange(&Server::new(Quirk::None)), ResponseOutcome::Late);
+    assert_eq!(
+        fx.exchange(&Server::new(Quirk::None)),
+        ResponseOutcome::Late
+    );
     assert_eq!(fx.promises.len(), 2);
     fx.client.release(fx.now);
     let old = Server::new(Quirk::None).respond(&fx.sent).unwrap();
@@ -257,10 +337,21 @@ fn no_binding_drops_leases_and_restarts() {
     fx.wait().unwrap();
     let handled = fx.exchange(&Server::new(Quirk::NoBinding));
     assert!(
-        matches!(handled, ResponseOutcome::Lost { leases: 2, request: MessageKind::Renew, .. }),
+        matches!(
+            handled,
+            ResponseOutcome::Lost {
+                leases: 2,
+                request: MessageKind::Renew,
+                ..
+            }
+        ),
         "{handled:?}"
     );
-    assert!(fx.promises.iter().all(|promise| promise.valid == Lifetime::ZERO));
+    assert!(
+        fx.promises
+            .iter()
+            .all(|promise| promise.valid == Lifetime::ZERO)
+    );
     assert_eq!(fx.promises.len(), 2);
     assert_eq!(fx.poll(), Some((MessageKind::Solicit, false)));
 }
@@ -270,11 +361,17 @@ fn retries_later_when_pool_is_exhausted() {
     let mut fx = Fixture::started(BOTH);
     fx.poll().unwrap();
     let exhausted = Server::new(Quirk::Exhausted);
-    assert!(matches!(fx.exchange(&exhausted), ResponseOutcome::Refused { status: 2 }));
+    assert!(matches!(
+        fx.exchange(&exhausted),
+        ResponseOutcome::Refused { status: 2 }
+    ));
     assert_eq!(fx.poll(), None, "no immediate retry");
     assert_eq!(fx.wait(), Some((MessageKind::Solicit, true)));
     fx.exchange(&Server::new(Quirk::None));
     fx.poll().unwrap();
-    assert!(matches!(fx.exchange(&exhausted), ResponseOutcome::Refused { status: 2 }));
+    assert!(matches!(
+        fx.exchange(&exhausted),
+        ResponseOutcome::Refused { status: 2 }
+    ));
     assert_eq!(fx.wait(), Some((MessageKind::Solicit, false)));
 }

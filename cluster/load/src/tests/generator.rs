@@ -27,15 +27,23 @@ fn rate_holds_when_renew_interval_is_below_retransmission_timeout() {
     let mut generator = Generator::new(plan, Arc::new(Progress::default()), Waker::new().unwrap());
 
     let server = Server::new(Quirk::None);
-    let (mut now, end) = (LocalTime::from_millis(1000), LocalTime::from_millis(101_000));
+    let (mut now, end) = (
+        LocalTime::from_millis(1000),
+        LocalTime::from_millis(101_000),
+    );
     let mut out = Outbox::new();
     while now < end {
         generator.tick(now, &mut out);
         let mut responses: VecDeque<Vec<u8>> = VecDeque::new();
         loop {
-            responses.extend(out.iter().filter_map(|(message, _)| server.respond(message)));
+            responses.extend(
+                out.iter()
+                    .filter_map(|(message, _)| server.respond(message)),
+            );
             out.clear();
-            let Some(bytes) = responses.pop_front() else { break };
+            let Some(bytes) = responses.pop_front() else {
+                break;
+            };
             let received = Received {
                 bytes: &bytes,
                 source: SERVER.parse().unwrap(),
@@ -49,5 +57,8 @@ fn rate_holds_when_renew_interval_is_below_retransmission_timeout() {
         now = now + Duration::from_millis(10);
     }
     let renewals = generator.stats.renewal.histogram.len();
-    assert!(renewals > 900, "{renewals} renewals in 100 s of 20 clients that renew every 2 s");
+    assert!(
+        renewals > 900,
+        "{renewals} renewals in 100 s of 20 clients that renew every 2 s"
+    );
 }

@@ -40,7 +40,11 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn new(quirk: Quirk) -> Self {
-        Self { quirk, valid_secs: 1000, rapid_commit: false }
+        Self {
+            quirk,
+            valid_secs: 1000,
+            rapid_commit: false,
+        }
     }
 
     pub(super) fn respond(&self, datagram: &[u8]) -> Option<Vec<u8>> {
@@ -58,19 +62,35 @@ impl Server {
 
     fn write(&self, message: &ClientMessage<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError> {
         let client = message.client_id.expect("clients send a Client Identifier");
-        let [.., a, b, c, d] = *client else { panic!("DUID too short") };
+        let [.., a, b, c, d] = *client else {
+            panic!("DUID too short")
+        };
         let number = match self.quirk {
             Quirk::SameLease => 0,
             _ => u32::from_be_bytes([a, b, c, d]),
         };
         let rapid = message.rapid_commit && self.rapid_commit;
         let advertises = message.kind == MessageKind::Solicit && !rapid;
-        out.message(if advertises { msg::ADVERTISE } else { msg::REPLY }, message.transaction_id)?;
+        out.message(
+            if advertises {
+                msg::ADVERTISE
+            } else {
+                msg::REPLY
+            },
+            message.transaction_id,
+        )?;
         if self.quirk != Quirk::NoClientId {
             out.option(opt::CLIENT_ID, client)?;
         }
         let other = self.quirk == Quirk::OtherServer && !advertises;
-        out.option(opt::SERVER_ID, if other { &[0, 3, 0, 1, 7, 7] } else { &SERVER_DUID })?;
+        out.option(
+            opt::SERVER_ID,
+            if other {
+                &[0, 3, 0, 1, 7, 7]
+            } else {
+                &SERVER_DUID
+            },
+        )?;
         if rapid {
             out.option(opt::RAPID_COMMIT, &[])?;
         }
@@ -82,15 +102,29 @@ impl Server {
         }
         let extends = matches!(message.kind, MessageKind::Renew | MessageKind::Rebind);
         for ia in &message.ias {
-            let t1_secs = if self.quirk == Quirk::Timers { 900 } else { self.valid_secs / 2 };
-            out.begin_ia(ia.kind, ia.iaid, Timers { t1_secs, t2_secs: self.valid_secs * 8 / 10 })?;
+            let t1_secs = if self.quirk == Quirk::Timers {
+                900
+            } else {
+                self.valid_secs / 2
+            };
+            out.begin_ia(
+                ia.kind,
+                ia.iaid,
+                Timers {
+                    t1_secs,
+                    t2_secs: self.valid_secs * 8 / 10,
+                },
+            )?;
             if self.quirk == Quirk::Exhausted {
                 out.status_code(status::NO_ADDRS_AVAIL, "none left")?;
             } else if extends && self.quirk == Quirk::NoBinding {
                 out.status_code(status::NO_BINDING, "who are you?")?;
             } else {
                 let preferred_secs = self.valid_secs + u32::from(self.quirk == Quirk::Lifetimes);
-                let times = LeaseTimes { preferred_secs, valid_secs: self.valid_secs };
+                let times = LeaseTimes {
+                    preferred_secs,
+                    valid_secs: self.valid_secs,
+                };
                 let lease = lease_of(number, ia.kind);
                 match ia.kind {
                     IaKind::Na => out.ia_address(lease.bits(), times)?,
@@ -108,6 +142,8 @@ pub(super) fn lease_of(client: u32, kind: IaKind) -> Prefix {
     let net: Prefix = "2001:db8::/32".parse().expect("it is a prefix");
     match kind {
         IaKind::Na => Prefix::address(net.bits() | 0x1_0000 | u128::from(client)),
-        IaKind::Pd => Prefix::new(net.bits() | 1 << 95 | u128::from(client) << 72, 56).expect("no host bits"),
+        IaKind::Pd => {
+            Prefix::new(net.bits() | 1 << 95 | u128::from(client) << 72, 56).expect("no host bits")
+        }
     }
 }

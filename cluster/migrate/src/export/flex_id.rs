@@ -14,25 +14,48 @@ pub(super) struct FlexId {
 impl FlexId {
     pub(super) fn of(server: &Value) -> Self {
         let mut hooks = server["hooks-libraries"].as_array().into_iter().flatten();
-        let is_flex_id =
-            |hook: &&Value| hook["library"].as_str().is_some_and(|path| path.contains("flex_id"));
-        let Some(hook) = hooks.find(is_flex_id) else { return Self::default() };
+        let is_flex_id = |hook: &&Value| {
+            hook["library"]
+                .as_str()
+                .is_some_and(|path| path.contains("flex_id"))
+        };
+        let Some(hook) = hooks.find(is_flex_id) else {
+            return Self::default();
+        };
         let parameters = &hook["parameters"];
         let mut replacement = None;
         if parameters["replace-client-id"] == true {
-            replacement =
-                parameters["identifier-expression"].as_str().and_then(|text| IdentifyBy::parse(text).ok());
+            replacement = parameters["identifier-expression"]
+                .as_str()
+                .and_then(|text| IdentifyBy::parse(text).ok());
         }
-        Self { replacement, ignores_iaid: parameters["ignore-iaid"] == true }
+        Self {
+            replacement,
+            ignores_iaid: parameters["ignore-iaid"] == true,
+        }
     }
 
     /// The DUID and IAID under which Kea looks for the lease.
     pub(super) fn client_of(&self, lease: &Lease) -> (Vec<u8>, u32) {
-        let (duid, relay) = (lease.binding.duid.as_bytes(), lease.extra.as_ref().and_then(LeaseExtra::relay));
-        let duid = match self.replacement.as_ref().and_then(|setting| setting.line_of_lease(relay, duid)) {
+        let (duid, relay) = (
+            lease.binding.duid.as_bytes(),
+            lease.extra.as_ref().and_then(LeaseExtra::relay),
+        );
+        let duid = match self
+            .replacement
+            .as_ref()
+            .and_then(|setting| setting.line_of_lease(relay, duid))
+        {
             Some(line) => [&PSEUDO_DUID_TYPE, &line.value[..]].concat(),
             None => duid.to_vec(),
         };
-        (duid, if self.ignores_iaid { 0 } else { lease.binding.iaid.0 })
+        (
+            duid,
+            if self.ignores_iaid {
+                0
+            } else {
+                lease.binding.iaid.0
+            },
+        )
     }
 }

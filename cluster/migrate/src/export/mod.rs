@@ -76,18 +76,36 @@ struct Row {
 /// Runs `leasehold export`. Fails on store or file errors, or if some leases or hosts cannot be exported.
 pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     let Server::Kea { file, out, store } = &command.to;
-    let mut subnets = Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
+    let mut subnets =
+        Subnets::read(file).map_err(|why| Failure::new(ExitKind::Configuration, why))?;
     let (network, leases, hosts) = runtime()?.block_on(fetch(&store.access()?.sticky()))?;
     let now_unix = jiff::Timestamp::now().as_second().cast_unsigned();
     let (mut rows, mut unmatched, mut pools) = (Vec::new(), Vec::new(), BTreeSet::new());
-    let links: BTreeMap<&str, _> =
-        network.links.iter().map(|link| (&*link.name, subnets.ids_for_link(link))).collect();
+    let links: BTreeMap<&str, _> = network
+        .links
+        .iter()
+        .map(|link| (&*link.name, subnets.ids_for_link(link)))
+        .collect();
     let (mut clients, flex_id) = (BTreeMap::new(), FlexId::of(&subnets.server));
     for info in leases {
-        let Some(lease) = info.lease.as_ref().and_then(|lease| Lease::try_from(lease).ok()) else { continue };
-        let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else { continue };
+        let Some(lease) = info
+            .lease
+            .as_ref()
+            .and_then(|lease| Lease::try_from(lease).ok())
+        else {
+            continue;
+        };
+        let Some((valid_secs, left_secs)) = lifetime(&lease, &info, &network) else {
+            continue;
+        };
         // A prefix reserved in Kea's host database belongs to a subnet on the host's link.
-        let link_subnet = || if info.fixed { links.get(&*info.link_name)?.first().copied() } else { None };
+        let link_subnet = || {
+            if info.fixed {
+                links.get(&*info.link_name)?.first().copied()
+            } else {
+                None
+            }
+        };
         if !info.host.is_empty() && lease.state == LeaseState::Active {
             clients.insert(info.host, lease.binding.duid.as_bytes().to_vec());
         }
@@ -113,25 +131,54 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
             None => unmatched.push(lease.prefix.to_string()),
         }
     }
-    let busiest =
-        network.relationships.iter().rev().max_by_key(|relationship| {
-            relationship.pools.iter().filter(|pool| pools.contains(*pool)).count()
+    let busiest = network
+        .relationships
+        .iter()
+        .rev()
+        .max_by_key(|relationship| {
+            relationship
+                .pools
+                .iter()
+                .filter(|pool| pools.contains(*pool))
+                .count()
         });
-    let keeps_duid =
-        busiest.is_none_or(|relationship| set_server_id(&mut subnets.server, &relationship.server_duid));
+    let keeps_duid = busiest
+        .is_none_or(|relationship| set_server_id(&mut subnets.server, &relationship.server_duid));
     let mut reservations = Reservations::new(&subnets, &links);
-    let omitted = hosts.iter().filter(|host| !reservations.add(host, clients.get(&host.name))).count();
+    let omitted = hosts
+        .iter()
+        .filter(|host| !reservations.add(host, clients.get(&host.name)))
+        .count();
     let (configuration, warnings) = reservations.finish();
-    let mut files = vec![("kea-leases6.csv", csv(&rows)), (CONFIGURATION, configuration)];
-    files.extend(busiest.map(|relationship| ("kea-dhcp6-serverid", colon_hex(&relationship.server_duid))));
-    files.extend(subnets.database.map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))));
+    let mut files = vec![
+        ("kea-leases6.csv", csv(&rows)),
+        (CONFIGURATION, configuration),
+    ];
+    files.extend(
+        busiest.map(|relationship| ("kea-dhcp6-serverid", colon_hex(&relationship.server_duid))),
+    );
+    files.extend(
+        subnets
+            .database
+            .map(|dialect| ("kea-leases6.sql", sql(&rows, dialect))),
+    );
     // The configuration may contain passwords, so its copy is no more readable than the original.
-    write(out, &files, file.metadata().map_or(0o600, |original| original.permissions().mode() & 0o666))?;
+    write(
+        out,
+        &files,
+        file.metadata()
+            .map_or(0o600, |original| original.permissions().mode() & 0o666),
+    )?;
     for (warning, items) in warnings {
         let more = Some(items.len().saturating_sub(EXAMPLES_MAX)).filter(|more| *more > 0);
-        let more = more.map(|more| format!(" and {more} more")).unwrap_or_default();
+        let more = more
+            .map(|more| format!(" and {more} more"))
+            .unwrap_or_default();
         let examples: Vec<String> = items.into_iter().take(EXAMPLES_MAX).collect();
-        output::eprint(format_args!("warning: {}{more}: {warning}", examples.join(", ")));
+        output::eprint(format_args!(
+            "warning: {}{more}: {warning}",
+            examples.join(", ")
+        ));
     }
     if !keeps_duid {
         output::eprint(
@@ -154,7 +201,11 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     ))?;
     if unmatched.is_empty() {
         let why = format!("{omitted} hosts were not exported; add them to {CONFIGURATION}");
-        return if omitted == 0 { Ok(()) } else { Err(Failure::new(ExitKind::Configuration, why)) };
+        return if omitted == 0 {
+            Ok(())
+        } else {
+            Err(Failure::new(ExitKind::Configuration, why))
+        };
     }
     let examples = unmatched[..unmatched.len().min(EXAMPLES_MAX)].join(", ");
     let why = format!(
@@ -166,13 +217,24 @@ pub fn run(command: &ExportCommand) -> Result<(), Failure> {
     Err(Failure::new(ExitKind::Configuration, why))
 }
 
-async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>, Vec<v1::Host>), Failure> {
-    let network =
-        access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
-    let frontends = access
-        .call(async |mut store| store.list_frontends(v1::ListFrontendsRequest::default()).await)
+async fn fetch(
+    access: &StoreAccess,
+) -> Result<(v1::Network, Vec<v1::LeaseInfo>, Vec<v1::Host>), Failure> {
+    let network = access
+        .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
         .await?;
-    for frontend in frontends.frontends.iter().filter(|f| f.current && f.epoch > 0 && !f.closed) {
+    let frontends = access
+        .call(async |mut store| {
+            store
+                .list_frontends(v1::ListFrontendsRequest::default())
+                .await
+        })
+        .await?;
+    for frontend in frontends
+        .frontends
+        .iter()
+        .filter(|f| f.current && f.epoch > 0 && !f.closed)
+    {
         let problem = if frontend.live {
             "is still serving clients; stop it and export again to a different directory"
         } else {
@@ -187,7 +249,11 @@ async fn fetch(access: &StoreAccess) -> Result<(v1::Network, Vec<v1::LeaseInfo>,
         true
     })
     .await?;
-    Ok((network, access.leases(&v1::ListLeasesRequest::default()).await?, all))
+    Ok((
+        network,
+        access.leases(&v1::ListLeasesRequest::default()).await?,
+        all,
+    ))
 }
 
 /// Returns the valid lifetime and the remaining seconds, or `None` once expired. For a declined address, uses the
@@ -199,21 +265,32 @@ fn lifetime(lease: &Lease, info: &v1::LeaseInfo, network: &v1::Network) -> Optio
             ClusterTime::from_millis(info.quarantine_until_ms)
         }
         LeaseState::Abandoned => {
-            let pool = network.pools.iter().find(|pool| pool.name == info.pool_name);
+            let pool = network
+                .pools
+                .iter()
+                .find(|pool| pool.name == info.pool_name);
             let quarantine = pool.map_or(86_400, |pool| pool.decline_quarantine_secs);
-            lease.valid_until.max(lease.state_since + std::time::Duration::from_secs(quarantine.into()))
+            lease
+                .valid_until
+                .max(lease.state_since + std::time::Duration::from_secs(quarantine.into()))
         }
         _ => return None,
     };
     if ends == ClusterTime::NEVER {
         return Some((u32::MAX, u32::MAX.into()));
     }
-    let left = ends.as_millis().checked_sub(info.cluster_time_ms)?.div_ceil(1000);
+    let left = ends
+        .as_millis()
+        .checked_sub(info.cluster_time_ms)?
+        .div_ceil(1000);
     if left == 0 {
         return None;
     }
     let valid = u64::from(lease.valid.finite_secs().unwrap_or(0)).max(left);
-    Some((u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1), left))
+    Some((
+        u32::try_from(valid).unwrap_or(u32::MAX).min(u32::MAX - 1),
+        left,
+    ))
 }
 
 /// Returns whether Kea supports the DUID. The DUID file is not enough, because Kea replaces a stored DUID that differs
@@ -224,15 +301,22 @@ fn set_server_id(server: &mut Value, duid: &[u8]) -> bool {
             let (htype, time) = (u16::from_be_bytes([a, b]), u32::from_be_bytes([c, d, e, f]));
             (json!({ "type": "LLT", "htype": htype, "time": time }), rest)
         }
-        [0, 2, a, b, c, d, ref rest @ ..] => {
-            (json!({ "type": "EN", "enterprise-id": u32::from_be_bytes([a, b, c, d]) }), rest)
-        }
-        [0, 3, a, b, ref rest @ ..] => (json!({ "type": "LL", "htype": u16::from_be_bytes([a, b]) }), rest),
+        [0, 2, a, b, c, d, ref rest @ ..] => (
+            json!({ "type": "EN", "enterprise-id": u32::from_be_bytes([a, b, c, d]) }),
+            rest,
+        ),
+        [0, 3, a, b, ref rest @ ..] => (
+            json!({ "type": "LL", "htype": u16::from_be_bytes([a, b]) }),
+            rest,
+        ),
         _ => return false,
     };
     id["identifier"] = hex(rest).into();
     id["persist"] = (server["server-id"]["persist"] != false).into();
-    server.as_object_mut().map(|server| server.insert("server-id".to_owned(), id)).is_some()
+    server
+        .as_object_mut()
+        .map(|server| server.insert("server-id".to_owned(), id))
+        .is_some()
 }
 
 impl Row {
@@ -241,25 +325,46 @@ impl Row {
     }
 
     fn duid(&self) -> &[u8] {
-        if self.is_declined() { &[0; 3] } else { &self.duid }
+        if self.is_declined() {
+            &[0; 3]
+        } else {
+            &self.duid
+        }
     }
 
     /// The columns `fqdn_fwd`, `fqdn_rev` and `hostname`, with which Kea removes the records when the lease ends.
     fn name(&self) -> (bool, bool, String) {
-        let Some(name) = self.name.as_ref().filter(|name| !name.is_cleared() && !self.is_declined()) else {
+        let Some(name) = self
+            .name
+            .as_ref()
+            .filter(|name| !name.is_cleared() && !self.is_declined())
+        else {
             return Default::default();
         };
         let is_forward = name.flags & u32::from(FLAG_S) != 0;
         // Delegated prefixes have no records.
-        let is_skipped = name.flags & u32::from(FLAG_N) != 0 || self.lease.binding.kind == IaKind::Pd;
+        let is_skipped =
+            name.flags & u32::from(FLAG_N) != 0 || self.lease.binding.kind == IaKind::Pd;
         // The remaining characters need no quoting in CSV or SQL.
-        let text = name.fqdn.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "-");
-        (is_forward && !is_skipped, !is_skipped, if is_skipped { text } else { text + "." })
+        let text = name.fqdn.replace(
+            |c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c),
+            "-",
+        );
+        (
+            is_forward && !is_skipped,
+            !is_skipped,
+            if is_skipped { text } else { text + "." },
+        )
     }
 
     /// The columns from `subnet_id` to `prefix_len`.
     fn numbers(&self) -> String {
-        let Lease { prefix, binding, preferred, .. } = &self.lease;
+        let Lease {
+            prefix,
+            binding,
+            preferred,
+            ..
+        } = &self.lease;
         let kind = if binding.kind == IaKind::Pd { 2 } else { 0 };
         format!(
             "{},{},{kind},{},{}",
@@ -273,8 +378,11 @@ impl Row {
 
 fn csv(rows: &[Row]) -> String {
     rows.iter().fold(format!("{COLUMNS}\n"), |mut text, row| {
-        let (address, duid, state) =
-            (row.lease.prefix.ip(), colon_hex(row.duid()), u8::from(row.is_declined()));
+        let (address, duid, state) = (
+            row.lease.prefix.ip(),
+            colon_hex(row.duid()),
+            u8::from(row.is_declined()),
+        );
         let (forward, reverse, name) = row.name();
         // Writing into a String cannot fail.
         let _ = writeln!(
@@ -306,10 +414,18 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
         ),
     };
     let values = |row: &Row| {
-        let (address, duid, valid, state) =
-            (row.lease.prefix.ip(), hex(row.duid()), row.valid_secs, u8::from(row.is_declined()));
+        let (address, duid, valid, state) = (
+            row.lease.prefix.ip(),
+            hex(row.duid()),
+            row.valid_secs,
+            u8::from(row.is_declined()),
+        );
         // For an infinite lease, `expire` holds the time of assignment.
-        let expire = if valid == u32::MAX { row.expire_unix - u64::from(valid) } else { row.expire_unix };
+        let expire = if valid == u32::MAX {
+            row.expire_unix - u64::from(valid)
+        } else {
+            row.expire_unix
+        };
         let (mut numbers, iaid) = (row.numbers(), row.lease.binding.iaid.0);
         let (forward, reverse, name) = row.name();
         if dialect == Dialect::MySql {
@@ -321,8 +437,10 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
         if iaid.cast_signed() < 0
             && let Some((before, after)) = numbers.rsplit_once(&format!(",{iaid},"))
         {
-            numbers =
-                format!("{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}", iaid.cast_signed());
+            numbers = format!(
+                "{before},CASE WHEN :'signed' THEN {} ELSE {iaid} END,{after}",
+                iaid.cast_signed()
+            );
         }
         format!(
             "('{address}',decode('{duid}','hex'),{valid},to_timestamp({expire}),{numbers},{forward},{reverse},'{name}','',0,0,{state})"
@@ -339,9 +457,14 @@ fn sql(rows: &[Row], dialect: Dialect) -> String {
 }
 
 fn write(dir: &Path, files: &[(&str, String)], configuration_mode: u32) -> Result<(), Failure> {
-    let write_error =
-        |path: &Path, why: String| Failure::other(format!("cannot write {}: {why}", path.display()));
-    if let Some(existing) = files.iter().map(|(name, _)| dir.join(name)).find(|path| path.exists()) {
+    let write_error = |path: &Path, why: String| {
+        Failure::other(format!("cannot write {}: {why}", path.display()))
+    };
+    if let Some(existing) = files
+        .iter()
+        .map(|(name, _)| dir.join(name))
+        .find(|path| path.exists())
+    {
         return Err(write_error(
             &existing,
             "the file already exists; specify a different directory".to_owned(),
@@ -349,6 +472,14 @@ fn write(dir: &Path, files: &[(&str, String)], configuration_mode: u32) -> Resul
     }
     std::fs::create_dir_all(dir).map_err(|error| write_error(dir, error.to_string()))?;
     files.iter().try_for_each(|(name, text)| {
-        write_new(&dir.join(name), text, if *name == CONFIGURATION { configuration_mode } else { 0o666 })
+        write_new(
+            &dir.join(name),
+            text,
+            if *name == CONFIGURATION {
+                configuration_mode
+            } else {
+                0o666
+            },
+        )
     })
 }

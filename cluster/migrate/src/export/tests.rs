@@ -25,11 +25,20 @@ fn export(kea: &str, network: &str) -> (Vec<bool>, String, reservations::Warning
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, kea).unwrap();
     let subnets = Subnets::read(file.path()).unwrap();
-    let network = NetworkConfig::from_text(Path::new("n.toml"), network).unwrap().to_wire();
-    let links = network.links.iter().map(|link| (&*link.name, subnets.ids_for_link(link))).collect();
+    let network = NetworkConfig::from_text(Path::new("n.toml"), network)
+        .unwrap()
+        .to_wire();
+    let links = network
+        .links
+        .iter()
+        .map(|link| (&*link.name, subnets.ids_for_link(link)))
+        .collect();
     let mut reservations = Reservations::new(&subnets, &links);
-    let added: Vec<bool> =
-        network.hosts.iter().map(|host| reservations.add(host, Some(&vec![0, 4, 8]))).collect();
+    let added: Vec<bool> = network
+        .hosts
+        .iter()
+        .map(|host| reservations.add(host, Some(&vec![0, 4, 8])))
+        .collect();
     let (text, warnings) = reservations.finish();
     (added, text, warnings)
 }
@@ -65,7 +74,10 @@ fn the_server_duid_replaces_the_configured_one() {
 fn hosts_replace_the_old_reservations() {
     let (added, text, warnings) = export(KEA, NETWORK);
     assert_eq!(added, [true, true, true, true, false]);
-    assert_eq!(warnings.values().flatten().collect::<Vec<_>>(), ["elsewhere", "line"]);
+    assert_eq!(
+        warnings.values().flatten().collect::<Vec<_>>(),
+        ["elsewhere", "line"]
+    );
     let server = &serde_json::from_str::<Value>(&text).unwrap()["Dhcp6"];
     assert_eq!(
         server["subnet6"][0]["reservations"],
@@ -80,8 +92,12 @@ fn hosts_replace_the_old_reservations() {
         server["reservations"],
         json!([{ "duid": "00:03:00:01:07", "client-classes": ["VoIP"], "hostname": "phone.example.org." }])
     );
-    let keys =
-        ["reservation-mode", "reservations-global", "ip-reservations-unique", "host-reservation-identifiers"];
+    let keys = [
+        "reservation-mode",
+        "reservations-global",
+        "ip-reservations-unique",
+        "host-reservation-identifiers",
+    ];
     assert_eq!(
         json!(keys.map(|key| &server[key])),
         json!([null, true, false, ["flex-id", "duid", "hw-address"]])
@@ -96,5 +112,8 @@ fn a_prefix_without_a_link_becomes_a_global_reservation() {
         relationship = [{ name = "r", primary = "a" }]
         host = [{ name = "line", duid = "00:00:37", prefixes = ["2001:db8:7::/48"] }]"#;
     let root: Value = serde_json::from_str(&export(KEA, network).1).unwrap();
-    assert_eq!(root["Dhcp6"]["reservations"], json!([{ "flex-id": "37", "prefixes": ["2001:db8:7::/48"] }]));
+    assert_eq!(
+        root["Dhcp6"]["reservations"],
+        json!([{ "flex-id": "37", "prefixes": ["2001:db8:7::/48"] }])
+    );
 }

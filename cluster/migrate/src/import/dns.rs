@@ -32,7 +32,10 @@ pub(super) fn zone(
     }
     parameter.mark_converted();
     let is_loopback = |server: &String| {
-        server == "::1" || ["127.", "[::1]", "localhost"].iter().any(|start| server.starts_with(start))
+        server == "::1"
+            || ["127.", "[::1]", "localhost"]
+                .iter()
+                .any(|start| server.starts_with(start))
     };
     if servers.iter().any(is_loopback) {
         parameter.mark_changed(
@@ -54,7 +57,13 @@ pub(super) struct Keys(BTreeMap<String, String>);
 
 impl Keys {
     /// Adds the key that `parameter` declares, unless a store node would reject it.
-    pub(super) fn add(&mut self, parameter: &impl HasVerdict, name: &str, algorithm: &str, secret: &str) {
+    pub(super) fn add(
+        &mut self,
+        parameter: &impl HasVerdict,
+        name: &str,
+        algorithm: &str,
+        secret: &str,
+    ) {
         let (name, algorithm) = (normalise(name), normalise(algorithm));
         let algorithm = algorithm.trim_end_matches(".sig-alg.reg.int");
         let secret: String = secret.split_whitespace().collect();
@@ -62,11 +71,15 @@ impl Keys {
             "the algorithm must be hmac-sha256, hmac-sha384 or hmac-sha512"
         } else if secret.is_empty() || data_encoding::BASE64.decode(secret.as_bytes()).is_err() {
             "the secret is missing or not Base64"
-        } else if !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c)) {
+        } else if !name
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+        {
             "the name is not a domain name"
         } else {
-            let entry =
-                format!("key \"{name}\" {{\n    algorithm {algorithm};\n    secret \"{secret}\";\n}};\n");
+            let entry = format!(
+                "key \"{name}\" {{\n    algorithm {algorithm};\n    secret \"{secret}\";\n}};\n"
+            );
             self.0.insert(name, entry);
             return parameter.mark_converted();
         };

@@ -35,7 +35,10 @@ impl<'s> Origins<'s> {
     /// Starts the table for `parameter`.
     pub(super) fn table(&mut self, header: &'static str, parameter: &'s impl HasVerdict) -> Table {
         self.0.push(parameter.verdict_cell());
-        Table { origin: Some(self.0.len() - 1), ..Table::new(header) }
+        Table {
+            origin: Some(self.0.len() - 1),
+            ..Table::new(header)
+        }
     }
 
     pub(super) fn of(&self, table: &Table) -> Option<&'s RefCell<Option<Verdict>>> {
@@ -45,11 +48,17 @@ impl<'s> Origins<'s> {
 
 impl Table {
     pub(super) fn new(header: &'static str) -> Self {
-        Self { header, ..Self::default() }
+        Self {
+            header,
+            ..Self::default()
+        }
     }
 
     pub(super) fn definition(option: &v1::OptionDefinition, comments: Vec<String>) -> Self {
-        let mut table = Self { comments, ..Self::new("[[option]]") };
+        let mut table = Self {
+            comments,
+            ..Self::new("[[option]]")
+        };
         table.set("name", option.name.as_str());
         if let Some(number) = option.enterprise {
             table.set("enterprise", number);
@@ -69,11 +78,17 @@ impl Table {
     }
 
     pub(super) fn name(&self) -> &str {
-        self.keys.iter().find(|(key, ..)| *key == "name").and_then(|(_, name, _)| name.as_str()).unwrap_or("")
+        self.keys
+            .iter()
+            .find(|(key, ..)| *key == "name")
+            .and_then(|(_, name, _)| name.as_str())
+            .unwrap_or("")
     }
 
     pub(super) fn remove(&mut self, key: &str) -> Option<toml::Value> {
-        let (_, value, comments) = self.keys.remove(self.keys.iter().position(|(known, ..)| *known == key)?);
+        let (_, value, comments) = self
+            .keys
+            .remove(self.keys.iter().position(|(known, ..)| *known == key)?);
         self.comments.extend(comments);
         Some(value)
     }
@@ -124,7 +139,11 @@ impl Table {
             let owner = self.kind();
             line(
                 &mut text,
-                &if owner == "options" { self.header.to_owned() } else { format!("[{owner}.options]") },
+                &if owner == "options" {
+                    self.header.to_owned()
+                } else {
+                    format!("[{owner}.options]")
+                },
             );
         }
         for (key, value) in &self.options {
@@ -140,11 +159,20 @@ pub(crate) fn lifetime(secs: u32) -> String {
 
 /// Widens the global lifetime bounds to cover these values, because class lifetimes must lie within the bounds.
 pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) {
-    let min_max =
-        |all: &[u32]| (all.iter().copied().min().unwrap_or(0), all.iter().copied().max().unwrap_or(0));
+    let min_max = |all: &[u32]| {
+        (
+            all.iter().copied().min().unwrap_or(0),
+            all.iter().copied().max().unwrap_or(0),
+        )
+    };
     let (preferred, valid) = (min_max(preferred), min_max(valid));
-    let comments = vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
-    table.set_with_comments("preferred_min", lifetime(preferred.0.min(valid.0)), comments);
+    let comments =
+        vec!["These bounds are wide enough for the lifetimes that classes set.".to_owned()];
+    table.set_with_comments(
+        "preferred_min",
+        lifetime(preferred.0.min(valid.0)),
+        comments,
+    );
     table.set("preferred_max", lifetime(preferred.1.min(valid.1)));
     table.set("valid_min", lifetime(valid.0));
     table.set("valid_max", lifetime(valid.1));
@@ -152,9 +180,17 @@ pub(super) fn write_bounds(preferred: &[u32], valid: &[u32], table: &mut Table) 
 
 /// Formats `texts` as TOML comments, sanitised so that no input can escape the comment.
 pub(super) fn comment(texts: &[String]) -> String {
-    let lines = texts.iter().flat_map(|text| text.split('\n')).map(|line| line.replace('\t', "    "));
+    let lines = texts
+        .iter()
+        .flat_map(|text| text.split('\n'))
+        .map(|line| line.replace('\t', "    "));
     lines
-        .map(|line| format!("# {}", sanitize(without_secret(&line).trim_end())).trim_end().to_owned() + "\n")
+        .map(|line| {
+            format!("# {}", sanitize(without_secret(&line).trim_end()))
+                .trim_end()
+                .to_owned()
+                + "\n"
+        })
         .collect()
 }
 
@@ -165,8 +201,11 @@ pub(super) fn without_secret(line: &str) -> &str {
         .into_iter()
         .flat_map(|word| lower.match_indices(word))
         .map(|(at, word)| at + word.len());
-    let end = ends.filter(|end| !line[*end..].starts_with(char::is_alphabetic)).min();
-    end.filter(|end| line[*end..].contains(['"', ':', ';', '='])).map_or(line, |end| &line[..end])
+    let end = ends
+        .filter(|end| !line[*end..].starts_with(char::is_alphabetic))
+        .min();
+    end.filter(|end| line[*end..].contains(['"', ':', ';', '=']))
+        .map_or(line, |end| &line[..end])
 }
 
 /// Allocates unique names for one kind of item. Maps each name to the number of times it was requested.
@@ -176,16 +215,22 @@ pub(crate) struct NameAllocator(BTreeMap<String, usize>);
 impl NameAllocator {
     /// Returns a valid, unique name that is as close as possible to `preferred`.
     pub(crate) fn allocate(&mut self, preferred: &str) -> String {
-        let sanitise =
-            |c: char| if c.is_ascii_alphanumeric() || c == '.' { c.to_ascii_lowercase() } else { '-' };
+        let sanitise = |c: char| {
+            if c.is_ascii_alphanumeric() || c == '.' {
+                c.to_ascii_lowercase()
+            } else {
+                '-'
+            }
+        };
         let sanitised: String = preferred
             .chars()
             .map(sanitise)
             .skip_while(|c| !c.is_ascii_alphanumeric())
             .take(NAME_LEN_MAX)
             .collect();
-        let stem =
-            Some(sanitised.trim_end_matches(['-', '.'])).filter(|stem| !stem.is_empty()).unwrap_or("unnamed");
+        let stem = Some(sanitised.trim_end_matches(['-', '.']))
+            .filter(|stem| !stem.is_empty())
+            .unwrap_or("unnamed");
         let mut name = stem.to_owned();
         while self.0.contains_key(&name) {
             let count = self.0.entry(stem.to_owned()).or_default();

@@ -96,7 +96,8 @@ pub(super) fn render(
     {
         tables.push(stateless_link(&tables));
         report.notes.push(
-            "the configuration has no usable subnet; added link `lan`, which serves only options".to_owned(),
+            "the configuration has no usable subnet; added link `lan`, which serves only options"
+                .to_owned(),
         );
     }
     let is_for_csv =
@@ -107,8 +108,14 @@ pub(super) fn render(
     }
     repair(&mut tables, origins, &settings.file, report);
     hosts.extend(tables.extract_if(.., is_for_csv));
-    let text = format!("{header}\n{}{footer}", tables.iter().map(Table::text).collect::<String>());
-    (text.trim_start().to_owned(), settings.hosts.is_some().then(|| csv(&hosts)))
+    let text = format!(
+        "{header}\n{}{footer}",
+        tables.iter().map(Table::text).collect::<String>()
+    );
+    (
+        text.trim_start().to_owned(),
+        settings.hosts.is_some().then(|| csv(&hosts)),
+    )
 }
 
 /// The link of a server without subnets, which answers Information-requests from anywhere.
@@ -116,9 +123,17 @@ fn stateless_link(tables: &[Table]) -> Table {
     let mut link = Table::new("[[link]]");
     link.set("name", "lan");
     // Such wide prefixes would make a reserved address valid behind every relay.
-    if tables.iter().all(|table| table.cell("addresses").is_empty()) {
-        let comment = "These prefixes match any relay. Replace them with your own before adding a pool.";
-        link.set_with_comments("prefixes", vec!["2000::/3", "fc00::/7"], vec![comment.to_owned()]);
+    if tables
+        .iter()
+        .all(|table| table.cell("addresses").is_empty())
+    {
+        let comment =
+            "These prefixes match any relay. Replace them with your own before adding a pool.";
+        link.set_with_comments(
+            "prefixes",
+            vec!["2000::/3", "fc00::/7"],
+            vec![comment.to_owned()],
+        );
     }
     link
 }
@@ -126,9 +141,16 @@ fn stateless_link(tables: &[Table]) -> Table {
 fn csv(hosts: &[Table]) -> String {
     let mut out = csv::Writer::from_writer(Vec::new());
     // The apostrophe stops spreadsheets from treating the cell as a formula. It is stripped on import.
-    let escape =
-        |cell: String| if cell.starts_with(['=', '+', '-', '@']) { format!("'{cell}") } else { cell };
-    let rows = hosts.iter().map(|host| COLUMNS.map(|key| escape(host.cell(key))));
+    let escape = |cell: String| {
+        if cell.starts_with(['=', '+', '-', '@']) {
+            format!("'{cell}")
+        } else {
+            cell
+        }
+    };
+    let rows = hosts
+        .iter()
+        .map(|host| COLUMNS.map(|key| escape(host.cell(key))));
     for row in std::iter::once(COLUMNS.map(str::to_owned)).chain(rows) {
         // Writing into memory cannot fail.
         let _ = out.write_record(row);

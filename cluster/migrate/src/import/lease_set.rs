@@ -59,13 +59,16 @@ pub(in crate::import) fn read_text(path: &Path) -> Result<String, String> {
     let with_path = |reason| format!("{}: {reason}", path.display());
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    if read.map_err(|error| with_path(format!("cannot read the file: {error}")))? as u64 > BYTES_MAX {
+    if read.map_err(|error| with_path(format!("cannot read the file: {error}")))? as u64 > BYTES_MAX
+    {
         return Err(with_path(format!(
             "the file exceeds {} GiB; split it and import each part",
             BYTES_MAX >> 30
         )));
     }
-    spreadsheet_text(&bytes).map(|(text, _)| text).map_err(with_path)
+    spreadsheet_text(&bytes)
+        .map(|(text, _)| text)
+        .map_err(with_path)
 }
 
 impl LeaseSet {
@@ -76,7 +79,10 @@ impl LeaseSet {
 
     /// Whether the address of `lease` is leased to a different IA.
     pub(in crate::import) fn is_leased_to_other(&self, lease: &Lease) -> bool {
-        let known = self.leases.get(&lease.prefix.bits()).map(|(_, known)| known);
+        let known = self
+            .leases
+            .get(&lease.prefix.bits())
+            .map(|(_, known)| known);
         known.is_some_and(|known| {
             known.state != State::Ended && (&known.duid, known.iaid) != (&lease.duid, lease.iaid)
         })
@@ -92,7 +98,10 @@ impl LeaseSet {
                 if self.error_count <= LISTED_MAX {
                     let reason = output::brief(&reason);
                     if self.prints_errors && self.error_count <= PRINTED_MAX {
-                        output::eprint(format_args!("{}:{line}: {reason}", self.sources[location.0]));
+                        output::eprint(format_args!(
+                            "{}:{line}: {reason}",
+                            self.sources[location.0]
+                        ));
                     }
                     self.errors.push((location, reason));
                 }
@@ -111,7 +120,9 @@ impl Lease {
             _ if self.ends_unix <= now_unix => return None,
             State::NotLeased => return None,
             _ if self.ends_unix == i64::MAX => u32::MAX,
-            _ => u32::try_from(self.ends_unix - now_unix).unwrap_or(u32::MAX).min(u32::MAX - 1),
+            _ => u32::try_from(self.ends_unix - now_unix)
+                .unwrap_or(u32::MAX)
+                .min(u32::MAX - 1),
         };
         Some(v1::ImportedLease {
             prefix: Some(self.prefix.into()),

@@ -113,9 +113,21 @@ fn convert(
         hosts: arguments.hosts.clone(),
         ddns,
     };
-    let Imported { text, hosts, keys, mut report } = import(&settings).map_err(invalid)?;
-    let result = check(arguments, &text, &report)
-        .and_then(|()| write_files(arguments, &text, hosts.as_deref(), keys.file().as_deref(), &mut report));
+    let Imported {
+        text,
+        hosts,
+        keys,
+        mut report,
+    } = import(&settings).map_err(invalid)?;
+    let result = check(arguments, &text, &report).and_then(|()| {
+        write_files(
+            arguments,
+            &text,
+            hosts.as_deref(),
+            keys.file().as_deref(),
+            &mut report,
+        )
+    });
     // Printed last, so that the network file does not scroll it off a terminal.
     output::eprint(report.text(arguments.all));
     result
@@ -135,7 +147,9 @@ fn check(arguments: &Arguments, text: &str, report: &Report) -> Result<(), Failu
     }
     if let Err(errors) = NetworkConfig::from_text(&arguments.file, text) {
         let reason = match errors.0.iter().find(|error| !error.is_warning) {
-            Some(error) if error.field == "network" => format!("it {}; try --hosts FILE", error.message),
+            Some(error) if error.field == "network" => {
+                format!("it {}; try --hosts FILE", error.message)
+            }
             Some(error) if error.field != "link" => format!("{}: {}", error.field, error.message),
             _ => "it has no usable IPv6 subnet".to_owned(),
         };
@@ -159,10 +173,18 @@ fn write_files(
     keys: Option<&str>,
     report: &mut Report,
 ) -> Result<(), Failure> {
-    let key_file = arguments.keys.clone().or_else(|| Some(arguments.out.as_ref()?.with_extension("keys")));
-    let files =
-        [(&arguments.hosts, hosts, 0o666), (&key_file, keys, 0o600), (&arguments.out, Some(network), 0o666)];
-    let mut files = files.into_iter().filter_map(|(path, text, mode)| Some((path.as_ref()?, text?, mode)));
+    let key_file = arguments
+        .keys
+        .clone()
+        .or_else(|| Some(arguments.out.as_ref()?.with_extension("keys")));
+    let files = [
+        (&arguments.hosts, hosts, 0o666),
+        (&key_file, keys, 0o600),
+        (&arguments.out, Some(network), 0o666),
+    ];
+    let mut files = files
+        .into_iter()
+        .filter_map(|(path, text, mode)| Some((path.as_ref()?, text?, mode)));
     if let Some((existing, ..)) = files.clone().find(|(path, ..)| path.exists()) {
         return Err(Failure::other(format!(
             "{} already exists; specify a different file",
@@ -172,7 +194,10 @@ fn write_files(
     files.try_for_each(|(path, text, mode)| write_new(path, text, mode))?;
     report.notes.extend(keys.map(|_| match &key_file {
         Some(path) => {
-            format!("copy the TSIG keys in {} to each store node, and set `keys` in [dns]", path.display())
+            format!(
+                "copy the TSIG keys in {} to each store node, and set `keys` in [dns]",
+                path.display()
+            )
         }
         None => "the zones need TSIG keys; pass --keys FILE to convert them".to_owned(),
     }));
@@ -183,7 +208,14 @@ fn write_files(
 }
 
 pub(crate) fn write_new(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
-    let file = std::fs::File::options().write(true).create_new(true).mode(mode).open(path);
-    let written = file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
+    let file = std::fs::File::options()
+        .write(true)
+        .create_new(true)
+        .mode(mode)
+        .open(path);
+    let written = file.and_then(|mut file| {
+        file.write_all(text.as_bytes())
+            .and_then(|()| file.sync_all())
+    });
     written.map_err(|error| Failure::other(format!("cannot write {}: {error}", path.display())))
 }

@@ -41,7 +41,8 @@ impl<'t> Part<'t> {
     /// `None` if the error is not the fault of the table, which contains `line`.
     fn of(error: &ConfigError, table: &Table, line: &'t str) -> Option<Self> {
         // These names are generated, so the error is about the number of items.
-        let is_limit = ["link", "pool", "class"].contains(&table.kind()) && error.field.ends_with("].name");
+        let is_limit =
+            ["link", "pool", "class"].contains(&table.kind()) && error.field.ends_with("].name");
         if is_limit || error.field.split(['[', '.']).next() != table.kind().split('.').next() {
             return None;
         }
@@ -49,7 +50,9 @@ impl<'t> Part<'t> {
             Some(key) if error.field.contains("options") && table.options.contains_key(key) => {
                 Self::Option(key)
             }
-            Some(key) if OPTIONAL.contains(&key) || !table.header.starts_with("[[") => Self::Key(key),
+            Some(key) if OPTIONAL.contains(&key) || !table.header.starts_with("[[") => {
+                Self::Key(key)
+            }
             Some(key) if CONDITIONS.contains(&key) && table.kind() == "class" => Self::Conditions,
             Some(key @ "prefixes") if table.is_host() && !table.cell("addresses").is_empty() => {
                 Self::Key(key)
@@ -69,9 +72,12 @@ impl<'t> Part<'t> {
         match *self {
             Self::Key(key) => Vec::from_iter(remove(key)),
             Self::Conditions => CONDITIONS.into_iter().filter_map(remove).collect(),
-            Self::Option(key) => {
-                Vec::from_iter(table.options.remove(key).map(|value| format!("{key} = {value}")))
-            }
+            Self::Option(key) => Vec::from_iter(
+                table
+                    .options
+                    .remove(key)
+                    .map(|value| format!("{key} = {value}")),
+            ),
             Self::Whole => {
                 table.is_commented_out = true;
                 Vec::new()
@@ -81,38 +87,59 @@ impl<'t> Part<'t> {
 }
 
 /// Comments out the invalid parts of `tables` and reports them. `file` is the old server's configuration.
-pub(super) fn repair(tables: &mut [Table], origins: &Origins<'_>, file: &Path, report: &mut Report) {
+pub(super) fn repair(
+    tables: &mut [Table],
+    origins: &Origins<'_>,
+    file: &Path,
+    report: &mut Report,
+) {
     for _ in 0..ROUNDS_MAX {
         let texts: Vec<String> = tables.iter().map(Table::text).collect();
-        let Err(errors) = NetworkConfig::from_text(file, &texts.concat()) else { return };
+        let Err(errors) = NetworkConfig::from_text(file, &texts.concat()) else {
+            return;
+        };
         let lines: Vec<(usize, &str)> = texts
             .iter()
             .enumerate()
             .flat_map(|(at, text)| text.lines().map(move |line| (at, line)))
             .collect();
-        let faults = errors.0.iter().filter(|error| !error.is_warning).filter_map(|error| {
-            let &(at, line) = lines.get(error.line.checked_sub(1)?)?;
-            if tables[at].is_commented_out {
-                return None;
-            }
-            let part = Part::of(error, &tables[at], line)?;
-            Some((part.stage(&tables[at]), at, part, &error.message))
-        });
+        let faults = errors
+            .0
+            .iter()
+            .filter(|error| !error.is_warning)
+            .filter_map(|error| {
+                let &(at, line) = lines.get(error.line.checked_sub(1)?)?;
+                if tables[at].is_commented_out {
+                    return None;
+                }
+                let part = Part::of(error, &tables[at], line)?;
+                Some((part.stage(&tables[at]), at, part, &error.message))
+            });
         let faults: Vec<_> = faults.collect();
-        let Some(first) = faults.iter().map(|(stage, ..)| *stage).min() else { return };
+        let Some(first) = faults.iter().map(|(stage, ..)| *stage).min() else {
+            return;
+        };
         for (_, at, part, message) in faults.into_iter().filter(|(stage, ..)| *stage == first) {
             let table = &mut tables[at];
-            let mut parameter = format!("{} {}", table.header, table.name()).trim_end().to_owned();
+            let mut parameter = format!("{} {}", table.header, table.name())
+                .trim_end()
+                .to_owned();
             let removed = part.remove_from(table);
             parameter.extend(removed.iter().map(|line| format!(" `{line}`")));
-            table.comments.extend([format!("Left out: {message}")].into_iter().chain(removed));
+            table
+                .comments
+                .extend([format!("Left out: {message}")].into_iter().chain(removed));
             let verdict = Verdict::Skipped(format!("{message}; commented out in the network file"));
             if table.is_commented_out
                 && let Some(origin) = origins.of(table)
             {
                 origin.add_verdict(verdict);
             } else {
-                report.entries.push(Entry { location: file.display().to_string(), parameter, verdict });
+                report.entries.push(Entry {
+                    location: file.display().to_string(),
+                    parameter,
+                    verdict,
+                });
             }
         }
         remove_dependants(tables);
@@ -121,7 +148,9 @@ pub(super) fn repair(tables: &mut [Table], origins: &Origins<'_>, file: &Path, r
 
 /// Removes the nested tables of removed items, and takes removed pools out of the relationship.
 fn remove_dependants(tables: &mut [Table]) {
-    let pools = tables.iter().filter(|table| table.kind() == "pool" && !table.is_commented_out);
+    let pools = tables
+        .iter()
+        .filter(|table| table.kind() == "pool" && !table.is_commented_out);
     let pools: BTreeSet<String> = pools.map(|pool| pool.name().to_owned()).collect();
     let mut is_parent_removed = false;
     for table in tables {

@@ -44,9 +44,8 @@ pub(super) trait HasVerdict {
             {
                 Verdict::Changed(format!("{old}; {new}"))
             }
-            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_)) | (Some(old @ Verdict::Skipped(_)), _) => {
-                old
-            }
+            (Some(old @ Verdict::Changed(_)), Verdict::Changed(_))
+            | (Some(old @ Verdict::Skipped(_)), _) => old,
             (old, new) => old.unwrap_or(Verdict::Converted).max(new),
         };
         self.verdict_cell().replace(Some(merged));
@@ -98,7 +97,9 @@ pub(super) struct Report {
 
 impl Report {
     pub(super) fn affects_clients(&self) -> bool {
-        self.entries.iter().any(|entry| matches!(entry.verdict, Verdict::Skipped(_)))
+        self.entries
+            .iter()
+            .any(|entry| matches!(entry.verdict, Verdict::Skipped(_)))
     }
 
     /// Lists the most important entries first.
@@ -111,7 +112,12 @@ impl Report {
         ];
         let (mut parts, mut counts) = (<[Vec<String>; 4]>::default(), [0; 4]);
         let mut repeats = BTreeMap::new();
-        for Entry { location, parameter, verdict } in &self.entries {
+        for Entry {
+            location,
+            parameter,
+            verdict,
+        } in &self.entries
+        {
             let (part, reason) = match verdict {
                 Verdict::Skipped(reason) => (0, format!(": {reason}")),
                 Verdict::Changed(reason) => (1, format!(": {reason}")),
@@ -119,16 +125,23 @@ impl Report {
                 Verdict::Converted => (3, String::new()),
             };
             counts[part] += 1;
-            let seen = *repeats.entry(verdict).and_modify(|seen| *seen += 1).or_insert(1);
+            let seen = *repeats
+                .entry(verdict)
+                .and_modify(|seen| *seen += 1)
+                .or_insert(1);
             if list_all || *verdict != Verdict::Converted && seen <= REPEATS_MAX {
-                parts[part].push(brief(&format!("{location}: {parameter}{reason}").replace('\n', " ")));
+                parts[part].push(brief(
+                    &format!("{location}: {parameter}{reason}").replace('\n', " "),
+                ));
             }
         }
         let mut text = String::new();
         for ((title, mut lines), count) in titles.into_iter().zip(parts).zip(counts) {
             if (1..count).contains(&lines.len()) {
-                lines
-                    .push(format!("and {} more for the same reasons; --all lists them", count - lines.len()));
+                lines.push(format!(
+                    "and {} more for the same reasons; --all lists them",
+                    count - lines.len()
+                ));
             }
             if !lines.is_empty() {
                 let _ = writeln!(text, "{title}:\n  {}\n", lines.join("\n  "));

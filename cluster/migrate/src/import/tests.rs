@@ -11,7 +11,8 @@ use super::report::Verdict;
 use super::*;
 
 const CAMPUS: &str = include_str!("kea-dhcp6.conf");
-const SUBNET: &str = r#""subnet6": [{ "subnet": "2001:db8::/64", "pools": [{ "pool": "2001:db8::/80" }] }]"#;
+const SUBNET: &str =
+    r#""subnet6": [{ "subnet": "2001:db8::/64", "pools": [{ "pool": "2001:db8::/80" }] }]"#;
 
 /// Imports the first of these files.
 fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
@@ -19,8 +20,15 @@ fn import_files(files: &[(&str, &[u8])]) -> Result<Imported, String> {
     for (name, bytes) in files.iter() {
         fs::write(dir.path().join(name), bytes).unwrap();
     }
-    let (file, frontend) = (dir.path().join(files[0].0), vec![FrontendId::new("fe-a").unwrap()]);
-    kea::import(&Settings { file, frontend, ..Settings::default() })
+    let (file, frontend) = (
+        dir.path().join(files[0].0),
+        vec![FrontendId::new("fe-a").unwrap()],
+    );
+    kea::import(&Settings {
+        file,
+        frontend,
+        ..Settings::default()
+    })
 }
 
 fn import(text: &str) -> Imported {
@@ -38,12 +46,22 @@ fn network(imported: &Imported) -> Network {
 fn fixed_secs(network: &Network, host: usize) -> u32 {
     let host = &network.hosts[host];
     let link = network.link_named(host.key.link()).unwrap().id;
-    network.fixed_terms(host, link, host.fixed[0], Default::default()).valid.to_wire()
+    network
+        .fixed_terms(host, link, host.fixed[0], Default::default())
+        .valid
+        .to_wire()
 }
 
 fn option(options: Option<&v1::DhcpOptions>, code: u32) -> String {
-    let found = options.into_iter().flat_map(|options| &options.options).find(|option| option.code == code);
-    found.into_iter().flat_map(|option| &option.data).map(|byte| format!("{byte:02x}")).collect()
+    let found = options
+        .into_iter()
+        .flat_map(|options| &options.options)
+        .find(|option| option.code == code);
+    found
+        .into_iter()
+        .flat_map(|option| &option.data)
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 #[test]
@@ -54,8 +72,18 @@ fn subnets_become_links_with_their_pools_and_hosts() {
         .links
         .iter()
         .map(|link| {
-            let prefixes: Vec<_> = link.prefixes.iter().map(|prefix| prefix.ip().to_string()).collect();
-            format!("{} {} {} {:?}", link.name, prefixes.join("+"), link.rapid_commit, link.classes)
+            let prefixes: Vec<_> = link
+                .prefixes
+                .iter()
+                .map(|prefix| prefix.ip().to_string())
+                .collect();
+            format!(
+                "{} {} {} {:?}",
+                link.name,
+                prefixes.join("+"),
+                link.rapid_commit,
+                link.classes
+            )
         })
         .collect();
     assert_eq!(
@@ -65,26 +93,51 @@ fn subnets_become_links_with_their_pools_and_hosts() {
             r#"cable 2001:db8:2::+2001:db8:3:: false ["cable-modems"]"#
         ]
     );
-    let pools: Vec<_> =
-        wire.pools.iter().map(|pool| (pool.valid_lifetime_secs, pool.classes.concat())).collect();
+    let pools: Vec<_> = wire
+        .pools
+        .iter()
+        .map(|pool| (pool.valid_lifetime_secs, pool.classes.concat()))
+        .collect();
     assert_eq!(
         pools,
-        [(4000, ""), (4000, ""), (8000, ""), (4000, "staff-and-known")]
-            .map(|(secs, class)| (secs, class.to_owned()))
+        [
+            (4000, ""),
+            (4000, ""),
+            (8000, ""),
+            (4000, "staff-and-known")
+        ]
+        .map(|(secs, class)| (secs, class.to_owned()))
     );
     assert_eq!(wire.pools[0].lifetimes.unwrap().t1_permille, 333);
-    assert_eq!(wire.pools[1].exclude, Some(v1::PrefixExclude { length_bits: 64, subnet: 3 }));
-    assert_eq!(wire.relationships[0].server_duid, [0, 1, 0, 1, 0, 0, 0, 1, 0x52, 0x54, 0, 0x12, 0x34, 0x56]);
-    let [host] = &wire.hosts[..] else { panic!("{:?}", wire.hosts) };
-    assert_eq!((host.name.as_str(), &host.link_layer[2..]), ("printer", &[0x52, 0x54, 0, 1, 2, 3][..]));
+    assert_eq!(
+        wire.pools[1].exclude,
+        Some(v1::PrefixExclude {
+            length_bits: 64,
+            subnet: 3
+        })
+    );
+    assert_eq!(
+        wire.relationships[0].server_duid,
+        [0, 1, 0, 1, 0, 0, 0, 1, 0x52, 0x54, 0, 0x12, 0x34, 0x56]
+    );
+    let [host] = &wire.hosts[..] else {
+        panic!("{:?}", wire.hosts)
+    };
+    assert_eq!(
+        (host.name.as_str(), &host.link_layer[2..]),
+        ("printer", &[0x52, 0x54, 0, 1, 2, 3][..])
+    );
 }
 
 #[test]
 fn option_bytes_and_class_order_match_kea() {
     let network = network(&import(CAMPUS));
     let wire = network.to_wire();
-    let classes: Vec<_> =
-        wire.classes.iter().map(|class| format!("{}: {}", class.name, class.test)).collect();
+    let classes: Vec<_> = wire
+        .classes
+        .iter()
+        .map(|class| format!("{}: {}", class.name, class.test))
+        .collect();
     assert_eq!(
         classes,
         [
@@ -97,11 +150,26 @@ fn option_bytes_and_class_order_match_kea() {
             "staff-and-known: member('staff') and member('known')",
         ]
     );
-    assert_eq!((wire.classes[1].preference, wire.classes[4].drop), (Some(255), true));
-    assert_eq!(option(wire.options.as_ref(), 252), "687474703a2f2f70726f78792f612c62");
-    assert_eq!(option(wire.links[0].options.as_ref(), 23), "20010db8000000000000000000000099");
-    assert_eq!(option(wire.classes[2].options.as_ref(), 23), "20010db800000000000000000000000c");
-    assert_eq!(option(wire.classes[1].options.as_ref(), 17), "0000118b00210006636d2e636667");
+    assert_eq!(
+        (wire.classes[1].preference, wire.classes[4].drop),
+        (Some(255), true)
+    );
+    assert_eq!(
+        option(wire.options.as_ref(), 252),
+        "687474703a2f2f70726f78792f612c62"
+    );
+    assert_eq!(
+        option(wire.links[0].options.as_ref(), 23),
+        "20010db8000000000000000000000099"
+    );
+    assert_eq!(
+        option(wire.classes[2].options.as_ref(), 23),
+        "20010db800000000000000000000000c"
+    );
+    assert_eq!(
+        option(wire.classes[1].options.as_ref(), 17),
+        "0000118b00210006636d2e636667"
+    );
     assert_eq!(
         option(wire.pools[2].options.as_ref(), 94),
         "00590018010018c00002004020010db800010000005d000400043000005a001020010db800000000000000000000000b"
@@ -111,9 +179,18 @@ fn option_bytes_and_class_order_match_kea() {
 #[test]
 fn reports_skipped_parameters_by_line_and_keeps_comments() {
     let Imported { text, report, .. } = import(CAMPUS);
-    let skipped = report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    let skipped = report
+        .entries
+        .iter()
+        .filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
     let skipped: Vec<_> = skipped
-        .map(|entry| format!("{} {}", entry.location.rsplit(':').next().unwrap(), entry.parameter))
+        .map(|entry| {
+            format!(
+                "{} {}",
+                entry.location.rsplit(':').next().unwrap(),
+                entry.parameter
+            )
+        })
         .collect();
     assert_eq!(
         skipped,
@@ -144,12 +221,22 @@ fn reports_skipped_parameters_by_line_and_keeps_comments() {
 #[test]
 fn accepts_bom_crlf_utf16_includes_and_config_get_output() {
     let expected = network(&import(CAMPUS));
-    let utf_16: Vec<u8> = format!("\u{feff}{CAMPUS}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf_16: Vec<u8> = format!("\u{feff}{CAMPUS}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     let (head, tail) = CAMPUS.split_at(CAMPUS.find("\"subnet6\"").unwrap());
-    let (windows, including) =
-        (format!("\u{feff}{}", CAMPUS.replace('\n', "\r\n")), format!("{head}<?include \"tail.json\"?>"));
+    let (windows, including) = (
+        format!("\u{feff}{}", CAMPUS.replace('\n', "\r\n")),
+        format!("{head}<?include \"tail.json\"?>"),
+    );
     let response = format!("[{{ \"result\": 0, \"arguments\": {CAMPUS} }}]");
-    for bytes in [windows.as_bytes(), &utf_16, including.as_bytes(), response.as_bytes()] {
+    for bytes in [
+        windows.as_bytes(),
+        &utf_16,
+        including.as_bytes(),
+        response.as_bytes(),
+    ] {
         assert_eq!(
             network(&import_files(&[("kea.conf", bytes), ("tail.json", tail.as_bytes())]).unwrap()),
             expected
@@ -170,10 +257,15 @@ fn parse_errors_include_line_number() {
         ("/*/", "unterminated comment"),
         ("<?>", "invalid include"),
         ("<?include \"kea.conf\"?>", "10 levels"),
-        ("\n<?include \"gone.json\"?>", ":2: gone.json: cannot read the file"),
+        (
+            "\n<?include \"gone.json\"?>",
+            ":2: gone.json: cannot read the file",
+        ),
         (&"[".repeat(100_000), "more than 64"),
     ] {
-        let error = import_files(&[("kea.conf", text.as_bytes())]).err().unwrap();
+        let error = import_files(&[("kea.conf", text.as_bytes())])
+            .err()
+            .unwrap();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -184,12 +276,19 @@ fn input_is_escaped_and_corrupt_input_does_not_panic() {
         "option-def": [{ "name": "x", "code": 300, "type": "empty", "encapsulate": "dhcp6" }], "option-data": [{ "name": "x" }]"#;
     let network = network(&import(&format!("{{ \"Dhcp6\": {{ {odd}, {SUBNET} }} }}")));
     assert_eq!(
-        network.classes.iter().map(|class| class.name.as_str()).collect::<Vec<_>>(),
+        network
+            .classes
+            .iter()
+            .map(|class| class.name.as_str())
+            .collect::<Vec<_>>(),
         ["unnamed-2", "unnamed"]
     );
     assert!(network.to_wire().auto.is_none() && network.options.is_empty());
     for at in (0..CAMPUS.len() - 3).step_by(7) {
-        let _ = import_files(&[("kea.conf", format!("{}{}", &CAMPUS[..at], &CAMPUS[at + 3..]).as_bytes())]);
+        let _ = import_files(&[(
+            "kea.conf",
+            format!("{}{}", &CAMPUS[..at], &CAMPUS[at + 3..]).as_bytes(),
+        )]);
     }
 }
 
@@ -200,10 +299,18 @@ fn adjusts_subnets_that_are_not_valid_links() {
             { "id": 1, "subnet": "2001:db8::/46", "pd-pools": [{ "prefix": "2001:db8:1::", "prefix-len": 48, "delegated-len": 56 }] },
             { "id": 2, "subnet": "2001:db8:9::/64", "reservations": [{ "duid": "00030001", "ip-addresses": ["2001:db8:9::1"] }] }] } }"#,
     ));
-    let on_link: Vec<_> = network.links[0].prefixes.iter().map(ToString::to_string).collect();
+    let on_link: Vec<_> = network.links[0]
+        .prefixes
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     assert_eq!(on_link, ["2001:db8::/48", "2001:db8:2::/47"]);
     assert_eq!(
-        (network.pools.len(), network.hosts.len(), &network.relay_supplied[..]),
+        (
+            network.pools.len(),
+            network.hosts.len(),
+            &network.relay_supplied[..]
+        ),
         (1, 1, &[23, 65][..])
     );
 }
@@ -219,21 +326,44 @@ fn host_inherits_subnet_settings_and_always_send() {
                   "reservations": [{ "duid": "00030001", "ip-addresses": ["2001:db8:2::7"] }] }] }] } }"#,
     );
     let network = network(&imported);
-    let (host, global) = (&network.to_wire().hosts[0], network.to_wire().options.as_ref().unwrap());
-    assert_eq!((host.preferred_lifetime_secs, host.valid_lifetime_secs), (1500, 2400));
+    let (host, global) = (
+        &network.to_wire().hosts[0],
+        network.to_wire().options.as_ref().unwrap(),
+    );
+    assert_eq!(
+        (host.preferred_lifetime_secs, host.valid_lifetime_secs),
+        (1500, 2400)
+    );
     assert_eq!(option(host.options.as_ref(), 23), format!("{:032x}", 2));
-    assert!(host.options.iter().chain([global]).flat_map(|all| &all.options).all(|option| option.forced));
-    assert!(imported.report.text(false).contains("even if the client is not in the subnet's classes"));
+    assert!(
+        host.options
+            .iter()
+            .chain([global])
+            .flat_map(|all| &all.options)
+            .all(|option| option.forced)
+    );
+    assert!(
+        imported
+            .report
+            .text(false)
+            .contains("even if the client is not in the subnet's classes")
+    );
 }
 
 #[test]
 fn classes_share_one_list_of_overriding_links() {
     let own = r#""option-data": [{ "code": 23, "data": "::1" }]"#;
-    let each =
-        |count: usize, one: &dyn Fn(usize) -> String| (1..=count).map(one).collect::<Vec<_>>().join(",");
-    let classes = each(100, &|n| format!(r#"{{ "name": "c{n}", "test": "known", {own} }}"#));
-    let subnets = each(300, &|n| format!(r#"{{ "subnet": "2001:db8:{n}::/64", {own} }}"#));
-    let text = format!(r#"{{ "Dhcp6": {{ "client-classes": [{classes}], "subnet6": [{subnets}] }} }}"#);
+    let each = |count: usize, one: &dyn Fn(usize) -> String| {
+        (1..=count).map(one).collect::<Vec<_>>().join(",")
+    };
+    let classes = each(100, &|n| {
+        format!(r#"{{ "name": "c{n}", "test": "known", {own} }}"#)
+    });
+    let subnets = each(300, &|n| {
+        format!(r#"{{ "subnet": "2001:db8:{n}::/64", {own} }}"#)
+    });
+    let text =
+        format!(r#"{{ "Dhcp6": {{ "client-classes": [{classes}], "subnet6": [{subnets}] }} }}"#);
     assert_eq!(network(&import(&text)).classes.len(), 201);
 }
 
@@ -245,12 +375,18 @@ fn reserved_prefix_inherits_lifetime_and_fully_delegated_subnet_is_reported() {
             { "subnet": "2001:db8:2::/64", "valid-lifetime": 2600, "reservations": [{ "duid": "00030001", "prefixes": ["2001:db8:e000::/56"] }] }] } }"#,
     );
     assert_eq!(fixed_secs(&network(&imported), 0), 2600);
-    assert!(imported.report.text(false).contains("subnet6[1].subnet: delegated prefixes are excluded"));
+    assert!(
+        imported
+            .report
+            .text(false)
+            .contains("subnet6[1].subnet: delegated prefixes are excluded")
+    );
 }
 
 #[test]
 fn automatic_subnet_ids_match_kea() {
-    let shared = r#""shared-networks": [{ "name": "n", "subnet6": [{ "subnet": "2001:db8:2::/64" }] }]"#;
+    let shared =
+        r#""shared-networks": [{ "name": "n", "subnet6": [{ "subnet": "2001:db8:2::/64" }] }]"#;
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, format!(r#"{{ "Dhcp6": {{ {SUBNET}, {shared} }} }}"#)).unwrap();
     let subnets = Subnets::read(file.path()).unwrap();
@@ -275,9 +411,17 @@ fn host_uses_subnet_settings_wherever_it_is_declared() {
                 { "id": 9, "subnet": "2001:db8:4::/64" }] }] } }"#,
     );
     let network = network(&imported);
-    let [by_hardware, _, without_fixed] = &network.to_wire().hosts[..] else { panic!("{}", imported.text) };
-    assert_eq!((fixed_secs(&network, 0), fixed_secs(&network, 1)), (600, 600));
-    assert_eq!((by_hardware.link_layer.len(), &without_fixed.options), (8, &None));
+    let [by_hardware, _, without_fixed] = &network.to_wire().hosts[..] else {
+        panic!("{}", imported.text)
+    };
+    assert_eq!(
+        (fixed_secs(&network, 0), fixed_secs(&network, 1)),
+        (600, 600)
+    );
+    assert_eq!(
+        (by_hardware.link_layer.len(), &without_fixed.options),
+        (8, &None)
+    );
     assert!(!imported.report.text(false).contains("unknown parameter"));
 }
 
@@ -288,8 +432,15 @@ fn relay_address_in_another_subnet_merges_the_subnets() {
             { "subnet": "2001:db8:5::/64", "pools": [{ "pool": "2001:db8:5::/80" }] },
             { "subnet": "2001:db8:6::/64", "client-class": "phones", "relay": { "ip-addresses": ["2001:db8:5::1"] }, "pools": [{ "pool": "2001:db8:6::/80" }] }] } }"#,
     ));
-    let classes: Vec<_> = network.pools.iter().map(|pool| pool.classes.concat()).collect();
-    assert_eq!((network.links.len(), &classes[..]), (1, &["phones".to_owned(), String::new()][..]));
+    let classes: Vec<_> = network
+        .pools
+        .iter()
+        .map(|pool| pool.classes.concat())
+        .collect();
+    assert_eq!(
+        (network.links.len(), &classes[..]),
+        (1, &["phones".to_owned(), String::new()][..])
+    );
 }
 
 #[test]
@@ -300,7 +451,13 @@ fn relays_in_a_transit_subnet_choose_their_own_links() {
             { "subnet": "2001:db8:2::/64", "relay": { "ip-addresses": ["2001:db8:1::2"] }, "pools": [{ "pool": "2001:db8:2::/80" }] },
             { "subnet": "2001:db8:3::/64", "relay": { "ip-addresses": ["2001:db8:1::3"] }, "client-class": "a" }] } }"#,
     ));
-    let link_of = |last| network.link_at(format!("2001:db8:1::{last}/128").parse().unwrap()).unwrap().id.0;
+    let link_of = |last| {
+        network
+            .link_at(format!("2001:db8:1::{last}/128").parse().unwrap())
+            .unwrap()
+            .id
+            .0
+    };
     assert_eq!([1, 2, 3].map(link_of), [1, 2, 3]);
 }
 
@@ -327,9 +484,16 @@ fn import_completely(members: &str) -> (toml::Table, String) {
 /// The value at a dotted path in each table of a kind, without quotes. Empty where it is missing.
 fn column(file: &toml::Table, kind: &str, path: &str) -> Vec<String> {
     let cell = |table| {
-        path.split('.').try_fold(table, toml::Value::get).map(|value| value.to_string().replace('"', ""))
+        path.split('.')
+            .try_fold(table, toml::Value::get)
+            .map(|value| value.to_string().replace('"', ""))
     };
-    file[kind].as_array().unwrap().iter().map(|table| cell(table).unwrap_or_default()).collect()
+    file[kind]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|table| cell(table).unwrap_or_default())
+        .collect()
 }
 
 #[test]
@@ -340,7 +504,10 @@ fn json_escapes_are_bytes() {
             "subnet6": [{ "subnet": "2001:db8::/64", "interface-id": "\u0000\u00c8" }] } }"#,
     ));
     let wire = network.to_wire();
-    assert_eq!([59, 1001].map(|code| option(wire.options.as_ref(), code)), ["613ac3a9c3a9", "62fc"]);
+    assert_eq!(
+        [59, 1001].map(|code| option(wire.options.as_ref(), code)),
+        ["613ac3a9c3a9", "62fc"]
+    );
     assert_eq!(wire.links[0].selectors[0].interface_id, [0, 200]);
 }
 
@@ -355,11 +522,21 @@ fn interface_id_precedes_relay_and_lowest_id_wins() {
     );
     assert_eq!(
         column(&file, "link", "prefixes"),
-        ["[3fff:2::/64]", "[3fff:3::/64, 3fff::8/128]", "[3fff:4::/64]", "[3fff:1::/64]"]
+        [
+            "[3fff:2::/64]",
+            "[3fff:3::/64, 3fff::8/128]",
+            "[3fff:4::/64]",
+            "[3fff:1::/64]"
+        ]
     );
     assert_eq!(
         column(&file, "link", "select"),
-        ["[{ interface_id = b }]", "", "", "[{ interface_id = a }, { relay = 3fff::9 }]"]
+        [
+            "[{ interface_id = b }]",
+            "",
+            "",
+            "[{ interface_id = a }, { relay = 3fff::9 }]"
+        ]
     );
 }
 
@@ -375,9 +552,17 @@ fn pools_are_cut_around_subnets_and_relays() {
     );
     assert_eq!(
         column(&file, "pool", "addresses"),
-        ["3fff:1::1-3fff:1::6", "3fff:1::8-3fff:1::99", "", "3fff:3::/112"]
+        [
+            "3fff:1::1-3fff:1::6",
+            "3fff:1::8-3fff:1::99",
+            "",
+            "3fff:3::/112"
+        ]
     );
-    assert_eq!(column(&file, "pool", "prefixes")[2], "3fff:1:0:100::-3fff:1:0:ff00::");
+    assert_eq!(
+        column(&file, "pool", "prefixes")[2],
+        "3fff:1:0:100::-3fff:1:0:ff00::"
+    );
 }
 
 #[test]
@@ -421,8 +606,14 @@ fn hosts_get_required_classes_and_those_of_an_early_lookup() {
               "reservations": [{ "duid": "00030001", "ip-addresses": ["3fff:1::7"] }] },
             { "id": 2, "subnet": "3fff:2::/64" }] }]"#,
     );
-    assert_eq!(column(&file, "class", "test")[2], "member('subnet-1-hosts') and (option[61].exists)");
-    assert_eq!(column(&file, "host", "classes"), ["[staff, subnet-1-hosts]", "[staff]"]);
+    assert_eq!(
+        column(&file, "class", "test")[2],
+        "member('subnet-1-hosts') and (option[61].exists)"
+    );
+    assert_eq!(
+        column(&file, "host", "classes"),
+        ["[staff, subnet-1-hosts]", "[staff]"]
+    );
     assert_eq!(column(&file, "host", "addresses"), ["[3fff:1::7]", ""]);
 }
 
@@ -437,9 +628,15 @@ fn never_send_overrides_narrower_scopes() {
             "option-data": [{ "code": 23, "never-send": true }, { "space": "vendor-4491", "code": 33, "never-send": true }],
             "reservations": [{ "duid": "00030001", "option-data": [{ "code": 23, "data": "::3" }] }] }]"#,
     );
-    assert_eq!(column(&file, "link", "options.unset"), ["[dns_servers, vendor_options.4491.33]"]);
+    assert_eq!(
+        column(&file, "link", "options.unset"),
+        ["[dns_servers, vendor_options.4491.33]"]
+    );
     assert_eq!(column(&file, "host", "options"), [""]);
-    assert_eq!(column(&file, "class", "test")[2], "member('a') and not link('subnet-1')");
+    assert_eq!(
+        column(&file, "class", "test")[2],
+        "member('a') and not link('subnet-1')"
+    );
     assert!(report.contains("moved to class a-options-2,"), "{report}");
     assert_eq!(file["options"]["offset"].as_integer(), Some(-2));
 }
@@ -466,7 +663,14 @@ fn replace_client_id_and_ignore_iaid_become_identify_by() {
     const PORT: &str = "relay6[0].option[18].hex";
     const BOTH: &str = "concat(relay6[0].option[37].hex, relay6[0].option[18].hex)";
     for (expression, flag, of_link, key, value, of_global) in [
-        (PORT, "replace-client-id", PORT, "interface_id", "p1", "interface_id"),
+        (
+            PORT,
+            "replace-client-id",
+            PORT,
+            "interface_id",
+            "p1",
+            "interface_id",
+        ),
         (PORT, "ignore-iaid", "duid", "interface_id", "p1", ""),
         (BOTH, "replace-client-id", BOTH, "duid", "00:00:70:31", ""),
     ] {
@@ -478,7 +682,8 @@ fn replace_client_id_and_ignore_iaid_become_identify_by() {
             "subnet6": [{{ "subnet": "3fff:1::/64" }}, {{ "subnet": "3fff:2::/64" }}]"#
         ));
         assert_eq!(column(&file, "link", "identify_by"), [of_link; 2]);
-        let host = [key, "identify_by", "link", "prefixes"].map(|key| column(&file, "host", key).concat());
+        let host =
+            [key, "identify_by", "link", "prefixes"].map(|key| column(&file, "host", key).concat());
         assert_eq!(host, [value, of_global, "", "[3fff:f::/56]"]);
     }
 }
@@ -493,7 +698,10 @@ fn names_are_qualified_with_the_suffix_of_their_subnet() {
             { "subnet": "3fff:2::/64", "ddns-qualifying-suffix": "",
               "reservations": [{ "duid": "00030001", "hostname": "pc.lab" }] }]"#,
     );
-    assert_eq!(column(&file, "host", "hostname"), ["my-pc.lab.example.org", "pc.lab", "roaming"]);
+    assert_eq!(
+        column(&file, "host", "hostname"),
+        ["my-pc.lab.example.org", "pc.lab", "roaming"]
+    );
 }
 
 #[test]
@@ -506,12 +714,17 @@ fn subnet_options_in_a_shared_network_reach_stateless_clients_and_yield_to_pools
             { "subnet": "3fff:2::/64", "option-data": [{ "code": 23, "data": "::2" }] }] }]"#,
     );
     assert_eq!(column(&file, "link", "options.dns_servers"), ["[::1]"]);
-    assert_eq!(column(&file, "pool", "options.dns_servers"), ["[::9]", "[::1]"]);
+    assert_eq!(
+        column(&file, "pool", "options.dns_servers"),
+        ["[::9]", "[::1]"]
+    );
 }
 
 fn with_hook(name: &str, parameters: &str, rest: &str) -> Imported {
     let hook = format!(r#"{{ "library": "libdhcp_{name}.so", "parameters": {parameters} }}"#);
-    import(&format!(r#"{{ "Dhcp6": {{ "hooks-libraries": [{hook}], {rest} }} }}"#))
+    import(&format!(
+        r#"{{ "Dhcp6": {{ "hooks-libraries": [{hook}], {rest} }} }}"#
+    ))
 }
 
 #[test]
@@ -529,8 +742,15 @@ fn flex_option_actions_become_classes() {
     );
     let network = network(&imported);
     let classes = network.to_wire().classes.iter().skip(1).map(|class| {
-        let v1::DhcpOptions { computed, unset, .. } = class.options.clone().unwrap();
-        format!("{}: {} computed, {} unset", class.test, computed.len(), unset.len())
+        let v1::DhcpOptions {
+            computed, unset, ..
+        } = class.options.clone().unwrap();
+        format!(
+            "{}: {} computed, {} unset",
+            class.test,
+            computed.len(),
+            unset.len()
+        )
     });
     let expected = [
         "(option[15].exists): 0 computed, 1 unset",
@@ -539,7 +759,11 @@ fn flex_option_actions_become_classes() {
         "'cfg' != '': 1 computed, 0 unset",
     ];
     assert_eq!(Vec::from_iter(classes), expected);
-    let skipped = imported.report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    let skipped = imported
+        .report
+        .entries
+        .iter()
+        .filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
     assert_eq!(
         Vec::from_iter(skipped.map(|entry| &entry.parameter)),
         ["hooks-libraries[1].parameters.options[5]"]
@@ -549,7 +773,8 @@ fn flex_option_actions_become_classes() {
 #[test]
 fn ddns_tuning_becomes_a_rule_that_subnets_can_replace() {
     let subnet = |number, rule| {
-        let context = format!(r#"{{ "ddns-tuning": {{ "hostname-expr": "{rule}" }}, "billing": false }}"#);
+        let context =
+            format!(r#"{{ "ddns-tuning": {{ "hostname-expr": "{rule}" }}, "billing": false }}"#);
         format!(r#"{{ "subnet": "2001:db8:{number}::/64", "user-context": {context} }}"#)
     };
     let subnets = format!(
@@ -559,7 +784,11 @@ fn ddns_tuning_becomes_a_rule_that_subnets_can_replace() {
     );
     let imported = with_hook("ddns_tuning", r#"{ "hostname-expr": "'all'" }"#, &subnets);
     let links = network(&imported).links;
-    let rules = Vec::from_iter(links.iter().map(|link| link.names.as_ref().unwrap().config.rule.as_str()));
+    let rules = Vec::from_iter(
+        links
+            .iter()
+            .map(|link| link.names.as_ref().unwrap().config.rule.as_str()),
+    );
     assert_eq!(rules, ["'own'", "", "'all'"]);
     assert!(!imported.report.affects_clients());
 }
@@ -577,7 +806,11 @@ fn radius_becomes_a_lookup_and_a_hook_without_secrets() {
         !imported.report.affects_clients() && !all.contains("xyz123") && !all.contains("hunter2"),
         "{all}"
     );
-    let lines = imported.text.lines().skip(1).map_while(|line| line.strip_prefix("# "));
+    let lines = imported
+        .text
+        .lines()
+        .skip(1)
+        .map_while(|line| line.strip_prefix("# "));
     let node: toml::Table = Vec::from_iter(lines).join("\n").parse().unwrap();
     let (lookup, hook) = (&node["lookup"][0], &node["hook"][0]);
     assert_eq!(
@@ -586,5 +819,8 @@ fn radius_becomes_a_lookup_and_a_hook_without_secrets() {
     );
     assert_eq!(lookup["user_name"].as_str(), Some("hexstring(mac, '-')"));
     assert_eq!(lookup["attributes"]["NAS-Port-Type"].as_integer(), Some(15));
-    assert_eq!(lookup["attributes"]["77"]["expression"].as_str(), Some("0x00ff"));
+    assert_eq!(
+        lookup["attributes"]["77"]["expression"].as_str(),
+        Some("0x00ff")
+    );
 }

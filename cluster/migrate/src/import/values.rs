@@ -10,11 +10,19 @@ use leasehold_proto::types::Prefix;
 /// Parses Kea's binary notation: hex digits, optionally separated by colons or spaces, or a single-quoted string.
 pub(crate) fn parse_binary(text: &str) -> Option<Vec<u8>> {
     let text = text.trim();
-    if let Some(quoted) = text.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
+    if let Some(quoted) = text
+        .strip_prefix('\'')
+        .and_then(|text| text.strip_suffix('\''))
+    {
         return Some(quoted.into());
     }
-    let digits = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
-    let padded = digits.split([':', ' ']).map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
+    let digits = text
+        .strip_prefix("0x")
+        .or_else(|| text.strip_prefix("0X"))
+        .unwrap_or(text);
+    let padded = digits
+        .split([':', ' '])
+        .map(|group| format!("{}{group}", &"0"[..group.len() % 2]));
     parse_bytes(&format!("0x{}", padded.collect::<String>())).ok()
 }
 
@@ -28,35 +36,61 @@ fn split(data: &str) -> Vec<String> {
     while let Some(c) = chars.next() {
         match c {
             ',' => values.push(std::mem::take(&mut value)),
-            '\\' => value.push(chars.next_if(|next| [',', '\\'].contains(next)).unwrap_or('\\')),
+            '\\' => value.push(
+                chars
+                    .next_if(|next| [',', '\\'].contains(next))
+                    .unwrap_or('\\'),
+            ),
             c => value.push(c),
         }
     }
     values.push(value);
-    values.iter().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty()).collect()
+    values
+        .iter()
+        .map(|value| value.trim().to_owned())
+        .filter(|value| !value.is_empty())
+        .collect()
 }
 
 /// Encodes comma-separated values, and returns whether there were excess values. In an array the last type repeats.
-pub(super) fn encode(types: &[&str], is_array: bool, data: &str) -> Result<(Vec<u8>, bool), String> {
+pub(super) fn encode(
+    types: &[&str],
+    is_array: bool,
+    data: &str,
+) -> Result<(Vec<u8>, bool), String> {
     let values = split(data);
     match types {
         ["empty"] => return Ok((Vec::new(), !values.is_empty())),
         ["dnr"] => return encode_resolver(&values).map(|bytes| (bytes, false)),
         _ if values.len() < types.len() => {
-            return Err(format!("`data` is missing a value of type {}", types[values.len()]));
+            return Err(format!(
+                "`data` is missing a value of type {}",
+                types[values.len()]
+            ));
         }
         _ => {}
     }
     let item_type = if is_array { types.last() } else { None };
     let repeated = item_type.into_iter().cycle();
-    let encoded = types.iter().chain(repeated).zip(&values).map(|(kind, value)| {
-        encode_value(kind, value).ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
-    });
-    Ok((encoded.collect::<Result<Vec<_>, _>>()?.concat(), !is_array && values.len() > types.len()))
+    let encoded = types
+        .iter()
+        .chain(repeated)
+        .zip(&values)
+        .map(|(kind, value)| {
+            encode_value(kind, value)
+                .ok_or_else(|| format!("`{value}` is not a valid {kind} value"))
+        });
+    Ok((
+        encoded.collect::<Result<Vec<_>, _>>()?.concat(),
+        !is_array && values.len() > types.len(),
+    ))
 }
 
 fn parse_number(text: &str) -> Option<i64> {
-    let hex = text.strip_prefix("0x").or_else(|| text.strip_prefix("0X")).unwrap_or(text);
+    let hex = text
+        .strip_prefix("0x")
+        .or_else(|| text.strip_prefix("0X"))
+        .unwrap_or(text);
     text.parse().or_else(|_| i64::from_str_radix(hex, 16)).ok()
 }
 
@@ -70,16 +104,32 @@ pub(super) fn encode_value(kind: &str, text: &str) -> Option<Vec<u8>> {
             _ => return None,
         },
         "uint8" => u8::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
-        "uint16" => u16::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
-        "uint32" => u32::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "uint16" => u16::try_from(parse_number(text)?)
+            .ok()?
+            .to_be_bytes()
+            .into(),
+        "uint32" => u32::try_from(parse_number(text)?)
+            .ok()?
+            .to_be_bytes()
+            .into(),
         "int8" => i8::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
-        "int16" => i16::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
-        "int32" => i32::try_from(parse_number(text)?).ok()?.to_be_bytes().into(),
+        "int16" => i16::try_from(parse_number(text)?)
+            .ok()?
+            .to_be_bytes()
+            .into(),
+        "int32" => i32::try_from(parse_number(text)?)
+            .ok()?
+            .to_be_bytes()
+            .into(),
         "ipv4-address" => text.parse::<Ipv4Addr>().ok()?.octets().into(),
         "ipv6-address" => text.parse::<Ipv6Addr>().ok()?.octets().into(),
         "ipv6-prefix" => {
             let prefix = prefix(text)?;
-            [&[prefix.len_bits()], &prefix.ip().octets()[..prefix.len_bits().div_ceil(8).into()]].concat()
+            [
+                &[prefix.len_bits()],
+                &prefix.ip().octets()[..prefix.len_bits().div_ceil(8).into()],
+            ]
+            .concat()
         }
         "psid" => {
             let (id, len) = text.split_once('/')?;
@@ -87,7 +137,11 @@ pub(super) fn encode_value(kind: &str, text: &str) -> Option<Vec<u8>> {
             let id = u16::try_from(u64::from(id.trim().parse::<u16>().ok()?) << (16 - len)).ok()?;
             [&[len], &id.to_be_bytes()[..]].concat()
         }
-        "tuple" => [&u16::try_from(text.len()).ok()?.to_be_bytes(), text.as_bytes()].concat(),
+        "tuple" => [
+            &u16::try_from(text.len()).ok()?.to_be_bytes(),
+            text.as_bytes(),
+        ]
+        .concat(),
         "fqdn" => encode_name(text).ok()?,
         _ => return None,
     })
@@ -96,14 +150,21 @@ pub(super) fn encode_value(kind: &str, text: &str) -> Option<Vec<u8>> {
 /// Parses a prefix, ignoring any host bits.
 pub(super) fn prefix(text: &str) -> Option<Prefix> {
     let (address, length) = text.split_once('/')?;
-    Prefix::containing(address.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length.trim().parse().ok()?).ok()
+    Prefix::containing(
+        address.trim().parse::<Ipv6Addr>().ok()?.to_bits(),
+        length.trim().parse().ok()?,
+    )
+    .ok()
 }
 
 /// Encodes Kea's notation for an encrypted resolver (RFC 9463): priority, name, addresses, parameters.
 fn encode_resolver(values: &[String]) -> Result<Vec<u8>, String> {
     let text = |text: &str| Value::Text(text.to_owned());
-    let integer =
-        |text: &str| text.parse().map(Value::Integer).map_err(|_| format!("`{text}` is not a number"));
+    let integer = |text: &str| {
+        text.parse()
+            .map(Value::Integer)
+            .map_err(|_| format!("`{text}` is not a number"))
+    };
     let parameter = |pair: &str| {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
         let value = match key {
@@ -118,15 +179,27 @@ fn encode_resolver(values: &[String]) -> Result<Vec<u8>, String> {
             "priority" => integer(value)?,
             "name" => text(value),
             "addresses" => Value::List(value.split_whitespace().map(text).collect()),
-            _ => Value::Table(value.split_whitespace().map(parameter).collect::<Result<_, String>>()?),
+            _ => Value::Table(
+                value
+                    .split_whitespace()
+                    .map(parameter)
+                    .collect::<Result<_, String>>()?,
+            ),
         };
         Ok((key.to_owned(), value))
     };
-    let fields = ["priority", "name", "addresses", "parameters"].into_iter().zip(values).map(field);
+    let fields = ["priority", "name", "addresses", "parameters"]
+        .into_iter()
+        .zip(values)
+        .map(field);
     let value = Value::List(vec![Value::Table(fields.collect::<Result<_, String>>()?)]);
-    let instances =
-        Dictionary::default().encode("encrypted_dns", &value).map_err(|error| error.to_string())?;
-    Ok(instances.into_iter().flat_map(|instance| instance.data).collect())
+    let instances = Dictionary::default()
+        .encode("encrypted_dns", &value)
+        .map_err(|error| error.to_string())?;
+    Ok(instances
+        .into_iter()
+        .flat_map(|instance| instance.data)
+        .collect())
 }
 
 /// The network file's type for these fields. In an array the last field repeats.
@@ -152,7 +225,12 @@ pub(super) fn native_type(types: &[&str], is_array: bool) -> Option<String> {
         })
     };
     Some(
-        types.iter().map(translate).collect::<Option<Vec<_>>>()?.join(", ") + if is_array { "+" } else { "" },
+        types
+            .iter()
+            .map(translate)
+            .collect::<Option<Vec<_>>>()?
+            .join(", ")
+            + if is_array { "+" } else { "" },
     )
 }
 
@@ -164,7 +242,9 @@ pub(super) const DELEGATED: &str = "delegated prefixes are excluded from the lin
 pub(super) fn subtract(prefix: Prefix, delegated: &BTreeSet<Prefix>) -> Vec<Prefix> {
     let (mut pending, mut parts) = (vec![prefix], Vec::new());
     while let Some(part) = pending.pop() {
-        let inside = delegated.range(part..=Prefix::address(part.last_bits())).next();
+        let inside = delegated
+            .range(part..=Prefix::address(part.last_bits()))
+            .next();
         match inside.filter(|inside| part.contains(**inside)) {
             None => parts.push(part),
             Some(inside) if *inside == part => {}
@@ -188,8 +268,13 @@ pub(super) fn host_mask(length: u8) -> u128 {
 /// The parts of `span` that remain without the prefixes of `length` that overlap `holes`, which are sorted.
 pub(super) fn without(span: Span, length: u8, holes: &[Span]) -> Vec<Span> {
     let (mut parts, mut next, mask) = (Vec::new(), Some(span.0), host_mask(length));
-    for (first, last) in holes.iter().map(|(first, last)| (first & !mask, last | mask)) {
-        let Some(from) = next.filter(|from| *from <= last && first <= span.1) else { continue };
+    for (first, last) in holes
+        .iter()
+        .map(|(first, last)| (first & !mask, last | mask))
+    {
+        let Some(from) = next.filter(|from| *from <= last && first <= span.1) else {
+            continue;
+        };
         if from < first {
             parts.push((from, first - 1));
         }

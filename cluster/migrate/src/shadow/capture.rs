@@ -48,7 +48,9 @@ fn datagram(
     interface: usize,
     link_layer: Option<[u8; 6]>,
 ) -> Option<CaptureEvent> {
-    let Some(NetSlice::Ipv6(ip)) = &packet.net else { return None };
+    let Some(NetSlice::Ipv6(ip)) = &packet.net else {
+        return None;
+    };
     let is_dhcp = |ports: [u16; 2]| ports.contains(&SERVER_PORT);
     let Some(TransportSlice::Udp(udp)) = &packet.transport else {
         if !ip.is_payload_fragmented() {
@@ -59,8 +61,10 @@ fn datagram(
             .then_some(CaptureEvent::Missed(1));
     };
     is_dhcp([udp.source_port(), udp.destination_port()]).then(|| {
-        let (source, destination) =
-            ((ip.header().source_addr(), udp.source_port()), ip.header().destination_addr());
+        let (source, destination) = (
+            (ip.header().source_addr(), udp.source_port()),
+            ip.header().destination_addr(),
+        );
         CaptureEvent::Datagram(Datagram {
             at,
             interface,
@@ -73,9 +77,15 @@ fn datagram(
 }
 
 /// Passes the datagrams in a pcap or pcapng file to `handle` until it returns `false`.
-pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) -> Result<(), String> {
+pub(super) fn read(
+    path: &Path,
+    mut handle: impl FnMut(CaptureEvent) -> bool,
+) -> Result<(), String> {
     let describe = |error: &dyn std::error::Error| {
-        format!("{}: cannot be read as pcap or pcapng: {error}", path.display())
+        format!(
+            "{}: cannot be read as pcap or pcapng: {error}",
+            path.display()
+        )
     };
     let mut file = BufReader::new(File::open(path).map_err(|error| describe(&error))?);
     let mut frame = |kind, data: &[u8], original_len: u32, at| {
@@ -83,7 +93,11 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
             DataLink::ETHERNET => SlicedPacket::from_ethernet(data).ok(),
             DataLink::RAW | DataLink::IPV6 => SlicedPacket::from_ip(data).ok(),
             DataLink::LINUX_SLL | DataLink::LINUX_SLL2 => {
-                let (type_at, len) = if kind == DataLink::LINUX_SLL { (14, 16) } else { (0, 20) };
+                let (type_at, len) = if kind == DataLink::LINUX_SLL {
+                    (14, 16)
+                } else {
+                    (0, 20)
+                };
                 data.split_at_checked(len).and_then(|(header, rest)| {
                     SlicedPacket::from_ether_type(
                         EtherType(u16::from_be_bytes([header[type_at], header[type_at + 1]])),
@@ -105,8 +119,8 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
             _ => None,
         };
         let link_layer = link_layer.and_then(<[u8]>::first_chunk).copied();
-        let truncated =
-            (packet.is_none() && data.len() < original_len as usize).then_some(CaptureEvent::Missed(1));
+        let truncated = (packet.is_none() && data.len() < original_len as usize)
+            .then_some(CaptureEvent::Missed(1));
         Ok(packet
             .and_then(|packet| datagram(&packet, at, 0, link_layer))
             .or(truncated)
@@ -114,13 +128,23 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
     };
     // An interrupted capture leaves a truncated file, whose complete packets are still usable.
     let mut broken = None;
-    if file.fill_buf().map_err(|error| describe(&error))?.starts_with(b"\n\r\r\n") {
+    if file
+        .fill_buf()
+        .map_err(|error| describe(&error))?
+        .starts_with(b"\n\r\r\n")
+    {
         let mut reader = PcapNgReader::new(file).map_err(|error| describe(&error))?;
-        while let Some(Ok((block, _))) = reader.next_block().map(|next| next.map_err(|_| broken = Some(()))) {
-            let Block::EnhancedPacket(packet) = block else { continue };
+        while let Some(Ok((block, _))) = reader
+            .next_block()
+            .map(|next| next.map_err(|_| broken = Some(())))
+        {
+            let Block::EnhancedPacket(packet) = block else {
+                continue;
+            };
             let packet = packet.into_owned();
-            let kind =
-                reader.packet_interface(&packet).map_or(DataLink::ETHERNET, |interface| interface.linktype);
+            let kind = reader
+                .packet_interface(&packet)
+                .map_or(DataLink::ETHERNET, |interface| interface.linktype);
             if !frame(kind, &packet.data, packet.original_len, packet.timestamp)? {
                 break;
             }
@@ -128,31 +152,45 @@ pub(super) fn read(path: &Path, mut handle: impl FnMut(CaptureEvent) -> bool) ->
     } else {
         let mut reader = PcapReader::new(file).map_err(|error| describe(&error))?;
         let kind = reader.header().datalink;
-        while let Some(Ok(packet)) = reader.next_packet().map(|next| next.map_err(|_| broken = Some(()))) {
+        while let Some(Ok(packet)) = reader
+            .next_packet()
+            .map(|next| next.map_err(|_| broken = Some(())))
+        {
             if !frame(kind, packet.data(), packet.orig_len(), packet.timestamp())? {
                 break;
             }
         }
     }
-    handle(CaptureEvent::End(
-        broken.map(|()| format!("{} is truncated; comparing the complete packets only", path.display())),
-    ));
+    handle(CaptureEvent::End(broken.map(|()| {
+        format!(
+            "{} is truncated; comparing the complete packets only",
+            path.display()
+        )
+    })));
     Ok(())
 }
 
 /// The names of the existing interfaces that match a name or shell-style pattern. Fails if there are none.
 pub(super) fn interfaces_matching(text: &str) -> Result<Vec<String>, String> {
-    let pattern = glob::Pattern::new(text).map_err(|error| format!("invalid pattern `{text}`: {error}"))?;
-    let all =
-        nix::net::if_::if_nameindex().map_err(|error| format!("cannot list the interfaces: {error}"))?;
-    let names = all.iter().map(|found| found.name().to_string_lossy().into_owned());
+    let pattern =
+        glob::Pattern::new(text).map_err(|error| format!("invalid pattern `{text}`: {error}"))?;
+    let all = nix::net::if_::if_nameindex()
+        .map_err(|error| format!("cannot list the interfaces: {error}"))?;
+    let names = all
+        .iter()
+        .map(|found| found.name().to_string_lossy().into_owned());
     let names: Vec<_> = names.filter(|name| pattern.matches(name)).collect();
-    if names.is_empty() { Err(format!("there is no interface `{text}`")) } else { Ok(names) }
+    if names.is_empty() {
+        Err(format!("there is no interface `{text}`"))
+    } else {
+        Ok(names)
+    }
 }
 
 /// Opens a socket that captures both directions on an interface.
 pub(super) fn open(name: &str) -> Result<Socket, String> {
-    let index = nix::net::if_::if_nametoindex(name).map_err(|_| format!("there is no interface `{name}`"))?;
+    let index = nix::net::if_::if_nametoindex(name)
+        .map_err(|_| format!("there is no interface `{name}`"))?;
     let describe = |error: std::io::Error| {
         format!("cannot capture on {name}: {error}. This requires root or CAP_NET_RAW")
     };
@@ -171,13 +209,18 @@ pub(super) fn open(name: &str) -> Result<Socket, String> {
         sll_halen: 0,
         sll_addr: [0; 8],
     };
-    #[expect(unsafe_code, reason = "nix can construct a LinkAddr only from a raw pointer")]
+    #[expect(
+        unsafe_code,
+        reason = "nix can construct a LinkAddr only from a raw pointer"
+    )]
     // SAFETY: the pointer refers to an initialised `sockaddr_ll` that outlives the call, which copies it.
     let address = unsafe { LinkAddr::from_raw(std::ptr::from_ref(&address).cast(), None) };
     let address = address.ok_or(Errno::EINVAL);
     let bound = socket::setsockopt(&socket, sockopt::RxqOvfl, &1)
         .and_then(|()| socket::bind(socket.as_raw_fd(), &address?));
-    bound.map_err(|error| describe(error.into())).map(|()| socket)
+    bound
+        .map_err(|error| describe(error.into()))
+        .map(|()| socket)
 }
 
 /// A BPF filter that accepts IPv6 UDP from or to port 547, and fragments. See the kernel's networking/filter.rst.
@@ -206,7 +249,12 @@ fn filter() -> [SockFilter; 12] {
 }
 
 /// Forwards captured datagrams until the receiver is dropped.
-pub(super) fn listen(socket: &Socket, interface: usize, started: Instant, sender: &SyncSender<CaptureEvent>) {
+pub(super) fn listen(
+    socket: &Socket,
+    interface: usize,
+    started: Instant,
+    sender: &SyncSender<CaptureEvent>,
+) {
     let (mut buffer, mut control, mut dropped) = (vec![0; 1 << 16], nix::cmsg_space!(u32), 0);
     loop {
         let mut parts = [IoSliceMut::new(&mut buffer)];
@@ -219,13 +267,19 @@ pub(super) fn listen(socket: &Socket, interface: usize, started: Instant, sender
             Ok(message) => message,
             Err(Errno::EINTR | Errno::ENETDOWN) => continue,
             Err(error) => {
-                return drop(sender.send(CaptureEvent::End(Some(format!("capture failed: {error}")))));
+                return drop(
+                    sender.send(CaptureEvent::End(Some(format!("capture failed: {error}")))),
+                );
             }
         };
-        let count = message.cmsgs().into_iter().flatten().find_map(|control| match control {
-            ControlMessageOwned::RxqOvfl(count) => Some(count),
-            _ => None,
-        });
+        let count = message
+            .cmsgs()
+            .into_iter()
+            .flatten()
+            .find_map(|control| match control {
+                ControlMessageOwned::RxqOvfl(count) => Some(count),
+                _ => None,
+            });
         let missed = count
             .map(|count| count.wrapping_sub(std::mem::replace(&mut dropped, count)))
             .filter(|missed| *missed > 0);

@@ -16,8 +16,15 @@ use super::lease_sync::prefix_of;
 use crate::import::draft::lifetime;
 
 /// Status code names from RFC 9915 §21.13.
-const STATUSES: [&str; 7] =
-    ["Success", "UnspecFail", "NoAddrsAvail", "NoBinding", "NotOnLink", "UseMulticast", "NoPrefixAvail"];
+const STATUSES: [&str; 7] = [
+    "Success",
+    "UnspecFail",
+    "NoAddrsAvail",
+    "NoBinding",
+    "NotOnLink",
+    "UseMulticast",
+    "NoPrefixAvail",
+];
 
 /// A difference. `about` and `reason` contain no client-specific data, so they can be used for grouping.
 #[derive(Debug)]
@@ -42,17 +49,26 @@ pub(super) struct Comparison<'c, 'm> {
 
 fn status(status: Option<Status<'_>>) -> String {
     let code = status.map_or(0, |status| status.code);
-    STATUSES.get(usize::from(code)).map_or_else(|| format!("status {code}"), |name| (*name).to_owned())
+    STATUSES
+        .get(usize::from(code))
+        .map_or_else(|| format!("status {code}"), |name| (*name).to_owned())
 }
 
 fn assigned_leases<'a>(ia: Option<&ServerIa<'a>>) -> Vec<(Prefix, IaLease<'a>)> {
-    let live = ia.into_iter().flat_map(ServerIa::leases).filter(|lease| lease.valid_secs > 0);
-    live.filter_map(|lease| Some((prefix_of(&lease)?, lease))).collect()
+    let live = ia
+        .into_iter()
+        .flat_map(ServerIa::leases)
+        .filter(|lease| lease.valid_secs > 0);
+    live.filter_map(|lease| Some((prefix_of(&lease)?, lease)))
+        .collect()
 }
 
 /// Describes an IA's leases, or why it has none.
 fn describe_ia(ia: Option<&ServerIa<'_>>) -> String {
-    let leases: Vec<String> = assigned_leases(ia).iter().map(|(prefix, _)| prefix.to_string()).collect();
+    let leases: Vec<String> = assigned_leases(ia)
+        .iter()
+        .map(|(prefix, _)| prefix.to_string())
+        .collect();
     match ia {
         _ if !leases.is_empty() => leases.join(" "),
         Some(ia) if ia.status.is_some_and(|value| value.code != 0) => status(ia.status),
@@ -70,7 +86,13 @@ impl Comparison<'_, '_> {
     ) {
         if live != ours {
             let reason = reason(self);
-            self.differences.push(Difference { about: about.into(), live, ours, reason, is_expected: false });
+            self.differences.push(Difference {
+                about: about.into(),
+                live,
+                ours,
+                reason,
+                is_expected: false,
+            });
         }
     }
 
@@ -84,7 +106,11 @@ impl Comparison<'_, '_> {
         }
     }
 
-    pub(super) fn compare<'a>(&mut self, live: Option<&ServerMessage<'a>>, ours: Option<&ServerMessage<'a>>) {
+    pub(super) fn compare<'a>(
+        &mut self,
+        live: Option<&ServerMessage<'a>>,
+        ours: Option<&ServerMessage<'a>>,
+    ) {
         let kind = |response: Option<&ServerMessage<'_>>| {
             response.map_or("none".to_owned(), |response| format!("{:?}", response.kind))
         };
@@ -112,24 +138,38 @@ impl Comparison<'_, '_> {
             }
             _ => "determined by the link's `rapid_commit`".to_owned(),
         });
-        let Some((live, ours)) = live.zip(ours) else { return };
-        self.record_if_different("status", [live, ours].map(|response| status(response.status)), |_| {
-            match ours.status {
+        let Some((live, ours)) = live.zip(ours) else {
+            return;
+        };
+        self.record_if_different(
+            "status",
+            [live, ours].map(|response| status(response.status)),
+            |_| match ours.status {
                 Some(value) => format!("Leasehold's status message: {}", value.text.escape_ascii()),
                 None => "Leasehold reports failures inside each IA".to_owned(),
-            }
-        });
+            },
+        );
         // Clients use the preference only in an Advertise.
         if [live.kind, ours.kind] == [ServerMessageKind::Advertise; 2] {
-            let preference = [live, ours].map(|response| response.preference.unwrap_or(0).to_string());
+            let preference =
+                [live, ours].map(|response| response.preference.unwrap_or(0).to_string());
             self.record_if_different("preference", preference, |this| {
-                format!("determined by `preference` in a class or the relationship{}", this.classes_suffix())
+                format!(
+                    "determined by `preference` in a class or the relationship{}",
+                    this.classes_suffix()
+                )
             });
         }
         let before = self.differences.len();
-        let ias: BTreeSet<_> = live.ias.iter().chain(&ours.ias).map(|ia| (ia.kind, ia.iaid)).collect();
-        let both =
-            |key| [live, ours].map(|response| response.ias.iter().find(|ia| (ia.kind, ia.iaid) == key));
+        let ias: BTreeSet<_> = live
+            .ias
+            .iter()
+            .chain(&ours.ias)
+            .map(|ia| (ia.kind, ia.iaid))
+            .collect();
+        let both = |key| {
+            [live, ours].map(|response| response.ias.iter().find(|ia| (ia.kind, ia.iaid) == key))
+        };
         for key in &ias {
             self.compare_leases(key.0, key.1, both(*key));
         }
@@ -140,12 +180,20 @@ impl Comparison<'_, '_> {
             .map(|key| both(*key))
             .filter(|both| leases_match && !assigned_leases(both[0]).is_empty())
         {
-            let Some([live, ours]) = live.zip(ours).map(|(live, ours)| [live.timers, ours.timers]) else {
+            let Some([live, ours]) = live
+                .zip(ours)
+                .map(|(live, ours)| [live.timers, ours.timers])
+            else {
                 continue;
             };
             if live.t1_secs.abs_diff(ours.t1_secs) > 1 || live.t2_secs.abs_diff(ours.t2_secs) > 1 {
-                let timers = [live, ours]
-                    .map(|timers| format!("{} and {}", lifetime(timers.t1_secs), lifetime(timers.t2_secs)));
+                let timers = [live, ours].map(|timers| {
+                    format!(
+                        "{} and {}",
+                        lifetime(timers.t1_secs),
+                        lifetime(timers.t2_secs)
+                    )
+                });
                 self.record_if_different("T1 and T2", timers, |_| {
                     "calculated as `t1` and `t2` times the shortest preferred lifetime in the response"
                         .to_owned()
@@ -160,7 +208,9 @@ impl Comparison<'_, '_> {
     fn source(&self, prefix: Prefix) -> String {
         match (
             self.machine.reservation(prefix),
-            self.network.pools_at(prefix).find(|pool| pool.range_of(prefix).is_some()),
+            self.network
+                .pools_at(prefix)
+                .find(|pool| pool.range_of(prefix).is_some()),
         ) {
             (Some(_), _) => "reserved for a host".to_owned(),
             (None, Some(pool)) => format!("from pool {}", pool.name),
@@ -169,24 +219,38 @@ impl Comparison<'_, '_> {
     }
 
     fn compare_leases(&mut self, kind: IaKind, iaid: u32, ias: [Option<&ServerIa<'_>>; 2]) {
-        let about = if kind == IaKind::Na { "address" } else { "prefix" };
+        let about = if kind == IaKind::Na {
+            "address"
+        } else {
+            "prefix"
+        };
         let [live, ours] = ias.map(assigned_leases);
         if live.is_empty()
             && ours.is_empty()
-            && self.message.is_some_and(|m| matches!(m.kind, MessageKind::Release | MessageKind::Decline))
+            && self
+                .message
+                .is_some_and(|m| matches!(m.kind, MessageKind::Release | MessageKind::Decline))
         {
             let statuses = ias.map(|ia| status(ia.and_then(|ia| ia.status)));
             return self.record_if_different(about, statuses, |_| {
                 "Leasehold records only leases from pools and host reservations".to_owned()
             });
         }
-        let sources = [&live, &ours]
-            .map(|leases| leases.iter().map(|(prefix, _)| self.source(*prefix)).collect::<BTreeSet<_>>());
-        let prefixes =
-            [&live, &ours].map(|leases| leases.iter().map(|(prefix, _)| *prefix).collect::<BTreeSet<_>>());
-        let is_renewal = self
-            .message
-            .is_some_and(|message| matches!(message.kind, MessageKind::Renew | MessageKind::Rebind));
+        let sources = [&live, &ours].map(|leases| {
+            leases
+                .iter()
+                .map(|(prefix, _)| self.source(*prefix))
+                .collect::<BTreeSet<_>>()
+        });
+        let prefixes = [&live, &ours].map(|leases| {
+            leases
+                .iter()
+                .map(|(prefix, _)| *prefix)
+                .collect::<BTreeSet<_>>()
+        });
+        let is_renewal = self.message.is_some_and(|message| {
+            matches!(message.kind, MessageKind::Renew | MessageKind::Rebind)
+        });
         let is_requested = |prefix: &Prefix| {
             self.message
                 .iter()
@@ -202,7 +266,8 @@ impl Comparison<'_, '_> {
             || prefixes[0].symmetric_difference(&prefixes[1]).any(matters)
         {
             return self.record_if_different(about, ias.map(describe_ia), |this| {
-                let is_same_ia = |ia: &&v1::TraceIa| ia.iaid == iaid && ia.kind.try_into() == Ok(kind);
+                let is_same_ia =
+                    |ia: &&v1::TraceIa| ia.iaid == iaid && ia.kind.try_into() == Ok(kind);
                 let refusal = this
                     .event
                     .answered
@@ -226,15 +291,27 @@ impl Comparison<'_, '_> {
         }
         // `ours` is not empty here: `live` is not, and both have the same sources.
         for (live_prefix, live) in &live {
-            let (prefix, ours) = ours.iter().find(|(prefix, _)| prefix == live_prefix).unwrap_or(&ours[0]);
+            let (prefix, ours) = ours
+                .iter()
+                .find(|(prefix, _)| prefix == live_prefix)
+                .unwrap_or(&ours[0]);
             self.compare_terms(about, *prefix, live, ours);
         }
     }
 
     /// Compares the lifetimes and excluded prefixes of two corresponding leases.
-    fn compare_terms<'a>(&mut self, about: &str, prefix: Prefix, live: &IaLease<'a>, ours: &IaLease<'a>) {
+    fn compare_terms<'a>(
+        &mut self,
+        about: &str,
+        prefix: Prefix,
+        live: &IaLease<'a>,
+        ours: &IaLease<'a>,
+    ) {
         let excluded = [live, ours].map(|lease| {
-            lease.options.first(opt::PD_EXCLUDE).map_or("none".to_owned(), |data| format!("0x{}", hex(data)))
+            lease
+                .options
+                .first(opt::PD_EXCLUDE)
+                .map_or("none".to_owned(), |data| format!("0x{}", hex(data)))
         });
         self.record_if_different("excluded prefix", excluded, |this| {
             format!(
@@ -265,9 +342,18 @@ impl Comparison<'_, '_> {
     }
 
     /// Why the lifetimes differ, and whether that is expected.
-    fn explain_lifetimes(&self, prefix: Prefix, live: &IaLease<'_>, ours: &IaLease<'_>) -> (String, bool) {
+    fn explain_lifetimes(
+        &self,
+        prefix: Prefix,
+        live: &IaLease<'_>,
+        ours: &IaLease<'_>,
+    ) -> (String, bool) {
         let is_reserved = self.machine.reservation(prefix).is_some();
-        let pool = if is_reserved { None } else { self.network.pools_at(prefix).next() };
+        let pool = if is_reserved {
+            None
+        } else {
+            self.network.pools_at(prefix).next()
+        };
         let Some(pool) = pool else {
             return (
                 format!(
@@ -285,7 +371,11 @@ impl Comparison<'_, '_> {
                 "the first lease is limited to the `mclt` of pool {name}; the first renewal gets the full lifetime"
             )
         } else if delta > 0
-            && live.preferred_secs.abs_diff(ours.preferred_secs).abs_diff(delta) <= 1
+            && live
+                .preferred_secs
+                .abs_diff(ours.preferred_secs)
+                .abs_diff(delta)
+                <= 1
             && delta < ours.valid_secs / 2
         {
             format!(
@@ -293,7 +383,10 @@ impl Comparison<'_, '_> {
                  different lifetimes"
             )
         } else {
-            format!("determined by pool {name}, unless a class overrides them{}", self.classes_suffix())
+            format!(
+                "determined by pool {name}, unless a class overrides them{}",
+                self.classes_suffix()
+            )
         };
         (reason, is_first_lease)
     }

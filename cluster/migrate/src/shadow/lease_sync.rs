@@ -40,7 +40,10 @@ fn assigned_leases(response: Option<&ServerMessage<'_>>) -> Vec<v1::ImportedLeas
     let Some(reply) = response.filter(|response| response.kind == ServerMessageKind::Reply) else {
         return Vec::new();
     };
-    let all = reply.ias.iter().flat_map(|ia| ia.leases().map(move |lease| (ia, lease)));
+    let all = reply
+        .ias
+        .iter()
+        .flat_map(|ia| ia.leases().map(move |lease| (ia, lease)));
     let duid = reply.client_id.unwrap_or_default();
     all.filter(|(_, lease)| lease.valid_secs > 0)
         .map(|(ia, lease)| to_imported(duid, (ia.kind, ia.iaid), &lease, lease.valid_secs))
@@ -49,31 +52,49 @@ fn assigned_leases(response: Option<&ServerMessage<'_>>) -> Vec<v1::ImportedLeas
 
 fn import(twin: &mut Twin, leases: Vec<v1::ImportedLease>) {
     let known = |lease: &v1::ImportedLease| {
-        twin.machine.lease(leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok()?)
+        twin.machine
+            .lease(leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok()?)
     };
     twin.learnt += leases.iter().filter(|lease| known(lease).is_none()).count();
     if !leases.is_empty() {
-        twin.apply(Command::ImportLeases(v1::ImportLeases { leases, replace: true }));
+        twin.apply(Command::ImportLeases(v1::ImportLeases {
+            leases,
+            replace: true,
+        }));
     }
 }
 
 /// Imports the leases that the client already held, according to the live response. A real cluster would have them
 /// from `import leases`.
-pub(super) fn before_request(twin: &mut Twin, message: &ClientMessage<'_>, live: &ServerMessage<'_>) {
-    let listed = message.ias.iter().flat_map(|ia| ia.leases().map(move |lease| (ia, lease)));
+pub(super) fn before_request(
+    twin: &mut Twin,
+    message: &ClientMessage<'_>,
+    live: &ServerMessage<'_>,
+) {
+    let listed = message
+        .ias
+        .iter()
+        .flat_map(|ia| ia.leases().map(move |lease| (ia, lease)));
     let duid = message.client_id.unwrap_or_default();
-    let mut held: Vec<_> =
-        listed.map(|(ia, lease)| to_imported(duid, (ia.kind, ia.iaid), &lease, RELEASED_SECS)).collect();
+    let mut held: Vec<_> = listed
+        .map(|(ia, lease)| to_imported(duid, (ia.kind, ia.iaid), &lease, RELEASED_SECS))
+        .collect();
     let is_unknown = |lease: &v1::ImportedLease| {
-        let mut same =
-            live.ias.iter().filter(|ia| (v1::IaKind::from(ia.kind), ia.iaid) == (lease.kind(), lease.iaid));
-        same.any(|ia| ia.status.is_some_and(|ia_status| ia_status.code == status::NO_BINDING))
+        let mut same = live
+            .ias
+            .iter()
+            .filter(|ia| (v1::IaKind::from(ia.kind), ia.iaid) == (lease.kind(), lease.iaid));
+        same.any(|ia| {
+            ia.status
+                .is_some_and(|ia_status| ia_status.code == status::NO_BINDING)
+        })
     };
     match message.kind {
         MessageKind::Renew | MessageKind::Rebind => {
             let mut kept = assigned_leases(Some(live));
             kept.retain(|lease| {
-                held.iter().any(|listed| (&listed.prefix, listed.iaid) == (&lease.prefix, lease.iaid))
+                held.iter()
+                    .any(|listed| (&listed.prefix, listed.iaid) == (&lease.prefix, lease.iaid))
             });
             held = kept;
         }
@@ -93,7 +114,8 @@ pub(super) fn after_response(
     let only_ours = assigned_leases(ours)
         .into_iter()
         .filter(|lease| live.iter().all(|theirs| theirs.prefix != lease.prefix));
-    for prefix in only_ours.filter_map(|lease| leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok())
+    for prefix in
+        only_ours.filter_map(|lease| leasehold_proto::convert::prefix(lease.prefix.as_ref()?).ok())
     {
         if twin.machine.reservation(prefix).is_none() {
             twin.apply(Command::FreeLease(prefix));

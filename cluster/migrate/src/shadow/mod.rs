@@ -98,22 +98,30 @@ struct Shadow {
 /// Fails if a file cannot be read or an interface cannot be captured.
 pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
     let config_error = |reason: String| Failure::new(ExitKind::Configuration, reason);
-    let network =
-        NetworkConfig::load(&command.network).map_err(|errors| config_error(errors.to_string()))?.to_wire();
+    let network = NetworkConfig::load(&command.network)
+        .map_err(|errors| config_error(errors.to_string()))?
+        .to_wire();
     let hosts = command
         .hosts
         .as_ref()
         .map(|file| read_hosts(file, &network.definitions))
         .transpose()
         .map_err(config_error)?;
-    let sources = command
-        .interface
-        .iter()
-        .map(|arg| arg.split_once('=').map_or((&arg[..], None), |(name, link)| (name, Some(link))));
-    let sources = sources.chain(command.read.as_ref().map(|_| ("capture", command.link.as_deref())));
+    let sources = command.interface.iter().map(|arg| {
+        arg.split_once('=')
+            .map_or((&arg[..], None), |(name, link)| (name, Some(link)))
+    });
+    let sources = sources.chain(
+        command
+            .read
+            .as_ref()
+            .map(|_| ("capture", command.link.as_deref())),
+    );
     let links = || network.links.iter().map(|link| link.name.as_str());
-    if let Some(unknown) =
-        sources.clone().filter_map(|(_, link)| link).find(|name| !links().any(|link| link == *name))
+    if let Some(unknown) = sources
+        .clone()
+        .filter_map(|(_, link)| link)
+        .find(|name| !links().any(|link| link == *name))
     {
         return Err(Failure::usage(format!(
             "there is no link `{unknown}`{}",
@@ -135,21 +143,36 @@ pub fn run(command: &ShadowCommand) -> Result<(), Failure> {
     }
     let interfaces: Vec<_> = (1..)
         .zip(selected)
-        .map(|(index, (name, link))| Interface { index, name, link, relays: true })
+        .map(|(index, (name, link))| Interface {
+            index,
+            name,
+            link,
+            relays: true,
+        })
         .collect();
-    let mut shadow =
-        Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone()).map_err(config_error)?;
+    let mut shadow = Shadow::new(network, &hosts.unwrap_or_default(), interfaces.clone())
+        .map_err(config_error)?;
     match &command.read {
         Some(file) => capture::read(file, |event| shadow.handle(event)).map_err(config_error)?,
-        None => shadow.listen(&interfaces, command.duration).map_err(Failure::other)?,
+        None => shadow
+            .listen(&interfaces, command.duration)
+            .map_err(Failure::other)?,
     }
     let tally = shadow.finish();
     output::print(command.output.render(&tally, |tally| tally.text())?)
 }
 
 impl Shadow {
-    fn new(wire: v1::Network, hosts: &[v1::Host], interfaces: Vec<Interface>) -> Result<Self, String> {
-        let server_duids = wire.relationships.iter().map(|ours| ours.server_duid.clone()).collect();
+    fn new(
+        wire: v1::Network,
+        hosts: &[v1::Host],
+        interfaces: Vec<Interface>,
+    ) -> Result<Self, String> {
+        let server_duids = wire
+            .relationships
+            .iter()
+            .map(|ours| ours.server_duid.clone())
+            .collect();
         let dictionary = Dictionary::new(&wire.definitions).unwrap_or_default();
         let (twin, network) = Twin::new(wire.clone(), hosts, interfaces.clone())?;
         Ok(Self {
@@ -164,12 +187,20 @@ impl Shadow {
         })
     }
 
-    fn listen(&mut self, interfaces: &[Interface], duration: Option<Duration>) -> Result<(), String> {
-        let sockets: Vec<_> =
-            interfaces.iter().map(|interface| capture::open(&interface.name)).collect::<Result<_, _>>()?;
+    fn listen(
+        &mut self,
+        interfaces: &[Interface],
+        duration: Option<Duration>,
+    ) -> Result<(), String> {
+        let sockets: Vec<_> = interfaces
+            .iter()
+            .map(|interface| capture::open(&interface.name))
+            .collect::<Result<_, _>>()?;
         let (started, (sender, incoming)) = (Instant::now(), mpsc::sync_channel(QUEUE_LEN));
         let signals = SigSet::from_iter([Signal::SIGINT, Signal::SIGTERM]);
-        signals.thread_block().map_err(|error| format!("cannot install signal handlers: {error}"))?;
+        signals
+            .thread_block()
+            .map_err(|error| format!("cannot install signal handlers: {error}"))?;
         for (at, socket) in sockets.into_iter().enumerate() {
             let sender = sender.clone();
             std::thread::spawn(move || capture::listen(&socket, at, started, &sender));
@@ -178,7 +209,10 @@ impl Shadow {
         self.is_live = true;
         output::eprint("Listening without responding. Press Ctrl-C to stop and print a summary.");
         while duration.is_none_or(|duration| started.elapsed() < duration) {
-            match incoming.recv_timeout(Duration::from_millis(200)).map(|incoming| self.handle(incoming)) {
+            match incoming
+                .recv_timeout(Duration::from_millis(200))
+                .map(|incoming| self.handle(incoming))
+            {
                 Ok(true) => {}
                 Err(RecvTimeoutError::Timeout) => self.advance_to(started.elapsed()),
                 Ok(false) | Err(RecvTimeoutError::Disconnected) => break,
@@ -220,7 +254,14 @@ impl Shadow {
         self.twin.advance_to(now);
     }
 
-    fn compare_pair(&mut self, Pair { message: datagram, client, response }: &Pair) {
+    fn compare_pair(
+        &mut self,
+        Pair {
+            message: datagram,
+            client,
+            response,
+        }: &Pair,
+    ) {
         // Declared first, because the two responses must share a borrow lifetime.
         let twin_response;
         let Ok(live) = response.as_deref().map(ServerMessage::decode).transpose() else {
@@ -232,13 +273,16 @@ impl Shadow {
             live.as_ref().and_then(|live| live.server_id),
             self.network.relationships[0].server_duid.clone(),
         );
-        let addressee =
-            pairs::innermost(&datagram.payload).and_then(|(inner, _)| pairs::option(inner, opt::SERVER_ID));
+        let addressee = pairs::innermost(&datagram.payload)
+            .and_then(|(inner, _)| pairs::option(inner, opt::SERVER_ID));
         let is_for_us = addressee.is_some_and(|addressee| {
             Some(addressee) == server || self.server_duids.iter().any(|duid| duid == addressee)
         });
-        let readdressed =
-            if is_for_us { pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0) } else { None };
+        let readdressed = if is_for_us {
+            pairs::with_server_id(&datagram.payload, ours.as_bytes(), 0)
+        } else {
+            None
+        };
         let bytes = readdressed.as_ref().unwrap_or(&datagram.payload);
         let message = decode(bytes).ok().map(|decoded| decoded.message);
         if let Some((message, live)) = message.as_ref().zip(live.as_ref()) {
@@ -271,7 +315,9 @@ impl Shadow {
             differences: Vec::new(),
         };
         comparison.compare(live.as_ref(), response.as_ref());
-        if let Some(server) = server.filter(|server| self.server_duids.iter().all(|duid| duid != server)) {
+        if let Some(server) =
+            server.filter(|server| self.server_duids.iter().all(|duid| duid != server))
+        {
             let ours = self
                 .server_duids
                 .first()
@@ -285,12 +331,23 @@ impl Shadow {
         self.tally.compared += 1;
         self.tally.answered += u64::from(live.is_some());
         self.tally.alike += u64::from(differences.is_empty());
-        self.tally.only_expected +=
-            u64::from(!differences.is_empty() && differences.iter().all(|difference| difference.is_expected));
-        let client_label = if event.duid.is_empty() { client.to_string() } else { hex(&event.duid) };
+        self.tally.only_expected += u64::from(
+            !differences.is_empty() && differences.iter().all(|difference| difference.is_expected),
+        );
+        let client_label = if event.duid.is_empty() {
+            client.to_string()
+        } else {
+            hex(&event.duid)
+        };
         for difference in differences {
-            let kind = if event.message.is_empty() { "message" } else { &event.message };
-            let new = self.tally.add([kind, &event.link, &client_label], difference);
+            let kind = if event.message.is_empty() {
+                "message"
+            } else {
+                &event.message
+            };
+            let new = self
+                .tally
+                .add([kind, &event.link, &client_label], difference);
             if self.is_live
                 && let Some(new) = new
             {

@@ -27,29 +27,48 @@ const STRUCTURAL: [u16; 7] = [
 /// The flags and the name of a Client FQDN option.
 fn name(data: &[u8]) -> String {
     let (mut name, mut rest) = (String::new(), data.get(1..).unwrap_or_default());
-    while let Some((label, after)) =
-        rest.split_first().and_then(|(len, rest)| rest.split_at_checked((*len).into()))
+    while let Some((label, after)) = rest
+        .split_first()
+        .and_then(|(len, rest)| rest.split_at_checked((*len).into()))
     {
-        name += &format!("{}{}", if name.is_empty() { "" } else { "." }, label.escape_ascii());
+        name += &format!(
+            "{}{}",
+            if name.is_empty() { "" } else { "." },
+            label.escape_ascii()
+        );
         rest = after;
     }
     format!("{name} (flags {})", data.first().unwrap_or(&0))
 }
 
 impl Comparison<'_, '_> {
-    pub(super) fn compare_options<'a>(&mut self, live: &ServerMessage<'a>, ours: &ServerMessage<'a>) {
-        let codes: BTreeSet<u16> =
-            live.options.iter().chain(ours.options.iter()).map(|option| option.code).collect();
+    pub(super) fn compare_options<'a>(
+        &mut self,
+        live: &ServerMessage<'a>,
+        ours: &ServerMessage<'a>,
+    ) {
+        let codes: BTreeSet<u16> = live
+            .options
+            .iter()
+            .chain(ours.options.iter())
+            .map(|option| option.code)
+            .collect();
         for code in codes.into_iter().filter(|code| !STRUCTURAL.contains(code)) {
-            let values = [live, ours].map(|response| response.options.all(code).collect::<BTreeSet<_>>());
-            if values[0] == values[1] || code == opt::CLIENT_FQDN && masked_fqdn(live) == masked_fqdn(ours) {
+            let values =
+                [live, ours].map(|response| response.options.all(code).collect::<BTreeSet<_>>());
+            if values[0] == values[1]
+                || code == opt::CLIENT_FQDN && masked_fqdn(live) == masked_fqdn(ours)
+            {
                 continue;
             }
-            let about = catalogue::by_code(code)
-                .map_or(format!("option {code}"), |known| format!("option {code} ({})", known.name));
-            self.record_if_different(about, [0, 1].map(|at| self.format_option(code, &values[at])), |this| {
-                this.explain_option(code, &values[1])
+            let about = catalogue::by_code(code).map_or(format!("option {code}"), |known| {
+                format!("option {code} ({})", known.name)
             });
+            self.record_if_different(
+                about,
+                [0, 1].map(|at| self.format_option(code, &values[at])),
+                |this| this.explain_option(code, &values[1]),
+            );
         }
     }
 
@@ -61,7 +80,10 @@ impl Comparison<'_, '_> {
         });
         let table = options_table(
             self.dictionary,
-            &v1::DhcpOptions { options: options.collect(), ..Default::default() },
+            &v1::DhcpOptions {
+                options: options.collect(),
+                ..Default::default()
+            },
         );
         match table.values().next() {
             _ if values.is_empty() => "none".to_owned(),
@@ -69,12 +91,18 @@ impl Comparison<'_, '_> {
             Some(value) if table.len() == 1 && !table.contains_key("raw") => {
                 value.to_string().replace('\n', " ")
             }
-            _ => values.iter().map(|data| format!("0x{}", hex(data))).collect::<Vec<_>>().join(" "),
+            _ => values
+                .iter()
+                .map(|data| format!("0x{}", hex(data)))
+                .collect::<Vec<_>>()
+                .join(" "),
         }
     }
 
     fn explain_option(&self, code: u16, ours: &BTreeSet<&[u8]>) -> String {
-        let is_requested = self.message.is_some_and(|message| message.oro.contains(code));
+        let is_requested = self
+            .message
+            .is_some_and(|message| message.oro.contains(code));
         match self.option_scope(code) {
             _ if self.event.options_left_out.contains(&code.into()) => {
                 "the response would exceed `answer_octets`".to_owned()
@@ -83,10 +111,15 @@ impl Comparison<'_, '_> {
                 "the name is sent only to clients that request it (RFC 4704)".to_owned()
             }
             _ if code == opt::CLIENT_FQDN => {
-                "the name comes from [names] or the host reservation, and the flags from `update`".to_owned()
+                "the name comes from [names] or the host reservation, and the flags from `update`"
+                    .to_owned()
             }
-            _ if code == opt::IA_TA => "temporary addresses are obsolete and not supported".to_owned(),
-            Some(scope) if !ours.is_empty() => format!("configured in {scope}{}", self.classes_suffix()),
+            _ if code == opt::IA_TA => {
+                "temporary addresses are obsolete and not supported".to_owned()
+            }
+            Some(scope) if !ours.is_empty() => {
+                format!("configured in {scope}{}", self.classes_suffix())
+            }
             Some(scope) if !is_requested => {
                 format!("the client did not request it, and {scope} does not `force` it")
             }
@@ -95,9 +128,8 @@ impl Comparison<'_, '_> {
                 "not configured in [options] or for the client's link, pool, classes or host{}",
                 self.classes_suffix()
             ),
-            None => {
-                "added by the protocol, a relay, or the pool of another of the client's leases".to_owned()
-            }
+            None => "added by the protocol, a relay, or the pool of another of the client's leases"
+                .to_owned(),
         }
     }
 
@@ -105,15 +137,22 @@ impl Comparison<'_, '_> {
     fn option_scope(&self, code: u16) -> Option<String> {
         let (network, event) = (self.network, self.event);
         let has = |options: &Options| options.values.iter().any(|option| option.code == code);
-        let host = self.machine.host_named(&event.host).filter(|host| has(&host.settings().options));
-        let class =
-            network.classes.iter().find(|class| has(&class.options) && event.classes.contains(&class.name));
+        let host = self
+            .machine
+            .host_named(&event.host)
+            .filter(|host| has(&host.settings().options));
+        let class = network
+            .classes
+            .iter()
+            .find(|class| has(&class.options) && event.classes.contains(&class.name));
         let leased = || event.answered.iter().flat_map(|ia| &ia.leases);
         let pool = network
             .pools
             .iter()
             .find(|pool| has(&pool.options) && leased().any(|lease| lease.pool == pool.name));
-        let link = network.link_named(&event.link).filter(|link| has(&link.options));
+        let link = network
+            .link_named(&event.link)
+            .filter(|link| has(&link.options));
         let scopes = [
             host.map(|_| "the client's host reservation".to_owned()),
             class.map(|class| format!("class {}", class.name)),
@@ -127,9 +166,18 @@ impl Comparison<'_, '_> {
 
 /// The FQDN in a response, with any embedded leased address masked.
 fn masked_fqdn(response: &ServerMessage<'_>) -> String {
-    let fqdn = response.options.first(opt::CLIENT_FQDN).map(name).unwrap_or_default();
+    let fqdn = response
+        .options
+        .first(opt::CLIENT_FQDN)
+        .map(name)
+        .unwrap_or_default();
     let leases = response.ias.iter().flat_map(|ia| ia.leases());
     leases.fold(fqdn, |fqdn, lease| {
-        fqdn.replace(&Ipv6Addr::from_bits(lease.bits).to_string().replace(':', "-"), "*")
+        fqdn.replace(
+            &Ipv6Addr::from_bits(lease.bits)
+                .to_string()
+                .replace(':', "-"),
+            "*",
+        )
     })
 }

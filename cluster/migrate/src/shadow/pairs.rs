@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
-use leasehold_frontend_core::codec::wire::{CLIENT_HEADER_LEN, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
+use leasehold_frontend_core::codec::wire::{
+    CLIENT_HEADER_LEN, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt,
+};
 
 use super::capture::{Datagram, SERVER_PORT};
 
@@ -72,7 +74,14 @@ pub(super) fn innermost(mut message: &[u8]) -> Option<(&[u8], Option<Ipv6Addr>)>
 /// Returns a copy of the message with its Server Identifier replaced.
 pub(super) fn with_server_id(message: &[u8], server: &[u8], depth: usize) -> Option<Vec<u8>> {
     let is_relayed = message.first() == Some(&msg::RELAY_FORWARD) && depth < RELAY_LEVELS_MAX;
-    let range = option_range(message, if is_relayed { opt::RELAY_MESSAGE } else { opt::SERVER_ID })?;
+    let range = option_range(
+        message,
+        if is_relayed {
+            opt::RELAY_MESSAGE
+        } else {
+            opt::SERVER_ID
+        },
+    )?;
     let data = if is_relayed {
         with_server_id(&message[range.clone()], server, depth + 1)?
     } else {
@@ -103,12 +112,27 @@ impl Pairs {
         {
             return None;
         }
-        let client = peer.unwrap_or(if is_response { datagram.destination } else { datagram.source.0 });
-        let key = (client, [a, b, c], option(inner, opt::CLIENT_ID).unwrap_or_default().to_vec());
+        let client = peer.unwrap_or(if is_response {
+            datagram.destination
+        } else {
+            datagram.source.0
+        });
+        let key = (
+            client,
+            [a, b, c],
+            option(inner, opt::CLIENT_ID).unwrap_or_default().to_vec(),
+        );
         if is_response {
-            let pair = self.numbers.get(&key).copied().and_then(|number| self.remove(number));
+            let pair = self
+                .numbers
+                .get(&key)
+                .copied()
+                .and_then(|number| self.remove(number));
             self.unmatched_responses += u64::from(pair.is_none());
-            return pair.map(|pair| Pair { response: Some(inner.to_vec()), ..pair });
+            return pair.map(|pair| Pair {
+                response: Some(inner.to_vec()),
+                ..pair
+            });
         }
         // Ignore duplicates of a pending message.
         if kind != msg::RECONFIGURE && !self.numbers.contains_key(&key) {
@@ -136,6 +160,10 @@ impl Pairs {
         let (key, message) = self.pending.remove(&number)?;
         self.numbers.remove(&key);
         self.bytes -= message.payload.len().max(LEN_MIN);
-        Some(Pair { message, client: key.0, response: None })
+        Some(Pair {
+            message,
+            client: key.0,
+            response: None,
+        })
     }
 }

@@ -45,10 +45,20 @@ pub(super) struct DifferenceKind {
 
 impl DifferenceKind {
     pub(super) fn line(&self) -> String {
-        let Self { message, link, about, reason, client, .. } = self;
+        let Self {
+            message,
+            link,
+            about,
+            reason,
+            client,
+            ..
+        } = self;
         let truncate = |value: &str| value.chars().take(SHOWN_MAX).collect::<String>();
-        let (live, ours, on) =
-            (truncate(&self.live), truncate(&self.leasehold), if link.is_empty() { "" } else { " on " });
+        let (live, ours, on) = (
+            truncate(&self.live),
+            truncate(&self.leasehold),
+            if link.is_empty() { "" } else { " on " },
+        );
         sanitize(&format!(
             "{message}{on}{link}: {about}: live {live}, Leasehold {ours}: {reason} (first: {client})"
         ))
@@ -62,7 +72,13 @@ impl Tally {
         [message, link, client]: [&str; 3],
         difference: Difference,
     ) -> Option<&DifferenceKind> {
-        let Difference { about, live, ours, reason, .. } = difference;
+        let Difference {
+            about,
+            live,
+            ours,
+            reason,
+            ..
+        } = difference;
         let key = [message.to_owned(), link.to_owned(), about, reason];
         if let Some(at) = self.places.get(&key) {
             self.differences[*at].count += 1;
@@ -88,12 +104,16 @@ impl Tally {
 
     /// Sorts the kinds by descending count. Do not call `add` afterwards.
     pub(super) fn finish(&mut self) {
-        self.differences.sort_by_key(|kind| std::cmp::Reverse(kind.count));
+        self.differences
+            .sort_by_key(|kind| std::cmp::Reverse(kind.count));
     }
 
     pub(super) fn text(&self) -> String {
-        let mut lines: Vec<String> =
-            self.differences.iter().map(|kind| format!("{:>8}  {}", kind.count, kind.line())).collect();
+        let mut lines: Vec<String> = self
+            .differences
+            .iter()
+            .map(|kind| format!("{:>8}  {}", kind.count, kind.line()))
+            .collect();
         let notes = [
             (self.others, "more differences of other kinds"),
             (
@@ -104,8 +124,14 @@ impl Tally {
                 if self.answered == 0 { self.compared } else { 0 },
                 "messages but no responses were captured: check that the capture covers both directions",
             ),
-            (self.unfinished, "messages were not compared because the live server had not responded yet"),
-            (self.lone_answers, "responses were duplicates or matched no captured message"),
+            (
+                self.unfinished,
+                "messages were not compared because the live server had not responded yet",
+            ),
+            (
+                self.lone_answers,
+                "responses were duplicates or matched no captured message",
+            ),
             (
                 self.missed_packets,
                 "packets were dropped, truncated or fragmented: some of the live server's responses may \
@@ -113,7 +139,10 @@ impl Tally {
             ),
         ];
         lines.extend(
-            notes.iter().filter(|(count, _)| *count > 0).map(|(count, label)| format!("{count:>8}  {label}")),
+            notes
+                .iter()
+                .filter(|(count, _)| *count > 0)
+                .map(|(count, label)| format!("{count:>8}  {label}")),
         );
         lines.push(format!(
             "{} messages compared: {} same, {} different.",

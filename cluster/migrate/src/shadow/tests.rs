@@ -14,9 +14,20 @@ relationship = [{ name = "r", primary = "fe-a", secondary = "fe-b", pools = ["a"
 "#;
 
 fn shadow(network: &str) -> Shadow {
-    let interface = Interface { index: 1, name: "eth0".into(), link: Some("lan".into()), relays: true };
-    Shadow::new(NetworkConfig::from_text(Path::new("n"), network).unwrap().to_wire(), &[], vec![interface])
-        .unwrap()
+    let interface = Interface {
+        index: 1,
+        name: "eth0".into(),
+        link: Some("lan".into()),
+        relays: true,
+    };
+    Shadow::new(
+        NetworkConfig::from_text(Path::new("n"), network)
+            .unwrap()
+            .to_wire(),
+        &[],
+        vec![interface],
+    )
+    .unwrap()
 }
 
 /// Runs Solicit, Request, Renew and Release for 50 clients. The shadow sees only message types of `from` and above.
@@ -26,7 +37,9 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
     for number in 0..50 {
         let mut last: Option<Vec<u8>> = None;
         for kind in [1, 3, 5, 8] {
-            let mut bytes = vec![kind, 0, kind, number, 0, 1, 0, 3, 0, 3, number, 0, 6, 0, 2, 0, 23];
+            let mut bytes = vec![
+                kind, 0, kind, number, 0, 1, 0, 3, 0, 3, number, 0, 6, 0, 2, 0, 23,
+            ];
             for code in [2, 3] {
                 let data = last
                     .as_deref()
@@ -34,8 +47,12 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
                     .or((code == 3).then_some(&[0; 12]));
                 if let Some(data) = data {
                     bytes.extend(
-                        [&code.to_be_bytes(), &u16::try_from(data.len()).unwrap().to_be_bytes(), data]
-                            .concat(),
+                        [
+                            &code.to_be_bytes(),
+                            &u16::try_from(data.len()).unwrap().to_be_bytes(),
+                            data,
+                        ]
+                        .concat(),
                     );
                 }
             }
@@ -53,7 +70,10 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
             if kind < from {
                 continue;
             }
-            let captured = [(Some(bytes), client, server), (last.clone(), server, client)];
+            let captured = [
+                (Some(bytes), client, server),
+                (last.clone(), server, client),
+            ];
             for (payload, source, destination) in captured {
                 let Some(payload) = payload else { continue };
                 shadow.handle(CaptureEvent::Datagram(Datagram {
@@ -78,8 +98,14 @@ fn differences(live: &str, ours: &str, from: u8) -> Vec<String> {
 
 #[test]
 fn identical_networks_match_despite_different_addresses() {
-    assert_eq!(differences(NETWORK, NETWORK, 1), ["200 messages compared: 200 same, 0 different."]);
-    assert_eq!(differences(NETWORK, NETWORK, 5), ["100 messages compared: 100 same, 0 different."]);
+    assert_eq!(
+        differences(NETWORK, NETWORK, 1),
+        ["200 messages compared: 200 same, 0 different."]
+    );
+    assert_eq!(
+        differences(NETWORK, NETWORK, 5),
+        ["100 messages compared: 100 same, 0 different."]
+    );
 }
 
 #[test]
@@ -90,13 +116,21 @@ fn each_difference_is_explained() {
             "::54",
             r#"50  solicit on lan: option 23 (dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::54"]: configured in [options]"#,
         ),
-        ("mclt = \"1h\"", "mclt = \"10m\"", "the first lease is limited to the `mclt` of pool a"),
+        (
+            "mclt = \"1h\"",
+            "mclt = \"10m\"",
+            "the first lease is limited to the `mclt` of pool a",
+        ),
         (
             "::/112",
             "::1:0/112",
             "the live server's is outside all pools and reservations; Leasehold's is from pool a",
         ),
-        ("01:07", "01:08:09", "50  renew on lan: server DUID: live 0003000107, Leasehold 000300010809"),
+        (
+            "01:07",
+            "01:08:09",
+            "50  renew on lan: server DUID: live 0003000107, Leasehold 000300010809",
+        ),
         (
             "link = [",
             "class = [{ name = \"c\", test = \"unknown\", drop = true }]\nlink = [",
@@ -104,7 +138,10 @@ fn each_difference_is_explained() {
         ),
     ] {
         let found = differences(NETWORK, &NETWORK.replace(old, new), 1);
-        assert!(found.iter().any(|line| line.contains(expected)), "{found:#?}");
+        assert!(
+            found.iter().any(|line| line.contains(expected)),
+            "{found:#?}"
+        );
     }
     assert_eq!(
         differences(NETWORK, &NETWORK.replace("01:07", "01:08:09"), 1).len(),

@@ -5,14 +5,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_common::output;
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::network::Network;
 use leasehold_model::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
 use leasehold_proto::types::{ClusterId, FrontendId, LogIndex};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome};
+use leasehold_store_core::machine::{
+    Bootstrap, Command, CommandBatch, HOSTS_PER_COMMAND, Machine, Outcome,
+};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, ManagerSettings, SessionManager};
 
 const NAME: &str = "shadow";
@@ -63,11 +67,19 @@ impl Twin {
         hosts: &[v1::Host],
         interfaces: Vec<Interface>,
     ) -> Result<(Self, Arc<Network>), String> {
-        let mut pools: Vec<String> =
-            network.relationships.iter().flat_map(|ours| ours.pools.clone()).collect();
+        let mut pools: Vec<String> = network
+            .relationships
+            .iter()
+            .flat_map(|ours| ours.pools.clone())
+            .collect();
         let listed: std::collections::BTreeSet<String> = pools.iter().cloned().collect();
-        pools
-            .extend(network.pools.iter().map(|pool| pool.name.clone()).filter(|pool| !listed.contains(pool)));
+        pools.extend(
+            network
+                .pools
+                .iter()
+                .map(|pool| pool.name.clone())
+                .filter(|pool| !listed.contains(pool)),
+        );
         let from_auto = v1::Relationship {
             preference: network.auto.take().map_or(0, |auto| auto.preference),
             ..Default::default()
@@ -91,7 +103,11 @@ impl Twin {
                 survivor_wait: Duration::ZERO,
                 ..ManagerSettings::default()
             }),
-            engine: Engine::new(Settings { frontend, hash_key: key, limits: Limits::default() }),
+            engine: Engine::new(Settings {
+                frontend,
+                hash_key: key,
+                limits: Limits::default(),
+            }),
             now: LocalTime::from_millis(1000),
             last_capture_at: None,
             sink: ResponseSink::default(),
@@ -105,21 +121,32 @@ impl Twin {
             restored: None,
         }));
         let about = v1::VersionNote::default();
-        let outcome =
-            twin.apply(Command::ApplyNetwork { expected_version: 0, network: Box::new(network), about });
+        let outcome = twin.apply(Command::ApplyNetwork {
+            expected_version: 0,
+            network: Box::new(network),
+            about,
+        });
         let network = twin
             .machine
             .network()
             .cloned()
             .ok_or_else(|| format!("the network configuration was rejected: {outcome:?}"))?;
         for chunk in hosts.chunks(HOSTS_PER_COMMAND) {
-            let Some(Outcome::Hosts(results)) =
-                twin.apply(Command::PutHosts { hosts: chunk.to_vec(), replace: false })
-            else {
+            let Some(Outcome::Hosts(results)) = twin.apply(Command::PutHosts {
+                hosts: chunk.to_vec(),
+                replace: false,
+            }) else {
                 continue;
             };
-            for (host, result) in chunk.iter().zip(results).filter(|(_, result)| !result.refusal.is_empty()) {
-                output::eprint(format_args!("warning: skipping host {}: {}", host.name, result.refusal));
+            for (host, result) in chunk
+                .iter()
+                .zip(results)
+                .filter(|(_, result)| !result.refusal.is_empty())
+            {
+                output::eprint(format_args!(
+                    "warning: skipping host {}: {}",
+                    host.name, result.refusal
+                ));
             }
         }
         twin.manager.become_leader(twin.now, &twin.machine);
@@ -132,8 +159,11 @@ impl Twin {
 
     fn commit(&mut self, commands: Vec<Command>) -> Option<Outcome> {
         let index = LogIndex(self.machine.applied().0 + 1);
-        let mut applied = self.machine.apply(index, &CommandBatch::new(self.time(), commands));
-        self.manager.on_applied(self.now, index, &applied, &self.machine);
+        let mut applied = self
+            .machine
+            .apply(index, &CommandBatch::new(self.time(), commands));
+        self.manager
+            .on_applied(self.now, index, &applied, &self.machine);
         applied.outcomes.pop()
     }
 
@@ -181,10 +211,16 @@ impl Twin {
                             .filter(|event| event.occasion != "held-answer")
                             .or(self.event.take())
                     }
-                    message => self.manager.receive(now, CONNECTION, message, &self.machine),
+                    message => self
+                        .manager
+                        .receive(now, CONNECTION, message, &self.machine),
                 }
             }
-            if self.machine.next_due().is_some_and(|due| due <= self.time()) {
+            if self
+                .machine
+                .next_due()
+                .is_some_and(|due| due <= self.time())
+            {
                 self.commit(Vec::new());
             }
             if is_due[1] {
@@ -196,10 +232,13 @@ impl Twin {
             }
             for output in down.drain(..) {
                 match output {
-                    ManagerOutput::Send(_, message) => self.engine.apply(now, message, &mut self.sink),
+                    ManagerOutput::Send(_, message) => {
+                        self.engine.apply(now, message, &mut self.sink)
+                    }
                     ManagerOutput::Propose { token, command } => {
                         let outcome = self.apply(command).ok_or(());
-                        self.manager.on_proposal_outcome(now, token, outcome, &self.machine);
+                        self.manager
+                            .on_proposal_outcome(now, token, outcome, &self.machine);
                     }
                     ManagerOutput::Close(_) => {
                         self.engine.disconnected(now);
@@ -218,17 +257,26 @@ impl Twin {
     ) -> (Option<Vec<u8>>, v1::TraceEvent) {
         self.settle();
         (self.sink.committed, self.event) = (None, None);
-        self.engine.set_traces(vec![TraceFilter { id: 1, client: TracedClient::Peer(client.to_bits()) }]);
+        self.engine.set_traces(vec![TraceFilter {
+            id: 1,
+            client: TracedClient::Peer(client.to_bits()),
+        }]);
         self.engine.begin_batch(self.now);
         self.engine.handle(self.now, packet, &mut self.sink);
         self.settle();
         for _ in 0..STEPS_MAX {
             if self.sink.committed.is_none()
-                && self.event.as_ref().is_some_and(|event| event.decision == "kept")
+                && self
+                    .event
+                    .as_ref()
+                    .is_some_and(|event| event.decision == "kept")
             {
                 self.advance(STEP);
             }
         }
-        (self.sink.committed.take(), self.event.take().unwrap_or_default())
+        (
+            self.sink.committed.take(),
+            self.event.take().unwrap_or_default(),
+        )
     }
 }

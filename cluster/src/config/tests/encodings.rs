@@ -15,7 +15,8 @@ fn read(bytes: &[u8]) -> Result<String, String> {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), bytes).unwrap();
     let path = format!("{}:", file.path().display());
-    let config = AnyConfig::load(file.path()).map_err(|errors| errors.to_string().replace(&path, ""))?;
+    let config =
+        AnyConfig::load(file.path()).map_err(|errors| errors.to_string().replace(&path, ""))?;
     Ok(config.to_toml().unwrap())
 }
 
@@ -35,16 +36,31 @@ fn encoding_and_line_endings_do_not_matter() {
         let with_bom = format!("\u{feff}{text}");
         for (how, bytes) in [
             ("UTF-8 with a BOM", with_bom.clone().into_bytes()),
-            ("UTF-16 little-endian with a BOM", utf_16(&with_bom, u16::to_le_bytes)),
-            ("UTF-16 big-endian with a BOM", utf_16(&with_bom, u16::to_be_bytes)),
+            (
+                "UTF-16 little-endian with a BOM",
+                utf_16(&with_bom, u16::to_le_bytes),
+            ),
+            (
+                "UTF-16 big-endian with a BOM",
+                utf_16(&with_bom, u16::to_be_bytes),
+            ),
             ("UTF-16 little-endian", utf_16(text, u16::to_le_bytes)),
             ("UTF-16 big-endian", utf_16(text, u16::to_be_bytes)),
             ("CRLF", text.replace('\n', "\r\n").into_bytes()),
             ("CR", text.replace('\n', "\r").into_bytes()),
-            ("mixed line endings", text.replacen('\n', "\r\n", 3).into_bytes()),
+            (
+                "mixed line endings",
+                text.replacen('\n', "\r\n", 3).into_bytes(),
+            ),
             ("no final newline", text.trim_end().as_bytes().to_vec()),
-            ("a comment in Windows-1252", with_comment(b"f\xfcr B\xfcros", text)),
-            ("a comment in Shift-JIS", with_comment(b"\x83\x5c\x94\x5c \x95\\", text)),
+            (
+                "a comment in Windows-1252",
+                with_comment(b"f\xfcr B\xfcros", text),
+            ),
+            (
+                "a comment in Shift-JIS",
+                with_comment(b"\x83\x5c\x94\x5c \x95\\", text),
+            ),
         ] {
             assert_eq!(read(&bytes).as_ref(), Ok(&expected), "{how}");
         }
@@ -54,13 +70,16 @@ fn encoding_and_line_endings_do_not_matter() {
 #[test]
 fn unreadable_file_error_explains_cause() {
     let network = |from: &str, to: &str| NETWORK.replacen(from, to, 1).into_bytes();
-    let code_page =
-        "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
-    let in_value =
-        [b"[admin]\nstore = [\"b\xfcro:7001\"]\n" as &[u8], b"[tls]\nca=\"a\"\ncert=\"b\"\nkey=\"c\"\n"]
-            .concat();
+    let code_page = "invalid UTF-8: byte 0xfc in column 11 (`ü` if the encoding is Windows-1252); save the file as UTF-8";
+    let in_value = [
+        b"[admin]\nstore = [\"b\xfcro:7001\"]\n" as &[u8],
+        b"[tls]\nca=\"a\"\ncert=\"b\"\nkey=\"c\"\n",
+    ]
+    .concat();
     assert!(
-        read(&in_value).unwrap_err().contains(&format!("2: {}", code_page.replace("11", "12"))),
+        read(&in_value)
+            .unwrap_err()
+            .contains(&format!("2: {}", code_page.replace("11", "12"))),
         "{:?}",
         read(&in_value)
     );
@@ -77,20 +96,35 @@ fn unreadable_file_error_explains_cause() {
             network("link = \"lan\"", "link = \"ｌａｎ\""),
             "17: pool[1].link: unknown link `ｌａｎ` (the value contains ｌ (U+FF4C), a full-width character; replace it with l)",
         ),
-        (network("link = \"lan\"", "link = \"lan\u{200b}\""), "an invisible character (U+200B); delete it"),
+        (
+            network("link = \"lan\"", "link = \"lan\u{200b}\""),
+            "an invisible character (U+200B); delete it",
+        ),
         (
             network("link = \"lan\"", "link = \"Lan\""),
             "17: pool[1].link: unknown link `Lan`: did you mean `lan`?",
         ),
-        (format!("```toml\n{NETWORK}```\n").into_bytes(), "1: unexpected Markdown code fence"),
+        (
+            format!("```toml\n{NETWORK}```\n").into_bytes(),
+            "1: unexpected Markdown code fence",
+        ),
         (b"\xef\xbb\xbf\r\n".to_vec(), "1: the file is empty"),
         (
             network("delegated_length = 56", "delegated_length = \"56\""),
             "pool[2].delegated_length: must be an integer, not a string; write 56 without quotes",
         ),
-        (b"\xff\xfe\0\0[\0\0\0".to_vec(), "UTF-32 is not supported; save the file as UTF-8"),
-        (b"[admin]\nstore = \"\0\"\n".to_vec(), "not a text file: line 2 contains a NUL byte"),
-        (b"\x1f\x8b\x08\0\0\0\0\0\0\x03".to_vec(), "not a text file: line 1 contains a NUL byte"),
+        (
+            b"\xff\xfe\0\0[\0\0\0".to_vec(),
+            "UTF-32 is not supported; save the file as UTF-8",
+        ),
+        (
+            b"[admin]\nstore = \"\0\"\n".to_vec(),
+            "not a text file: line 2 contains a NUL byte",
+        ),
+        (
+            b"\x1f\x8b\x08\0\0\0\0\0\0\x03".to_vec(),
+            "not a text file: line 1 contains a NUL byte",
+        ),
     ] {
         let message = read(&bytes).unwrap_err();
         assert!(message.contains(cause), "{message}\ninstead of\n{cause}");
@@ -99,6 +133,11 @@ fn unreadable_file_error_explains_cause() {
 
 #[test]
 fn endless_file_hits_size_limit() {
-    let message = AnyConfig::load(Path::new("/dev/zero")).unwrap_err().to_string();
-    assert_eq!(message, "/dev/zero: the file exceeds the 64 MiB limit for configuration files");
+    let message = AnyConfig::load(Path::new("/dev/zero"))
+        .unwrap_err()
+        .to_string();
+    assert_eq!(
+        message,
+        "/dev/zero: the file exceeds the 64 MiB limit for configuration files"
+    );
 }

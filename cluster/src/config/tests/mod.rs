@@ -17,11 +17,16 @@ fn source(text: &str) -> Source {
 }
 
 fn effective(text: &str) -> String {
-    AnyConfig::from_source(&source(text)).unwrap().to_toml().unwrap()
+    AnyConfig::from_source(&source(text))
+        .unwrap()
+        .to_toml()
+        .unwrap()
 }
 
 fn errors(text: &str) -> String {
-    AnyConfig::from_source(&source(text)).unwrap_err().to_string()
+    AnyConfig::from_source(&source(text))
+        .unwrap_err()
+        .to_string()
 }
 
 const NETWORK: &str = r#"
@@ -219,12 +224,12 @@ format = "text"
 #[test]
 fn frontend_overload_is_read_and_bounded() {
     let base = "insecure_loopback = true\n[frontend]\nname = \"fe-a\"\ncluster = \"demo\"\nstore = [\"127.0.0.1:7001\"]\n";
-    let given =
-        format!("{base}[overload]\npriorities = false\nreceive_buffer_bytes = 65536\nsend_threads = 0\n");
-    assert!(
-        effective(&given)
-            .contains("[overload]\npriorities = false\nreceive_buffer_bytes = 65536\nsend_threads = 0\n")
+    let given = format!(
+        "{base}[overload]\npriorities = false\nreceive_buffer_bytes = 65536\nsend_threads = 0\n"
     );
+    assert!(effective(&given).contains(
+        "[overload]\npriorities = false\nreceive_buffer_bytes = 65536\nsend_threads = 0\n"
+    ));
     let wrong = format!("{base}[overload]\nreceive_buffer_bytes = 1\npriority = true\n");
     assert_eq!(
         errors(&wrong),
@@ -248,10 +253,21 @@ relays = 1
 "#;
     let long = "s".repeat(120);
     let with_socket = |path: &str| errors(&format!("[frontend]\nstatus_socket = \"{path}\"\n"));
-    assert!(with_socket(&long).contains("toml:2: frontend.status_socket: `etc/s"), "{}", with_socket(&long));
-    assert!(with_socket("").contains("frontend.status_socket: must not be empty"), "{}", with_socket(""));
+    assert!(
+        with_socket(&long).contains("toml:2: frontend.status_socket: `etc/s"),
+        "{}",
+        with_socket(&long)
+    );
+    assert!(
+        with_socket("").contains("frontend.status_socket: must not be empty"),
+        "{}",
+        with_socket("")
+    );
     let no_lock = errors("[frontend]\nlock_file = \"\"\n");
-    assert!(no_lock.contains("toml:2: frontend.lock_file: must not be empty"), "{no_lock}");
+    assert!(
+        no_lock.contains("toml:2: frontend.lock_file: must not be empty"),
+        "{no_lock}"
+    );
     assert_eq!(
         errors(text),
         "etc/leasehold.toml:1: frontend.cluster: missing; specify the cluster name used in the certificates
@@ -299,8 +315,13 @@ fn file_kind_is_detected_from_keys() {
     );
     assert!(errors("[store]\n[frontend]\n").contains("mixed file types"));
     assert!(errors("[store\n").starts_with("etc/leasehold.toml:1: invalid TOML: "));
-    let missing = AnyConfig::load(Path::new("no/such/file.toml")).unwrap_err().to_string();
-    assert!(missing.starts_with("no/such/file.toml: cannot read the file: "), "{missing}");
+    let missing = AnyConfig::load(Path::new("no/such/file.toml"))
+        .unwrap_err()
+        .to_string();
+    assert!(
+        missing.starts_with("no/such/file.toml: cannot read the file: "),
+        "{missing}"
+    );
 }
 
 #[test]
@@ -403,7 +424,10 @@ fn a_duration_needs_a_unit() {
         "[[link]]\nname = \"lan\"\n[[pool]]\nname = \"one\"\nlink = \"lan\"\n\
          addresses = \"2001:db8:1::/64\"\nvalid_lifetime = 3600\n",
     );
-    assert!(text.contains("valid_lifetime: must be a duration with a unit, such as \"3600s\""), "{text}");
+    assert!(
+        text.contains("valid_lifetime: must be a duration with a unit, such as \"3600s\""),
+        "{text}"
+    );
 }
 
 #[test]
@@ -445,8 +469,14 @@ etc/leasehold.toml:19: relationship[1].buckets: invalid value `round-robin`: exp
 fn network_rules_point_at_their_line() {
     let text = NETWORK
         .replace("link = \"lan\"\nprefixes", "link = \"wan\"\nprefixes")
-        .replace("2001:db8:1::1000-2001:db8:1::1ffe", "2001:db8:2::1000-2001:db8:2::1ffe")
-        .replace("pools = [\"lan-na\", \"lan-pd\"]", "pools = [\"lan-na\", \"lan-pd\", \"gone\"]");
+        .replace(
+            "2001:db8:1::1000-2001:db8:1::1ffe",
+            "2001:db8:2::1000-2001:db8:2::1ffe",
+        )
+        .replace(
+            "pools = [\"lan-na\", \"lan-pd\"]",
+            "pools = [\"lan-na\", \"lan-pd\", \"gone\"]",
+        );
     assert_eq!(
         errors(&text),
         "etc/leasehold.toml:18: pool[1].addresses: is not within a prefix of link `lan`, so clients could not use these addresses
@@ -476,7 +506,12 @@ fn auto_table_round_trips() {
     let expected = "[auto]\nfrontends = [\"fe-a\", \"fe-b\", \"fe-c\"]\nshards = 8\nbuckets = \"hot-standby\"\n\
                     answering = \"buckets\"\ntakeover_after = \"500ms\"\npreference = 0\n";
     assert!(text.ends_with(expected), "{text}");
-    assert_eq!(NetworkConfig::from_text(Path::new("net.toml"), &text).unwrap().network, config.network);
+    assert_eq!(
+        NetworkConfig::from_text(Path::new("net.toml"), &text)
+            .unwrap()
+            .network,
+        config.network
+    );
 }
 
 #[test]
@@ -491,7 +526,10 @@ fn omitted_shard_count_is_sent_as_zero() {
 
 #[test]
 fn fo_102_auto_errors_have_line_and_field() {
-    let text = AUTO_NETWORK.replace("[\"fe-a\", \"fe-b\", \"fe-c\"]", "[\"fe-a\", \"fe-a\"]\nshards = 3");
+    let text = AUTO_NETWORK.replace(
+        "[\"fe-a\", \"fe-b\", \"fe-c\"]",
+        "[\"fe-a\", \"fe-a\"]\nshards = 3",
+    );
     assert_eq!(
         errors(&text),
         "etc/leasehold.toml:12: auto.frontends: `fe-a` is listed twice
@@ -504,5 +542,9 @@ etc/leasehold.toml:13: auto.shards: must be 2, 4, 8 or 16"
         errors(&text)
     );
     let text = AUTO_NETWORK.split("[auto]").next().unwrap().to_owned();
-    assert!(errors(&text).contains("frontends: missing; add"), "{}", errors(&text));
+    assert!(
+        errors(&text).contains("frontends: missing; add"),
+        "{}",
+        errors(&text)
+    );
 }

@@ -81,7 +81,11 @@ fn check_invariants(text: &str) -> bool {
         Err(ConfigErrors(errors)) => {
             assert!(!errors.is_empty(), "refused without a reason:\n{text}");
             for error in errors {
-                assert!((1..=lines).contains(&error.line), "line {} of {lines}: {error}\n{text}", error.line);
+                assert!(
+                    (1..=lines).contains(&error.line),
+                    "line {} of {lines}: {error}\n{text}",
+                    error.line
+                );
                 assert!(!error.message.is_empty(), "{error}\n{text}");
             }
             false
@@ -89,9 +93,13 @@ fn check_invariants(text: &str) -> bool {
         Ok(config) => {
             let printed = config.to_toml().expect("what was read can be printed");
             if matches!(config, AnyConfig::Network(_)) {
-                let again =
-                    read(&printed).unwrap_or_else(|errors| panic!("{errors}\n{printed}\nfrom\n{text}"));
-                assert_eq!(again.to_toml().expect("printed before"), printed, "from\n{text}");
+                let again = read(&printed)
+                    .unwrap_or_else(|errors| panic!("{errors}\n{printed}\nfrom\n{text}"));
+                assert_eq!(
+                    again.to_toml().expect("printed before"),
+                    printed,
+                    "from\n{text}"
+                );
             }
             true
         }
@@ -100,7 +108,10 @@ fn check_invariants(text: &str) -> bool {
 
 fn offset(rng: &mut SmallRng, text: &str) -> usize {
     let at = rng.random_range(0..=text.len());
-    (0..=at).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
+    (0..=at)
+        .rev()
+        .find(|at| text.is_char_boundary(*at))
+        .unwrap_or(0)
 }
 
 /// Makes one random change.
@@ -136,12 +147,17 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
         }
         6 => {
             let (from, count) = (offset(rng, text), rng.random_range(1..8));
-            let end = text[from..].char_indices().nth(count).map_or(text.len(), |(at, _)| from + at);
+            let end = text[from..]
+                .char_indices()
+                .nth(count)
+                .map_or(text.len(), |(at, _)| from + at);
             text.replace_range(from..end, "");
         }
         _ => {
-            const CHARACTERS: [char; 16] =
-                ['"', '\'', '[', ']', '{', '}', '=', '.', '#', '\n', '\r', '\0', '\u{1b}', '9', '-', '…'];
+            const CHARACTERS: [char; 16] = [
+                '"', '\'', '[', ']', '{', '}', '=', '.', '#', '\n', '\r', '\0', '\u{1b}', '9', '-',
+                '…',
+            ];
             let at = offset(rng, text);
             text.insert(at, CHARACTERS[rng.random_range(0..CHARACTERS.len())]);
         }
@@ -151,7 +167,11 @@ fn mutate(rng: &mut SmallRng, text: &mut String, others: &[String]) {
 #[test]
 fn sec_06_mutated_files_never_panic_and_errors_have_lines() {
     let mut originals = examples();
-    assert!(originals.len() >= 5, "{} examples in README.md and docs/getting-started.md", originals.len());
+    assert!(
+        originals.len() >= 5,
+        "{} examples in README.md and docs/getting-started.md",
+        originals.len()
+    );
     originals.push(NETWORK.to_owned());
     originals.push(include_str!("../../../config/src/network/tests/everything.toml").to_owned());
     for original in &originals {
@@ -184,12 +204,18 @@ fn sec_06_deeply_nested_values_are_refused() {
 #[test]
 fn documented_examples_are_valid() {
     // An example that starts with `[[` is only a fragment.
-    let accepted: Vec<String> = examples().into_iter().filter(|text| !text.starts_with("[[")).collect();
+    let accepted: Vec<String> = examples()
+        .into_iter()
+        .filter(|text| !text.starts_with("[["))
+        .collect();
     for text in &accepted {
         read(text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
     }
     let has = |table: &str| accepted.iter().any(|text| text.contains(table));
     for table in ["[frontend]", "[[link]]"] {
-        assert!(has(table), "no example with {table} is accepted as it stands");
+        assert!(
+            has(table),
+            "no example with {table} is accepted as it stands"
+        );
     }
 }

@@ -14,9 +14,15 @@ use crate::config::any::AnyConfig;
 /// The directories of all releases that contain this path.
 fn releases(with: &str) -> Vec<PathBuf> {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/released");
-    let dirs = std::fs::read_dir(&all).unwrap().map(|entry| entry.unwrap().path());
+    let dirs = std::fs::read_dir(&all)
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
     let found: Vec<PathBuf> = dirs.filter(|dir| dir.join(with).exists()).collect();
-    assert!(!found.is_empty(), "{} has no release with {with}", all.display());
+    assert!(
+        !found.is_empty(),
+        "{} has no release with {with}",
+        all.display()
+    );
     found
 }
 
@@ -25,7 +31,12 @@ fn differences(old: &Value, new: &Value, path: &str, found: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             for (key, value) in old {
-                differences(value, new.get(key).unwrap_or(&Value::Null), &format!("{path}.{key}"), found);
+                differences(
+                    value,
+                    new.get(key).unwrap_or(&Value::Null),
+                    &format!("{path}.{key}"),
+                    found,
+                );
             }
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
@@ -43,7 +54,10 @@ fn files_of_earlier_releases_are_read_as_they_were() {
     for dir in releases("admin.toml") {
         for entry in std::fs::read_dir(&dir).unwrap() {
             let path = entry.unwrap().path();
-            if path.extension().is_some_and(|extension| extension == "toml") {
+            if path
+                .extension()
+                .is_some_and(|extension| extension == "toml")
+            {
                 let config = AnyConfig::load(&path).unwrap_or_else(|errors| panic!("{errors}"));
                 config.to_toml().unwrap();
             }
@@ -51,7 +65,12 @@ fn files_of_earlier_releases_are_read_as_they_were() {
     }
     for dir in releases("expected/network-show.json.gz") {
         let shown = dir.join("expected/network-show.json.gz");
-        let shown = Command::new("gzip").arg("-dc").arg(shown).output().expect("gzip runs").stdout;
+        let shown = Command::new("gzip")
+            .arg("-dc")
+            .arg(shown)
+            .output()
+            .expect("gzip runs")
+            .stdout;
         let mut shown: Value = serde_json::from_slice(&shown).unwrap();
         // These are added by the store when it applies a file.
         for added in ["version", "server_duids"] {
@@ -61,12 +80,18 @@ fn files_of_earlier_releases_are_read_as_they_were() {
             relationship.as_object_mut().unwrap().remove("server_duid");
         }
         let [first, mut now] = ["network.toml", "network2.toml"].map(|file| {
-            serde_json::to_value(network_view(&NetworkConfig::load(&dir.join(file)).unwrap().network))
-                .unwrap()
+            serde_json::to_value(network_view(
+                &NetworkConfig::load(&dir.join(file)).unwrap().network,
+            ))
+            .unwrap()
         });
         // The store keeps the range size of a pool that grows.
         for pool in now["pool"].as_array_mut().unwrap() {
-            if let Some(before) = first["pool"].as_array().unwrap().iter().find(|p| p["name"] == pool["name"])
+            if let Some(before) = first["pool"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|p| p["name"] == pool["name"])
             {
                 pool["range_size"] = before["range_size"].clone();
             }
@@ -80,15 +105,21 @@ fn files_of_earlier_releases_are_read_as_they_were() {
 /// Reads an option from a line of `--help`: its names, and whether it takes a value.
 fn option_of(line: &str) -> (Vec<&str>, bool) {
     let mut words = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
-    let names: Vec<&str> = words.clone().take_while(|word| word.starts_with('-')).collect();
-    let has_value = words.nth(names.len()).is_some_and(|word| word.starts_with(['<', '=']));
+    let names: Vec<&str> = words
+        .clone()
+        .take_while(|word| word.starts_with('-'))
+        .collect();
+    let has_value = words
+        .nth(names.len())
+        .is_some_and(|word| word.starts_with(['<', '=']));
     (names, has_value)
 }
 
 fn has_name(arg: &Arg, name: &str) -> bool {
     match name.strip_prefix("--") {
         Some(long) => {
-            arg.get_long() == Some(long) || arg.get_all_aliases().is_some_and(|all| all.contains(&long))
+            arg.get_long() == Some(long)
+                || arg.get_all_aliases().is_some_and(|all| all.contains(&long))
         }
         None => arg.get_short() == name.chars().nth(1),
     }
@@ -103,16 +134,27 @@ fn commands_and_flags_of_earlier_releases_are_still_there() {
         for entry in std::fs::read_dir(dir.join("help")).unwrap() {
             let path = entry.unwrap().path();
             let old = std::fs::read_to_string(&path).unwrap();
-            let usage = old.lines().find_map(|line| line.strip_prefix("Usage: leasehold ")).expect(&old);
+            let usage = old
+                .lines()
+                .find_map(|line| line.strip_prefix("Usage: leasehold "))
+                .expect(&old);
             let mut command = &cli;
-            for word in usage.split_whitespace().take_while(|word| !word.starts_with(['[', '<', '-'])) {
-                command =
-                    command.find_subcommand(word).unwrap_or_else(|| panic!("`{word}` of {usage} is gone"));
+            for word in usage
+                .split_whitespace()
+                .take_while(|word| !word.starts_with(['[', '<', '-']))
+            {
+                command = command
+                    .find_subcommand(word)
+                    .unwrap_or_else(|| panic!("`{word}` of {usage} is gone"));
             }
             let (mut positionals, mut option) = (0, None);
             // Long options are indented further than prose that was wrapped before one.
             let is_prose = |line: &str| line.starts_with("--") || line.starts_with("  --");
-            for line in old.lines().filter(|line| !is_prose(line)).map(str::trim_start) {
+            for line in old
+                .lines()
+                .filter(|line| !is_prose(line))
+                .map(str::trim_start)
+            {
                 if let Some(value) = line.strip_prefix("- ") {
                     let value = value.split(':').next().unwrap();
                     let known = option.map(Arg::get_possible_values).unwrap_or_default();

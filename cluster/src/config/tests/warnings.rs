@@ -30,9 +30,12 @@ fn warns_about_mac_as_duid_and_split_pools() {
     let dir = tempfile::tempdir().unwrap();
     let two = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\"]\n\
                [[relationship]]\nname = \"r2\"\nprimary = \"fe-b\"\npools = [\"p\"]\n";
-    let both = "a router that requests both gets only one; list both pools in the same relationship";
+    let both =
+        "a router that requests both gets only one; list both pools in the same relationship";
     assert_eq!(
-        warnings(dir.path(), &network(two)).lines().collect::<Vec<_>>(),
+        warnings(dir.path(), &network(two))
+            .lines()
+            .collect::<Vec<_>>(),
         [
             "file.toml:3: warning: host[1].duid: `52:54:00:12:34:56` looks like a hardware address, not a DUID; find the client's DUID with `leasehold leases` (a client without a clock often uses 00:03:00:01:52:54:00:12:34:56)",
             &format!(
@@ -45,15 +48,22 @@ fn warns_about_mac_as_duid_and_split_pools() {
     );
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     assert_eq!(warnings(dir.path(), &network(one)).lines().count(), 1);
-    assert_eq!(warnings(dir.path(), &network("[auto]\nfrontends = [\"fe-a\"]\n")).lines().count(), 1);
+    assert_eq!(
+        warnings(dir.path(), &network("[auto]\nfrontends = [\"fe-a\"]\n"))
+            .lines()
+            .count(),
+        1
+    );
 }
 
 #[test]
 fn pd_08_warns_if_every_prefix_pool_has_exclusion() {
     let dir = tempfile::tempdir().unwrap();
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
-    let excluding =
-        network(one).replace("delegated_length = 56\n", "delegated_length = 56\nexclude_length = 64\n");
+    let excluding = network(one).replace(
+        "delegated_length = 56\n",
+        "delegated_length = 56\nexclude_length = 64\n",
+    );
     let output = warnings(dir.path(), &excluding);
     let output = output.lines().nth(1).unwrap_or_default();
     assert!(
@@ -62,9 +72,11 @@ fn pd_08_warns_if_every_prefix_pool_has_exclusion() {
         ),
         "{output}"
     );
-    let another =
-        "[[pool]]\nname = \"q\"\nlink = \"lan\"\nprefixes = \"2001:db8:e000::/40\"\ndelegated_length = 56\n";
-    let both = format!("{}{another}", excluding.replace("\"a\", \"p\"", "\"a\", \"p\", \"q\""));
+    let another = "[[pool]]\nname = \"q\"\nlink = \"lan\"\nprefixes = \"2001:db8:e000::/40\"\ndelegated_length = 56\n";
+    let both = format!(
+        "{}{another}",
+        excluding.replace("\"a\", \"p\"", "\"a\", \"p\", \"q\"")
+    );
     assert_eq!(warnings(dir.path(), &both).lines().count(), 1);
 }
 
@@ -74,9 +86,17 @@ fn warns_if_pool_includes_router_address() {
     let one = "[[relationship]]\nname = \"r1\"\nprimary = \"fe-a\"\npools = [\"a\", \"p\"]\n";
     let count = |allocator: &str, addresses: &str| {
         let pool = format!("addresses = \"{addresses}\"\nallocator = \"{allocator}\"\n");
-        let old = network(one).lines().find(|line| line.starts_with("addresses")).unwrap().to_owned() + "\n";
+        let old = network(one)
+            .lines()
+            .find(|line| line.starts_with("addresses"))
+            .unwrap()
+            .to_owned()
+            + "\n";
         let output = warnings(dir.path(), &network(one).replace(&old, &pool));
-        output.lines().filter(|line| line.contains("which is usually the router's address")).count()
+        output
+            .lines()
+            .filter(|line| line.contains("which is usually the router's address"))
+            .count()
     };
     assert_eq!(count("in-order", "2001:db8::/64"), 1);
     assert_eq!(count("in-order", "2001:db8::100-2001:db8::1ff"), 0);
@@ -94,18 +114,21 @@ fn warns_about_unusable_duids_lengths_and_servers() {
     };
     assert_eq!(output("lan", "lan"), "");
     assert!(
-        output("12:34:56", "12:34").contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long")
+        output("12:34:56", "12:34")
+            .contains("host[1].duid: `00:03:00:01:52:54:00:12:34` is 9 bytes long")
     );
     assert!(
         output("length = 56", "length = 40")
             .contains("pool[2].delegated_length: equals the length of the pool")
     );
-    assert!(output("length = 56", "length = 72").contains("pool[2].delegated_length: a /72 is too small"));
-    let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
     assert!(
-        output("[[host]]", dns)
-            .contains("options.dns_servers: contains ::1, which clients cannot use as a server address")
+        output("length = 56", "length = 72")
+            .contains("pool[2].delegated_length: a /72 is too small")
     );
+    let dns = "[options]\ndns_servers = [\"2001:db8::53\", \"::1\"]\n[[host]]";
+    assert!(output("[[host]]", dns).contains(
+        "options.dns_servers: contains ::1, which clients cannot use as a server address"
+    ));
 }
 
 #[test]
@@ -118,36 +141,61 @@ fn sec_05_warns_about_relay_spoofing_and_insecure_loopback() {
     };
     let both = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\nrelays = true\n";
     let output = warnings(dir.path(), &frontend(both));
-    let output: Vec<&str> = output.lines().filter(|line| !line.contains("matches no interface")).collect();
-    let [open, relays] = output[..] else { panic!("{output:?}") };
+    let output: Vec<&str> = output
+        .lines()
+        .filter(|line| !line.contains("matches no interface"))
+        .collect();
+    let [open, relays] = output[..] else {
+        panic!("{output:?}")
+    };
     assert!(
-        open.starts_with("file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"),
+        open.starts_with(
+            "file.toml:1: warning: insecure_loopback: any user of this machine can impersonate"
+        ),
         "{open}"
     );
     assert!(
         relays.starts_with("file.toml:9: warning: interface[1].relays: eth0 also serves clients directly, so any host on it can pose as a relay"),
         "{relays}"
     );
-    let separate =
-        "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\n[[interface]]\nname = \"eth1\"\nrelays = true\n";
+    let separate = "[[interface]]\nname = \"eth0\"\nlink = \"lan\"\n[[interface]]\nname = \"eth1\"\nrelays = true\n";
     assert!(!warnings(dir.path(), &frontend(separate)).contains("pose as a relay"));
 }
 
 #[test]
 fn reports_nodes_that_cannot_be_reached() {
     let dir = tempfile::tempdir().unwrap();
-    let frontend = "insecure_loopback = true\n[frontend]\nname = 'a'\ncluster = 'c'\nstore = ['[::1]:7']\n";
+    let frontend =
+        "insecure_loopback = true\n[frontend]\nname = 'a'\ncluster = 'c'\nstore = ['[::1]:7']\n";
     let store = "insecure_loopback = true\n[store]\nname = 'a'\ncluster = 'c'\ndata = 'd'\n";
     for (head, rest, expected) in [
         (frontend, "listen_port = 546", "send to port 547"),
-        (frontend, "[[interface]]\nname = 'missing*'\nlink = '*'", "matches no interface"),
-        (frontend, "[[interface]]\nname = 'lo'\nlink = 'lan'", "has no clients"),
-        (store, "listen = '[::1]:8'\n[[store.node]]\nname = 'a'\naddress = '[::1]:7'", "store.listen"),
+        (
+            frontend,
+            "[[interface]]\nname = 'missing*'\nlink = '*'",
+            "matches no interface",
+        ),
+        (
+            frontend,
+            "[[interface]]\nname = 'lo'\nlink = 'lan'",
+            "has no clients",
+        ),
+        (
+            store,
+            "listen = '[::1]:8'\n[[store.node]]\nname = 'a'\naddress = '[::1]:7'",
+            "store.listen",
+        ),
     ] {
-        assert!(warnings(dir.path(), &format!("{head}{rest}")).contains(expected), "{rest}");
+        assert!(
+            warnings(dir.path(), &format!("{head}{rest}")).contains(expected),
+            "{rest}"
+        );
     }
     for address in ["ff02::1:2", "fe80::1", "::ffff:192.0.2.1"] {
-        assert!(super::errors(&format!("{frontend}listen_address = '{address}'")).contains("omit the key"));
+        assert!(
+            super::errors(&format!("{frontend}listen_address = '{address}'"))
+                .contains("omit the key")
+        );
     }
 }
 
@@ -169,9 +217,15 @@ fn warns_about_duplicate_store_address() {
     let dir = tempfile::tempdir().unwrap();
     let admin = "insecure_loopback = true\n[admin]\nstore = [\"127.0.0.1:7001\",\n\"[::1]:7001\", \"127.0.0.1:7001\"]\n";
     let twice = "admin.store: `127.0.0.1:7001` is listed twice; did you mean a different node?";
-    assert_eq!(warnings(dir.path(), admin), format!("file.toml:4: warning: {twice}"));
+    assert_eq!(
+        warnings(dir.path(), admin),
+        format!("file.toml:4: warning: {twice}")
+    );
     let frontend = admin.replace("[admin]", "[frontend]\nname = \"fe-a\"\ncluster = \"home\"");
-    assert!(warnings(dir.path(), &frontend).contains("frontend.store: `127.0.0.1:7001` is listed twice"));
+    assert!(
+        warnings(dir.path(), &frontend)
+            .contains("frontend.store: `127.0.0.1:7001` is listed twice")
+    );
 }
 
 #[test]
@@ -220,11 +274,18 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
     );
     let ca = CertificateAuthority::create(dir.path(), "home").unwrap();
     for (name, days) in [("s1", 365), ("s2", 3)] {
-        ca.issue(Role::Store, name, Validity::days(days).unwrap(), dir.path()).unwrap();
+        ca.issue(Role::Store, name, Validity::days(days).unwrap(), dir.path())
+            .unwrap();
     }
     assert_eq!(warnings(dir.path(), &store(3, tls)), "");
-    let without = warnings(dir.path(), &store(3, &tls.replace("crl = \"crl.pem\"\n", "")));
-    assert!(without.starts_with("file.toml:15: warning: tls.crl: not set, "), "{without}");
+    let without = warnings(
+        dir.path(),
+        &store(3, &tls.replace("crl = \"crl.pem\"\n", "")),
+    );
+    assert!(
+        without.starts_with("file.toml:15: warning: tls.crl: not set, "),
+        "{without}"
+    );
     let others = warnings(dir.path(), &store(3, &tls.replace("store-s1", "store-s2")));
     let lines: Vec<&str> = others.lines().collect();
     assert!(
@@ -234,32 +295,49 @@ file.toml:16: warning: tls.crl: crl.pem does not exist on this machine"
         "{others}"
     );
     // The day count may already have dropped from three to two.
-    assert!(lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"), "{others}");
+    assert!(
+        lines[1].contains("tls.cert: expires in ") && lines[1].contains(" days; renew it"),
+        "{others}"
+    );
     let mixed = warnings(dir.path(), &store(3, &tls.replace("s1.key", "s2.key")));
     assert!(mixed.contains("does not match certificate"), "{mixed}");
-    for (wrong, at) in [("crl = \"crl.pem\"", "tls.crl: "), ("key = \"store-s1.key\"", "tls.key: ")] {
+    for (wrong, at) in [
+        ("crl = \"crl.pem\"", "tls.crl: "),
+        ("key = \"store-s1.key\"", "tls.key: "),
+    ] {
         let key = wrong.split(' ').next().unwrap();
-        let output =
-            warnings(dir.path(), &store(3, &tls.replace(wrong, &format!("{key} = \"store-s1.pem\""))));
+        let output = warnings(
+            dir.path(),
+            &store(3, &tls.replace(wrong, &format!("{key} = \"store-s1.pem\""))),
+        );
         assert!(
             output.contains(at) && output.contains("is not usable") && !output.contains("chmod"),
             "{output}"
         );
     }
-    let nowhere = store(3, tls).replace("data = \"d\"", "data = \"~/d\"").replace("\"s2:", "\"0.0.0.0:");
+    let nowhere = store(3, tls)
+        .replace("data = \"d\"", "data = \"~/d\"")
+        .replace("\"s2:", "\"0.0.0.0:");
     let output = warnings(dir.path(), &nowhere);
-    assert!(output.contains("store.data: `~` is not expanded"), "{output}");
+    assert!(
+        output.contains("store.data: `~` is not expanded"),
+        "{output}"
+    );
     assert!(
         output.contains("store.node: s2 is unreachable at the wildcard address 0.0.0.0:7547"),
         "{output}"
     );
     let admin = format!("[admin]\nstore = [\"s1:7547\"]\n{tls}");
     let output = warnings(dir.path(), &admin);
-    assert!(output.contains("the admin, operator or viewer role is required"), "{output}");
+    assert!(
+        output.contains("the admin, operator or viewer role is required"),
+        "{output}"
+    );
     ca.revoke(&dir.path().join("store-s1.pem")).unwrap();
     let revoked = warnings(dir.path(), &store(3, tls));
     assert!(
-        revoked.contains("tls.cert: every node will reject this certificate") && revoked.contains("revoked"),
+        revoked.contains("tls.cert: every node will reject this certificate")
+            && revoked.contains("revoked"),
         "{revoked}"
     );
 }
@@ -275,6 +353,9 @@ fn warns_about_too_few_ranges() {
         );
         warnings(dir.path(), &text)
     };
-    assert!(output("range_size = 4096\n").contains("range_size: divides the pool into too few ranges (1)"));
+    assert!(
+        output("range_size = 4096\n")
+            .contains("range_size: divides the pool into too few ranges (1)")
+    );
     assert!(!output("").contains("divides the pool"));
 }

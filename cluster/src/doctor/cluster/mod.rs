@@ -33,7 +33,11 @@ const CHECKS: [Check; 9] = [
 /// Runs all checks. Fails if no store node responds.
 pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result<(), Failure> {
     if let Some(cert) = certificate::gather(access.security(), None) {
-        report.add("profile", Check::Certificates, certificate::check(&cert, None));
+        report.add(
+            "profile",
+            Check::Certificates,
+            certificate::check(&cert, None),
+        );
     }
     let scan = ClusterScan::gather(access).await;
     report.add("cluster", Check::Reach, store::connectivity(&scan));
@@ -41,7 +45,9 @@ pub(super) async fn examine(access: &StoreAccess, report: &mut Report) -> Result
         report.add("cluster", check, verdicts);
     }
     match scan.unreachable.first() {
-        Some(node) if scan.responses.is_empty() => Err(Failure::new(node.kind, "no store node is reachable")),
+        Some(node) if scan.responses.is_empty() => {
+            Err(Failure::new(node.kind, "no store node is reachable"))
+        }
         _ => Ok(()),
     }
 }
@@ -53,8 +59,18 @@ fn evaluate(scan: &ClusterScan) -> [(Check, Vec<Verdict>); CHECKS.len()] {
     let mut findings = health::assess(&cluster);
     findings.retain(|found| found.code != Code::NoLeader || !scan.has_hidden_leader());
     CHECKS.map(|check| {
-        let found = findings.iter().filter(|found| found.check == check).cloned().map(Verdict::Health);
-        (check, coverage(scan, &cluster, check).into_iter().chain(found).collect())
+        let found = findings
+            .iter()
+            .filter(|found| found.check == check)
+            .cloned()
+            .map(Verdict::Health);
+        (
+            check,
+            coverage(scan, &cluster, check)
+                .into_iter()
+                .chain(found)
+                .collect(),
+        )
     })
 }
 
@@ -78,8 +94,15 @@ fn coverage(scan: &ClusterScan, cluster: &Snapshot, check: Check) -> Vec<Verdict
         }
         (Check::Clocks, _) => {
             let clocks = scan.clocks();
-            let missing = clocks.iter().filter(|(_, ahead)| ahead.is_none()).map(|(name, _)| *name);
-            let agree = format!("{} clocks agree within {}", clocks.len(), format_millis(CLOCK_SKEW_MAX_MS));
+            let missing = clocks
+                .iter()
+                .filter(|(_, ahead)| ahead.is_none())
+                .map(|(name, _)| *name);
+            let agree = format!(
+                "{} clocks agree within {}",
+                clocks.len(),
+                format_millis(CLOCK_SKEW_MAX_MS)
+            );
             vec![store::unreported(missing).unwrap_or(Verdict::Pass(agree))]
         }
         (_, None) => unchecked("no leader is reachable"),
@@ -94,7 +117,10 @@ fn coverage(scan: &ClusterScan, cluster: &Snapshot, check: Check) -> Vec<Verdict
         (Check::Versions, Some(leader)) => store::versions(leader),
         (Check::Frontends, _) => {
             let all = &cluster.status.relationships;
-            match all.iter().find(|r| ["RECOVER", "UNKNOWN"].contains(&r.state.as_str())) {
+            match all
+                .iter()
+                .find(|r| ["RECOVER", "UNKNOWN"].contains(&r.state.as_str()))
+            {
                 Some(r) => unchecked(&format!("{} is {}; try again shortly", r.name, r.state)),
                 None => pass(&format!("all relationships are NORMAL ({})", all.len())),
             }

@@ -29,8 +29,11 @@ fn healthy(nodes: usize) -> ClusterScan {
         reachable: true,
         ..Default::default()
     };
-    let main =
-        v1::RelationshipStatus { primary: "fe".to_owned(), state: "NORMAL".to_owned(), ..Default::default() };
+    let main = v1::RelationshipStatus {
+        primary: "fe".to_owned(),
+        state: "NORMAL".to_owned(),
+        ..Default::default()
+    };
     let answer = |name: &String| NodeResponse {
         address: format!("{name}:7547"),
         status: v1::StatusAnswer {
@@ -70,7 +73,9 @@ fn make_unreachable(cluster: &mut ClusterScan, at: usize) {
 
 #[track_caller]
 fn expect(cluster: &ClusterScan, check: Check, expected: &str) {
-    let mut all = evaluate(cluster).into_iter().chain([(Check::Reach, store::connectivity(cluster))]);
+    let mut all = evaluate(cluster)
+        .into_iter()
+        .chain([(Check::Reach, store::connectivity(cluster))]);
     let text = render(all.find(|(each, _)| *each == check).unwrap().1);
     assert!(text.contains(expected), "{check:?}: {text}");
 }
@@ -89,13 +94,25 @@ fn healthy_cluster_passes_every_check() {
 fn distinguishes_blocked_path_from_node_down() {
     let mut cluster = healthy(5);
     cluster.responses[0].nodes[4].reachable = false;
-    expect(&cluster, Check::Reach, "s1 cannot reach s5 at s5:7547, although this machine can");
+    expect(
+        &cluster,
+        Check::Reach,
+        "s1 cannot reach s5 at s5:7547, although this machine can",
+    );
     make_unreachable(&mut cluster, 4);
     expect(&cluster, Check::Reach, "s5 is unreachable");
-    expect(&cluster, Check::Quorum, "4 of 5 store nodes are up (unreachable: s5): the store can lose 1 more");
+    expect(
+        &cluster,
+        Check::Quorum,
+        "4 of 5 store nodes are up (unreachable: s5): the store can lose 1 more",
+    );
     expect(&cluster, Check::Clocks, "not checked");
     make_unreachable(&mut cluster, 3);
-    expect(&cluster, Check::Reach, "this machine cannot reach s4 at s4:7547, although the leader can");
+    expect(
+        &cluster,
+        Check::Reach,
+        "this machine cannot reach s4 at s4:7547, although the leader can",
+    );
     cluster.responses[0].nodes[3].reachable = false;
     expect(&cluster, Check::Quorum, "one more failure will lose quorum");
     cluster.responses[0].nodes[2].reachable = false;
@@ -120,11 +137,19 @@ fn checks_that_need_the_leader_are_skipped_without_it() {
 #[test]
 fn reports_the_outlier_clock() {
     let mut cluster = healthy(3);
-    cluster.responses[0].status.processes[3].info.as_mut().unwrap().unix_ms = NOW_MS - 60_000;
+    cluster.responses[0].status.processes[3]
+        .info
+        .as_mut()
+        .unwrap()
+        .unix_ms = NOW_MS - 60_000;
     expect(&cluster, Check::Clocks, "the clock of fe is 59s behind");
     let mut cluster = healthy(3);
     for answer in &mut cluster.responses {
         answer.between_unix_ms = (NOW_MS + 60_000, NOW_MS + 60_005);
     }
-    expect(&cluster, Check::Clocks, "x, clocks: the clock of this machine is 1m ahead");
+    expect(
+        &cluster,
+        Check::Clocks,
+        "x, clocks: the clock of this machine is 1m ahead",
+    );
 }

@@ -38,8 +38,15 @@ pub(crate) enum Measurement {
 pub(super) async fn gather(dir: &Path) -> Measurement {
     let run_child = async {
         let mut child = tokio::process::Command::new(std::env::current_exe()?);
-        child.args(["doctor", "--measure-disk"]).arg(dir).kill_on_drop(true);
-        let child = child.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
+        child
+            .args(["doctor", "--measure-disk"])
+            .arg(dir)
+            .kill_on_drop(true);
+        let child = child
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()?;
         serde_json::from_slice::<Measurement>(&child.wait_with_output().await?.stdout)
             .map_err(io::Error::other)
     };
@@ -55,7 +62,8 @@ pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
     let exists = |dir: &&Path| dir.try_exists().unwrap_or(true);
     let dir = dir.ancestors().find(exists).unwrap_or(Path::new("."));
     let time = || -> io::Result<Duration> {
-        let (mut file, mut times, started) = (tempfile::tempfile_in(dir)?, Vec::new(), Instant::now());
+        let (mut file, mut times, started) =
+            (tempfile::tempfile_in(dir)?, Vec::new(), Instant::now());
         while times.is_empty() || (times.len() < WRITES && started.elapsed() < SAMPLING_TIME) {
             let before = Instant::now();
             file.write_all(&[0x55; 4096])?;
@@ -73,9 +81,9 @@ pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
         },
         (Err(error), _) => match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Measurement::Full,
-            ErrorKind::PermissionDenied => {
-                Measurement::Not("permission denied; run this as root, or as the node's user".to_owned())
-            }
+            ErrorKind::PermissionDenied => Measurement::Not(
+                "permission denied; run this as root, or as the node's user".to_owned(),
+            ),
             _ => Measurement::Fails(error.to_string()),
         },
     }
@@ -85,11 +93,16 @@ pub(in crate::doctor) fn measure(dir: &Path) -> Measurement {
 pub(super) fn check(measurement: &Measurement, dir: &Path, allowed: Duration) -> Vec<Verdict> {
     let dir = dir.display();
     let free = format!("free up space (`df -h {dir}`), or shorten `keep` under [history]");
-    let repair = format!("repair the disk: find it with `findmnt -T {dir}`, and check `dmesg` for errors");
+    let repair =
+        format!("repair the disk: find it with `findmnt -T {dir}`, and check `dmesg` for errors");
     match measurement {
-        Measurement::Not(reason) => vec![Verdict::Unchecked(format!("the disk holding {dir}: {reason}"))],
+        Measurement::Not(reason) => vec![Verdict::Unchecked(format!(
+            "the disk holding {dir}: {reason}"
+        ))],
         Measurement::Full => vec![finding(format!("the disk holding {dir} is full"), free)],
-        Measurement::Fails(reason) => vec![finding(format!("cannot write to {dir}: {reason}"), repair)],
+        Measurement::Fails(reason) => {
+            vec![finding(format!("cannot write to {dir}: {reason}"), repair)]
+        }
         Measurement::Hangs => vec![finding(
             format!(
                 "the disk holding {dir} has stalled: a write did not complete in {} s",
@@ -97,12 +110,17 @@ pub(super) fn check(measurement: &Measurement, dir: &Path, allowed: Duration) ->
             ),
             format!("{repair}. If it is frozen, run `fsfreeze --unfreeze` on its mount point"),
         )],
-        Measurement::Writes { usual, free_bytes, is_nearly_full } => {
+        Measurement::Writes {
+            usual,
+            free_bytes,
+            is_nearly_full,
+        } => {
             let latency = format!("a write takes {:.1} ms", usual.as_secs_f64() * 1000.0);
             let mut verdicts = vec![match free_bytes.map(|bytes| bytes >> 20) {
-                Some(mib) if *is_nearly_full => {
-                    finding(format!("the disk holding {dir} has only {mib} MiB left"), free)
-                }
+                Some(mib) if *is_nearly_full => finding(
+                    format!("the disk holding {dir} has only {mib} MiB left"),
+                    free,
+                ),
                 Some(mib) => Verdict::Pass(format!("{latency}, and {mib} MiB are free")),
                 None => Verdict::Unchecked(format!("{latency}, but the free space is unknown")),
             }];

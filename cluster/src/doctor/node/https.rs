@@ -12,7 +12,9 @@ const WARN_SECS: i64 = 7 * 86_400;
 
 pub(super) fn check(http: &HttpConfig, security: Option<&Security>) -> Option<Verdict> {
     let Some(files) = &http.certificate else {
-        let hosts = certificate_info(security?.material()?.certificates().first()?).ok()?.hosts;
+        let hosts = certificate_info(security?.material()?.certificates().first()?)
+            .ok()?
+            .hosts;
         return Some(match hosts.is_empty() {
             true => finding(
                 "the node's certificate has no host name, so HTTPS clients cannot verify it",
@@ -22,7 +24,11 @@ pub(super) fn check(http: &HttpConfig, security: Option<&Security>) -> Option<Ve
             false => Verdict::Pass(format!("HTTPS clients can connect to {}", hosts.join(", "))),
         });
     };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs().cast_signed();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_secs()
+        .cast_signed();
     let cert = files.cert.display();
     Some(match files.check() {
         Err(error) => finding(error.to_string(), "correct `cert` and `key` under [http]"),

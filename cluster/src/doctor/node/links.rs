@@ -39,14 +39,19 @@ pub(super) fn check_states(interfaces: &[Inspection]) -> Vec<Verdict> {
         InterfaceState::Up => Verdict::Pass(format!("{name} is up")),
         InterfaceState::Absent => finding(
             format!("there is no interface {name}"),
-            format!("create it, or correct the name under [[interface]] (see `ip link`) and run {RESTART}"),
+            format!(
+                "create it, or correct the name under [[interface]] (see `ip link`) and run {RESTART}"
+            ),
         ),
-        InterfaceState::Down => {
-            finding(format!("{name} is down"), format!("run `ip link set dev {name} up`"))
-        }
+        InterfaceState::Down => finding(
+            format!("{name} is down"),
+            format!("run `ip link set dev {name} up`"),
+        ),
         InterfaceState::NoCarrier => finding(
             format!("{name} has no carrier"),
-            format!("check the cable and the switch port until `ip link show dev {name}` shows LOWER_UP"),
+            format!(
+                "check the cable and the switch port until `ip link show dev {name}` shows LOWER_UP"
+            ),
         ),
         InterfaceState::NoLinkLocal => finding(
             format!("{name} has no usable link-local address, so responses cannot be sent on it"),
@@ -61,16 +66,26 @@ pub(super) fn check_states(interfaces: &[Inspection]) -> Vec<Verdict> {
 /// Skipped unless the frontend is known to be running, because the memberships could belong to another process.
 pub(super) fn check_groups(interfaces: &[Inspection], is_running: bool) -> Vec<Verdict> {
     if !is_running {
-        return vec![Verdict::Unchecked("the frontend does not appear to be running".to_owned())];
+        return vec![Verdict::Unchecked(
+            "the frontend does not appear to be running".to_owned(),
+        )];
     }
-    let check = |Inspection { name, state, missing }: &Inspection| match missing.as_deref() {
+    let check = |Inspection {
+                     name,
+                     state,
+                     missing,
+                 }: &Inspection| match missing.as_deref() {
         _ if *state != InterfaceState::Up => Verdict::Unchecked(format!("{name} is not usable")),
         None => Verdict::Unchecked(format!("cannot list the multicast groups of {name}")),
         Some([]) => Verdict::Pass(format!("joined on {name}")),
         Some(missing) => finding(
             format!(
                 "the frontend has not joined {} on {name}, so it receives no multicast there",
-                missing.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
+                missing
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect::<Vec<_>>()
+                    .join(" and ")
             ),
             format!(
                 "if its file has changed since it started, run {RESTART}. Otherwise look for \
@@ -92,14 +107,23 @@ pub(super) struct Neighbours {
 
 /// Returns `None` outside the initial network namespace.
 pub(super) fn neighbours() -> Option<Neighbours> {
-    let NeighboursMax::Known(max) = NeighboursMax::read().ok()? else { return None };
-    parse_neighbours(&std::fs::read_to_string("/proc/thread-self/net/stat/ndisc_cache").ok()?, max)
+    let NeighboursMax::Known(max) = NeighboursMax::read().ok()? else {
+        return None;
+    };
+    parse_neighbours(
+        &std::fs::read_to_string("/proc/thread-self/net/stat/ndisc_cache").ok()?,
+        max,
+    )
 }
 
 /// Parses a header followed by one line of hexadecimal counters per CPU. `entries` is the same on every line.
 fn parse_neighbours(table: &str, max: u64) -> Option<Neighbours> {
     let column = |name: &str| -> Option<Vec<u64>> {
-        let at = table.lines().next()?.split_ascii_whitespace().position(|head| head == name)?;
+        let at = table
+            .lines()
+            .next()?
+            .split_ascii_whitespace()
+            .position(|head| head == name)?;
         table
             .lines()
             .skip(1)
@@ -114,7 +138,12 @@ fn parse_neighbours(table: &str, max: u64) -> Option<Neighbours> {
 }
 
 pub(super) fn check_neighbours(table: Option<Neighbours>) -> Verdict {
-    let Some(Neighbours { max, entries, overflows }) = table else {
+    let Some(Neighbours {
+        max,
+        entries,
+        overflows,
+    }) = table
+    else {
         return Verdict::Unchecked(format!(
             "the neighbour table cannot be read in this network namespace. For more than 1024 clients, {} \
              on the host",
@@ -150,16 +179,23 @@ mod tests {
     #[test]
     fn reports_nearly_full_or_overflowed_neighbour_table() {
         let check = |entries: u64, overflows: u64, max| {
-            let table =
-                format!("entries allocs table_fulls\n{entries:08x} 0 0\n{entries:08x} ff {overflows:08x}\n");
+            let table = format!(
+                "entries allocs table_fulls\n{entries:08x} 0 0\n{entries:08x} ff {overflows:08x}\n"
+            );
             render(vec![check_neighbours(parse_neighbours(&table, max))])
         };
         assert!(check(767, 0, 1024).starts_with("ok") && check(900, 12, 16_384).starts_with("ok"));
         assert!(check(768, 0, 1024).contains("gc_thresh3=16384"));
         assert!(check(3, 26, 1024).contains("overflowed 26 times"));
         assert!(check(16_000, 0, 16_384).contains("gc_thresh3=65536"));
-        assert!(render(vec![check_neighbours(parse_neighbours("", 1024))]).starts_with("not checked"));
+        assert!(
+            render(vec![check_neighbours(parse_neighbours("", 1024))]).starts_with("not checked")
+        );
         let is_readable = matches!(NeighboursMax::read(), Ok(NeighboursMax::Known(_)));
-        assert_eq!(neighbours().is_some(), is_readable, "the real kernel table should parse");
+        assert_eq!(
+            neighbours().is_some(),
+            is_readable,
+            "the real kernel table should parse"
+        );
     }
 }

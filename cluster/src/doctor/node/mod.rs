@@ -29,13 +29,17 @@ pub(super) async fn check(file: &Path, report: &mut Report) {
             "specify a file with a [store] or [frontend] table; pass a profile with -c",
         ),
         Err(_)
-            if std::fs::File::open(file).is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied) =>
+            if std::fs::File::open(file)
+                .is_err_and(|e| e.kind() == std::io::ErrorKind::PermissionDenied) =>
         {
-            Verdict::Unchecked("permission denied; run this as root, or as the node's user".to_owned())
+            Verdict::Unchecked(
+                "permission denied; run this as root, or as the node's user".to_owned(),
+            )
         }
-        Err(errors) => {
-            finding(errors.to_string(), format!("edit it until `leasehold config check {label}` passes"))
-        }
+        Err(errors) => finding(
+            errors.to_string(),
+            format!("edit it until `leasehold config check {label}` passes"),
+        ),
     };
     report.add(&label, Check::File, vec![verdict]);
 }
@@ -43,12 +47,23 @@ pub(super) async fn check(file: &Path, report: &mut Report) {
 async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
     let config = &store.process;
     let name = &config.name;
-    let security = check_certificates(&config.security, (&config.cluster, Role::Store, name), report);
-    let port = Port { role: Role::Store, address: config.listen, file };
+    let security = check_certificates(
+        &config.security,
+        (&config.cluster, Role::Store, name),
+        report,
+    );
+    let port = Port {
+        role: Role::Store,
+        address: config.listen,
+        file,
+    };
     let owner = port.owner();
     let mut port_verdicts = port.check(&owner);
     if let Some(http) = &store.http {
-        let port = Port { address: http.listen, ..port };
+        let port = Port {
+            address: http.listen,
+            ..port
+        };
         match port.owner() {
             // Report a stopped node only once.
             PortOwner::Unbound if owner != PortOwner::ThisNode => {}
@@ -61,39 +76,85 @@ async fn check_store_node(file: &Path, store: &StoreFile, report: &mut Report) {
     report.add(
         name,
         Check::Disk,
-        disk::check(&measurement, &config.data_dir, config.timing.max_write_latency()),
+        disk::check(
+            &measurement,
+            &config.data_dir,
+            config.timing.max_write_latency(),
+        ),
     );
     // A running node must also be reachable at the address that its peers use.
-    let nodes = config.nodes.iter().filter(|node| node.name != *name || owner == PortOwner::ThisNode);
-    let nodes = nodes.map(|node| (node.address.as_str(), ExpectedServer::store(&config.cluster, &node.name)));
-    report.add(name, Check::Reach, reach::check(security.as_ref(), nodes.collect()).await);
+    let nodes = config
+        .nodes
+        .iter()
+        .filter(|node| node.name != *name || owner == PortOwner::ThisNode);
+    let nodes = nodes.map(|node| {
+        (
+            node.address.as_str(),
+            ExpectedServer::store(&config.cluster, &node.name),
+        )
+    });
+    report.add(
+        name,
+        Check::Reach,
+        reach::check(security.as_ref(), nodes.collect()).await,
+    );
 }
 
 async fn check_frontend(file: &Path, config: &FrontendFile, report: &mut Report) {
     let name = config.name.as_str();
-    let security = check_certificates(&config.security, (&config.cluster, Role::Frontend, name), report);
+    let security = check_certificates(
+        &config.security,
+        (&config.cluster, Role::Frontend, name),
+        report,
+    );
     let budget = match &config.status_socket {
         Some(socket) => Some(frontend_status::query(socket).await),
         None => None,
     };
-    let port = Port { role: Role::Frontend, address: config.listen.into(), file };
+    let port = Port {
+        role: Role::Frontend,
+        address: config.listen.into(),
+        file,
+    };
     let owner = port.owner();
     let mut port_verdicts = port.check(&owner);
     port_verdicts.extend(links::check_port(config));
     report.add(name, Check::Port, port_verdicts);
-    report.add(name, Check::Process, session::check(budget.as_ref(), &owner));
+    report.add(
+        name,
+        Check::Process,
+        session::check(budget.as_ref(), &owner),
+    );
     if !config.interfaces.is_empty() {
         let interfaces = links::gather(&config.interfaces);
         report.add(name, Check::Interfaces, links::check_states(&interfaces));
-        report.add(name, Check::Groups, links::check_groups(&interfaces, owner == PortOwner::ThisNode));
+        report.add(
+            name,
+            Check::Groups,
+            links::check_groups(&interfaces, owner == PortOwner::ThisNode),
+        );
     }
     // Only directly attached clients use neighbour table entries.
-    if config.interfaces.iter().any(|interface| interface.link.is_some()) {
-        report.add(name, Check::Neighbours, vec![links::check_neighbours(links::neighbours())]);
+    if config
+        .interfaces
+        .iter()
+        .any(|interface| interface.link.is_some())
+    {
+        report.add(
+            name,
+            Check::Neighbours,
+            vec![links::check_neighbours(links::neighbours())],
+        );
     }
-    let nodes =
-        config.store.iter().map(|address| (address.as_str(), ExpectedServer::any_store(&config.cluster)));
-    report.add(name, Check::Reach, reach::check(security.as_ref(), nodes.collect()).await);
+    let nodes = config
+        .store
+        .iter()
+        .map(|address| (address.as_str(), ExpectedServer::any_store(&config.cluster)));
+    report.add(
+        name,
+        Check::Reach,
+        reach::check(security.as_ref(), nodes.collect()).await,
+    );
 }
 
 /// Checks a node's certificates, and returns them if they can be loaded.
@@ -108,7 +169,9 @@ fn check_certificates(
         (Ok(security), SecurityConfig::Tls(files)) => {
             let expected_identity = format!("leasehold://{cluster}/{role}/{name}");
             let loaded = certificate::gather(security, Some(files));
-            loaded.map(|loaded| certificate::check(&loaded, Some(&expected_identity))).unwrap_or_default()
+            loaded
+                .map(|loaded| certificate::check(&loaded, Some(&expected_identity)))
+                .unwrap_or_default()
         }
         (Ok(_), SecurityConfig::InsecureLoopback) => vec![finding(
             "`insecure_loopback` lets any local user impersonate a node or an administrator",

@@ -36,7 +36,11 @@ pub(super) enum PortOwner {
 
 impl Port<'_> {
     fn protocol(&self) -> &'static str {
-        if self.role == Role::Store { "tcp" } else { "udp" }
+        if self.role == Role::Store {
+            "tcp"
+        } else {
+            "udp"
+        }
     }
 
     pub(super) fn owner(&self) -> PortOwner {
@@ -52,18 +56,35 @@ impl Port<'_> {
         if sockets.is_empty() {
             return PortOwner::Unbound;
         }
-        let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.path());
-        let owners: Vec<PathBuf> = processes.filter(|process| has_any_socket(process, &sockets)).collect();
+        let processes = fs::read_dir("/proc")
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|entry| entry.path());
+        let owners: Vec<PathBuf> = processes
+            .filter(|process| has_any_socket(process, &sockets))
+            .collect();
         match owners.first() {
-            None => {
-                PortOwner::Unknown("the port is in use; run this as root to identify the process".to_owned())
-            }
-            Some(_) if owners.iter().any(|process| has_file_argument(process, self.file)) => {
+            None => PortOwner::Unknown(
+                "the port is in use; run this as root to identify the process".to_owned(),
+            ),
+            Some(_)
+                if owners
+                    .iter()
+                    .any(|process| has_file_argument(process, self.file)) =>
+            {
                 PortOwner::ThisNode
             }
             Some(process) => PortOwner::Other {
-                program: fs::read_to_string(process.join("comm")).unwrap_or_default().trim().to_owned(),
-                pid: process.file_name().unwrap_or_default().display().to_string(),
+                program: fs::read_to_string(process.join("comm"))
+                    .unwrap_or_default()
+                    .trim()
+                    .to_owned(),
+                pid: process
+                    .file_name()
+                    .unwrap_or_default()
+                    .display()
+                    .to_string(),
             },
         }
     }
@@ -73,8 +94,9 @@ impl Port<'_> {
         let socket = |line: &str| {
             let fields: Vec<&str> = line.split_ascii_whitespace().collect();
             let (local, ours) = (local_address(fields.get(1)?)?, self.address);
-            let overlaps =
-                local.ip() == ours.ip() || local.ip().is_unspecified() || ours.ip().is_unspecified();
+            let overlaps = local.ip() == ours.ip()
+                || local.ip().is_unspecified()
+                || ours.ip().is_unspecified();
             let is_listening = self.role != Role::Store || *fields.get(3)? == LISTENING;
             let inode = fields.get(9)?;
             (local.port() == ours.port() && overlaps && is_listening)
@@ -93,7 +115,9 @@ impl Port<'_> {
             PortOwner::ThisNode => Verdict::Pass(format!("running and listening on {port}")),
             PortOwner::Unknown(reason) => Verdict::Unchecked(format!("{port}: {reason}")),
             PortOwner::Unbound => finding(
-                format!("nothing is listening on {port}: the node is stopped or uses another address"),
+                format!(
+                    "nothing is listening on {port}: the node is stopped or uses another address"
+                ),
                 format!("start it: {start}. If it exits, check `journalctl -u leasehold-{role}`"),
             ),
             PortOwner::Other { program, pid } => finding(
@@ -112,27 +136,43 @@ fn local_address(text: &str) -> Option<SocketAddr> {
     let (words, port) = text.split_once(':')?;
     let mut bytes = Vec::new();
     for at in (0..words.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+        bytes.extend(
+            u32::from_str_radix(words.get(at..at + 8)?, 16)
+                .ok()?
+                .to_ne_bytes(),
+        );
     }
     let address: IpAddr = match <[u8; 4]>::try_from(&bytes[..]) {
         Ok(bytes) => Ipv4Addr::from(bytes).into(),
         Err(_) => Ipv6Addr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).into(),
     };
-    Some(SocketAddr::new(address, u16::from_str_radix(port, 16).ok()?))
+    Some(SocketAddr::new(
+        address,
+        u16::from_str_radix(port, 16).ok()?,
+    ))
 }
 
 fn has_any_socket(process: &Path, sockets: &BTreeSet<PathBuf>) -> bool {
-    let mut descriptors = fs::read_dir(process.join("fd")).into_iter().flatten().flatten();
-    descriptors.any(|descriptor| fs::read_link(descriptor.path()).is_ok_and(|open| sockets.contains(&open)))
+    let mut descriptors = fs::read_dir(process.join("fd"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    descriptors.any(|descriptor| {
+        fs::read_link(descriptor.path()).is_ok_and(|open| sockets.contains(&open))
+    })
 }
 
 /// Whether a process has this file among its arguments.
 fn has_file_argument(process: &Path, file: &Path) -> bool {
-    let (Ok(arguments), Ok(file)) = (fs::read(process.join("cmdline")), fs::canonicalize(file)) else {
+    let (Ok(arguments), Ok(file)) = (fs::read(process.join("cmdline")), fs::canonicalize(file))
+    else {
         return false;
     };
     String::from_utf8_lossy(&arguments).split('\0').any(|arg| {
-        let path = ["--config=", "-c=", "-c"].iter().find_map(|flag| arg.strip_prefix(flag)).unwrap_or(arg);
+        let path = ["--config=", "-c=", "-c"]
+            .iter()
+            .find_map(|flag| arg.strip_prefix(flag))
+            .unwrap_or(arg);
         fs::canonicalize(process.join("cwd").join(path)).is_ok_and(|resolved| resolved == file)
     })
 }
@@ -145,11 +185,25 @@ mod tests {
 
     #[test]
     fn finds_port_owner_by_address_for_ipv4_and_ipv6() {
-        let (tcp, udp) = (TcpListener::bind("127.0.0.1:0").unwrap(), UdpSocket::bind("[::1]:0").unwrap());
-        let owner = |role, address| Port { role, address, file: Path::new("/no/such/file") }.owner();
+        let (tcp, udp) = (
+            TcpListener::bind("127.0.0.1:0").unwrap(),
+            UdpSocket::bind("[::1]:0").unwrap(),
+        );
+        let owner = |role, address| {
+            Port {
+                role,
+                address,
+                file: Path::new("/no/such/file"),
+            }
+            .owner()
+        };
         let (tcp, udp) = (tcp.local_addr().unwrap(), udp.local_addr().unwrap());
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), udp.port());
-        for found in [owner(Role::Store, tcp), owner(Role::Frontend, udp), owner(Role::Frontend, any)] {
+        for found in [
+            owner(Role::Store, tcp),
+            owner(Role::Frontend, udp),
+            owner(Role::Frontend, any),
+        ] {
             assert!(matches!(found, PortOwner::Other { .. }), "{found:?}");
         }
         let elsewhere = SocketAddr::new(Ipv4Addr::new(127, 0, 0, 2).into(), tcp.port());

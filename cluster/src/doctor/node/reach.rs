@@ -8,20 +8,30 @@ use leasehold_proto_grpc::tls::{ConnectError, ExpectedServer, Security, connecto
 use crate::doctor::report::{Verdict, finding};
 
 /// Probes all nodes concurrently.
-pub(super) async fn check(security: Option<&Security>, nodes: Vec<(&str, ExpectedServer)>) -> Vec<Verdict> {
+pub(super) async fn check(
+    security: Option<&Security>,
+    nodes: Vec<(&str, ExpectedServer)>,
+) -> Vec<Verdict> {
     let Some(security) = security else {
-        return vec![Verdict::Unchecked("its certificates cannot be loaded".to_owned())];
+        return vec![Verdict::Unchecked(
+            "its certificates cannot be loaded".to_owned(),
+        )];
     };
     if nodes.is_empty() {
         return vec![Verdict::Unchecked(
             "this is the only store node, and it does not appear to be running".to_owned(),
         )];
     }
-    let mut verdicts =
-        vec![Verdict::Pass(format!("all configured store nodes are reachable ({})", nodes.len()))];
+    let mut verdicts = vec![Verdict::Pass(format!(
+        "all configured store nodes are reachable ({})",
+        nodes.len()
+    ))];
     let attempts = nodes.into_iter().map(|(address, expected)| async move {
         let (reason, remedy) = probe(security, address, expected).await?;
-        Some(finding(format!("cannot reach the store node at {address}: {reason}"), remedy))
+        Some(finding(
+            format!("cannot reach the store node at {address}: {reason}"),
+            remedy,
+        ))
     });
     verdicts.extend(join_all(attempts).await.into_iter().flatten());
     verdicts
@@ -34,13 +44,20 @@ pub(in crate::doctor) async fn probe(
     expected: ExpectedServer,
 ) -> Option<(String, String)> {
     let error: Box<dyn Error> = match endpoint(address) {
-        Ok(endpoint) => endpoint.connect_with_connector(connector(security, expected)).await.err()?.into(),
+        Ok(endpoint) => endpoint
+            .connect_with_connector(connector(security, expected))
+            .await
+            .err()?
+            .into(),
         Err(error) => error.into(),
     };
     // Tonic wraps our connector's error and adds nothing to it.
     let mut causes = std::iter::successors(Some(&*error), |cause| (*cause).source());
     let cause = causes.find_map(|cause| cause.downcast_ref::<ConnectError>());
-    Some((error.source().unwrap_or(&*error).to_string(), remedy(address, cause)))
+    Some((
+        error.source().unwrap_or(&*error).to_string(),
+        remedy(address, cause),
+    ))
 }
 
 pub(in crate::doctor) fn remedy(address: &str, cause: Option<&ConnectError>) -> String {
@@ -49,8 +66,13 @@ pub(in crate::doctor) fn remedy(address: &str, cause: Option<&ConnectError>) -> 
         Some(ConnectError::Resolve { .. }) => {
             "correct the host name, or add it to DNS or /etc/hosts".to_owned()
         }
-        Some(ConnectError::Handshake { is_wrong_server: true, .. }) => {
-            format!("a different service or node is listening at {address}: correct the configured address")
+        Some(ConnectError::Handshake {
+            is_wrong_server: true,
+            ..
+        }) => {
+            format!(
+                "a different service or node is listening at {address}: correct the configured address"
+            )
         }
         Some(ConnectError::Handshake { .. }) => String::from(
             "copy the CA's ca.pem and crl.pem to both machines, and run `leasehold doctor` on each to check \

@@ -8,14 +8,20 @@ use crate::commands::frontend_status::QueryError;
 use crate::doctor::report::{Verdict, finding};
 
 /// `response` is `None` if no status socket is configured.
-pub(super) fn check(response: Option<&Result<BudgetView, QueryError>>, port: &PortOwner) -> Vec<Verdict> {
+pub(super) fn check(
+    response: Option<&Result<BudgetView, QueryError>>,
+    port: &PortOwner,
+) -> Vec<Verdict> {
     let budget = match response {
         Some(Ok(budget)) => budget,
         None => {
-            return vec![Verdict::Unchecked("`status_socket` is not set under [frontend]".to_owned())];
+            return vec![Verdict::Unchecked(
+                "`status_socket` is not set under [frontend]".to_owned(),
+            )];
         }
         Some(Err(timeout @ QueryError::Timeout { .. })) if *port == PortOwner::ThisNode => {
-            let remedy = format!("if it was stopped by a signal, send it SIGCONT. Otherwise run {RESTART}");
+            let remedy =
+                format!("if it was stopped by a signal, send it SIGCONT. Otherwise run {RESTART}");
             return vec![finding(timeout.to_string(), remedy)];
         }
         Some(Err(error)) => return vec![Verdict::Unchecked(error.to_string())],

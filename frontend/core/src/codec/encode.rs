@@ -53,7 +53,11 @@ impl<'b> Writer<'b> {
     /// `limit_bytes` applies to the whole message, including relay levels (SV-113).
     pub fn new(out: &'b mut Vec<u8>, limit_bytes: usize) -> Self {
         out.clear();
-        Self { out, limit_bytes, open: SmallVec::new() }
+        Self {
+            out,
+            limit_bytes,
+            open: SmallVec::new(),
+        }
     }
 
     /// Returns the encoded message. Fails if an option is still open.
@@ -61,7 +65,9 @@ impl<'b> Writer<'b> {
         if self.open.is_empty() {
             Ok(self.out)
         } else {
-            Err(EncodeError::OpenOption { open: self.open.len() })
+            Err(EncodeError::OpenOption {
+                open: self.open.len(),
+            })
         }
     }
 
@@ -81,7 +87,9 @@ impl<'b> Writer<'b> {
     /// Appends raw bytes, such as an inner message or the data of an open option.
     pub fn raw(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         if bytes.len() > self.remaining_bytes() {
-            return Err(EncodeError::MessageTooLong { limit_bytes: self.limit_bytes });
+            return Err(EncodeError::MessageTooLong {
+                limit_bytes: self.limit_bytes,
+            });
         }
         self.out.extend_from_slice(bytes);
         Ok(())
@@ -117,7 +125,8 @@ impl<'b> Writer<'b> {
         let len_bytes = self.out.len() - data_start;
         let header = &mut self.out[data_start - OPTION_HEADER_LEN..data_start];
         let code = u16::from_be_bytes([header[0], header[1]]);
-        let len = u16::try_from(len_bytes).map_err(|_| EncodeError::OptionTooLong { code, len_bytes })?;
+        let len =
+            u16::try_from(len_bytes).map_err(|_| EncodeError::OptionTooLong { code, len_bytes })?;
         header[2..].copy_from_slice(&len.to_be_bytes());
         Ok(())
     }
@@ -125,11 +134,15 @@ impl<'b> Writer<'b> {
     /// Writes a complete option.
     pub fn option(&mut self, code: u16, data: &[u8]) -> Result<(), EncodeError> {
         let len_bytes = data.len();
-        let len = u16::try_from(len_bytes).map_err(|_| EncodeError::OptionTooLong { code, len_bytes })?;
+        let len =
+            u16::try_from(len_bytes).map_err(|_| EncodeError::OptionTooLong { code, len_bytes })?;
         if OPTION_HEADER_LEN + len_bytes > self.remaining_bytes() {
-            return Err(EncodeError::MessageTooLong { limit_bytes: self.limit_bytes });
+            return Err(EncodeError::MessageTooLong {
+                limit_bytes: self.limit_bytes,
+            });
         }
-        self.out.extend_from_slice([code, len].map(u16::to_be_bytes).as_flattened());
+        self.out
+            .extend_from_slice([code, len].map(u16::to_be_bytes).as_flattened());
         self.out.extend_from_slice(data);
         Ok(())
     }
@@ -163,14 +176,26 @@ impl<'b> Writer<'b> {
     /// Opens an IA. Write its leases and status, then call [`Writer::end_option`].
     pub fn begin_ia(&mut self, kind: IaKind, iaid: u32, timers: Timers) -> Result<(), EncodeError> {
         self.begin_option(ia_option_code(kind))?;
-        self.raw([iaid, timers.t1_secs, timers.t2_secs].map(u32::to_be_bytes).as_flattened())
+        self.raw(
+            [iaid, timers.t1_secs, timers.t2_secs]
+                .map(u32::to_be_bytes)
+                .as_flattened(),
+        )
     }
 
     /// Opens an IA Address. Write its options, then call [`Writer::end_option`].
-    pub fn begin_ia_address(&mut self, address: u128, times: LeaseTimes) -> Result<(), EncodeError> {
+    pub fn begin_ia_address(
+        &mut self,
+        address: u128,
+        times: LeaseTimes,
+    ) -> Result<(), EncodeError> {
         self.begin_option(opt::IA_ADDR)?;
         self.raw(&address.to_be_bytes())?;
-        self.raw([times.preferred_secs, times.valid_secs].map(u32::to_be_bytes).as_flattened())
+        self.raw(
+            [times.preferred_secs, times.valid_secs]
+                .map(u32::to_be_bytes)
+                .as_flattened(),
+        )
     }
 
     /// Opens an IA Prefix, clearing its host bits (PD-02). Write its options, then call [`Writer::end_option`].
@@ -186,7 +211,11 @@ impl<'b> Writer<'b> {
             return Err(EncodeError::BadPrefixLength { len_bits });
         }
         self.begin_option(opt::IA_PREFIX)?;
-        self.raw([times.preferred_secs, times.valid_secs].map(u32::to_be_bytes).as_flattened())?;
+        self.raw(
+            [times.preferred_secs, times.valid_secs]
+                .map(u32::to_be_bytes)
+                .as_flattened(),
+        )?;
         self.raw(&[len_bits])?;
         self.raw(&(prefix & prefix_mask(len_bits)).to_be_bytes())
     }
@@ -198,7 +227,12 @@ impl<'b> Writer<'b> {
     }
 
     /// Writes an IA Prefix without options, clearing its host bits (PD-02). Fails if `len_bits` exceeds 128.
-    pub fn ia_prefix(&mut self, prefix: u128, len_bits: u8, times: LeaseTimes) -> Result<(), EncodeError> {
+    pub fn ia_prefix(
+        &mut self,
+        prefix: u128,
+        len_bits: u8,
+        times: LeaseTimes,
+    ) -> Result<(), EncodeError> {
         self.begin_ia_prefix(prefix, len_bits, times)?;
         self.end_option()
     }

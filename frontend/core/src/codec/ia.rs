@@ -58,7 +58,11 @@ pub struct Ia<'a> {
 impl<'a> Ia<'a> {
     /// The listed leases in wire order, with host bits cleared. May contain duplicates.
     pub fn leases(&self) -> Leases<'a> {
-        Leases { kind: self.kind, options: self.options.iter(), clear_host_bits: true }
+        Leases {
+            kind: self.kind,
+            options: self.options.iter(),
+            clear_host_bits: true,
+        }
     }
 }
 
@@ -88,7 +92,11 @@ pub struct Leases<'a> {
 impl<'a> Leases<'a> {
     /// Iterates without clearing host bits, so that tests see exactly what a server sent.
     pub(super) const fn as_sent(kind: IaKind, options: Options<'a>) -> Self {
-        Self { kind, options: options.iter(), clear_host_bits: false }
+        Self {
+            kind,
+            options: options.iter(),
+            clear_host_bits: false,
+        }
     }
 }
 
@@ -97,7 +105,9 @@ impl<'a> Iterator for Leases<'a> {
 
     fn next(&mut self) -> Option<IaLease<'a>> {
         let kind = self.kind;
-        let option = self.options.find(|option| option.code == lease_option_code(kind))?;
+        let option = self
+            .options
+            .find(|option| option.code == lease_option_code(kind))?;
         let mut lease = read_lease(kind, option.data)?;
         if self.clear_host_bits {
             lease.bits &= prefix_mask(lease.len_bits);
@@ -156,7 +166,9 @@ pub(super) fn read_ia<'a>(
     data: &'a [u8],
     budget: &mut OptionBudget,
 ) -> Result<IaParts<'a>, Discard> {
-    let (header, body) = data.split_first_chunk::<IA_HEADER_LEN>().ok_or(Discard::BadOptionLength)?;
+    let (header, body) = data
+        .split_first_chunk::<IA_HEADER_LEN>()
+        .ok_or(Discard::BadOptionLength)?;
     let [i0, i1, i2, i3, a0, a1, a2, a3, b0, b1, b2, b3] = *header;
     let options = check_leases(kind, body, budget)?;
     Ok(IaParts {
@@ -187,10 +199,18 @@ pub(super) fn check_leases<'a>(
 }
 
 /// Reads one lease option and checks the options inside it.
-fn check_lease<'a>(kind: IaKind, data: &'a [u8], budget: &mut OptionBudget) -> Result<IaLease<'a>, Discard> {
+fn check_lease<'a>(
+    kind: IaKind,
+    data: &'a [u8],
+    budget: &mut OptionBudget,
+) -> Result<IaLease<'a>, Discard> {
     let lease = read_lease(kind, data).ok_or(Discard::BadOptionLength)?;
     Options::parse(lease.options.as_bytes(), budget)?;
-    if lease.len_bits > ADDRESS_LEN_BITS { Err(Discard::BadPrefixLength) } else { Ok(lease) }
+    if lease.len_bits > ADDRESS_LEN_BITS {
+        Err(Discard::BadPrefixLength)
+    } else {
+        Ok(lease)
+    }
 }
 
 /// The single top-level IA Address option of an Addr-reg-inform.
@@ -207,6 +227,10 @@ impl<'a> RegistrationOption<'a> {
     /// Parses and validates the option, including nested options.
     pub(super) fn read(data: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let lease = check_lease(IaKind::Na, data, budget)?;
-        Ok(Self { data, address: lease.bits, valid_secs: lease.valid_secs })
+        Ok(Self {
+            data,
+            address: lease.bits,
+            valid_secs: lease.valid_secs,
+        })
     }
 }

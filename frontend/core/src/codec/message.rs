@@ -145,7 +145,9 @@ impl<'a> ClientMessage<'a> {
     pub(super) fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let (&kind, rest) = bytes.split_first().ok_or(Discard::TruncatedHeader)?;
         let kind = MessageKind::from_wire(kind)?;
-        let (transaction_id, body) = rest.split_first_chunk::<3>().ok_or(Discard::TruncatedHeader)?;
+        let (transaction_id, body) = rest
+            .split_first_chunk::<3>()
+            .ok_or(Discard::TruncatedHeader)?;
         let mut message = ClientMessage {
             kind,
             transaction_id: TransactionId(*transaction_id),
@@ -180,7 +182,11 @@ impl<'a> ClientMessage<'a> {
                 opt::IA_ADDR if kind == MessageKind::AddrRegInform => {
                     address_count += 1;
                     let registration = RegistrationOption::read(option.data, budget)?;
-                    message.registration = if address_count == 1 { Some(registration) } else { None };
+                    message.registration = if address_count == 1 {
+                        Some(registration)
+                    } else {
+                        None
+                    };
                 }
                 code if is_singleton(code) => {
                     let bit = 1u128 << (code & 127);
@@ -217,7 +223,10 @@ impl<'a> ClientMessage<'a> {
             opt::RECONF_ACCEPT => self.reconfigure_accept = true,
             opt::CLIENT_FQDN => self.has_fqdn = true,
             opt::ELAPSED_TIME => {
-                let bytes = option.data.first_chunk::<2>().ok_or(Discard::BadOptionLength)?;
+                let bytes = option
+                    .data
+                    .first_chunk::<2>()
+                    .ok_or(Discard::BadOptionLength)?;
                 self.elapsed_centisecs = u16::from_be_bytes(*bytes);
             }
             _ => {}
@@ -225,14 +234,27 @@ impl<'a> ClientMessage<'a> {
         Ok(())
     }
 
-    fn add_ia(&mut self, kind: IaKind, data: &'a [u8], budget: &mut OptionBudget) -> Result<(), Discard> {
+    fn add_ia(
+        &mut self,
+        kind: IaKind,
+        data: &'a [u8],
+        budget: &mut OptionBudget,
+    ) -> Result<(), Discard> {
         let parts = read_ia(kind, data, budget)?;
-        if self.ias.iter().any(|ia| ia.kind == kind && ia.iaid == parts.iaid) {
+        if self
+            .ias
+            .iter()
+            .any(|ia| ia.kind == kind && ia.iaid == parts.iaid)
+        {
             self.repeated_iaids = self.repeated_iaids.saturating_add(1);
         } else if self.ias.len() == IAS_MAX {
             return Err(Discard::TooManyIas);
         } else {
-            self.ias.push(Ia { kind, iaid: parts.iaid, options: parts.options });
+            self.ias.push(Ia {
+                kind,
+                iaid: parts.iaid,
+                options: parts.options,
+            });
         }
         Ok(())
     }
@@ -266,8 +288,13 @@ const fn is_singleton(code: u16) -> bool {
 
 /// Whether `bytes` is a truncated instance of an option that the server uses.
 fn starts_known_option(bytes: &[u8]) -> bool {
-    let Some(&[high, low, _, _]) = bytes.first_chunk() else { return false };
+    let Some(&[high, low, _, _]) = bytes.first_chunk() else {
+        return false;
+    };
     let code = u16::from_be_bytes([high, low]);
     is_singleton(code)
-        || matches!(code, opt::IA_NA | opt::IA_PD | opt::IA_ADDR | opt::VENDOR_CLASS | opt::VENDOR_OPTS)
+        || matches!(
+            code,
+            opt::IA_NA | opt::IA_PD | opt::IA_ADDR | opt::VENDOR_CLASS | opt::VENDOR_OPTS
+        )
 }

@@ -54,9 +54,15 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Discard> {
     }
     let mut budget = OptionBudget::new();
     if bytes.first() != Some(&wire::msg::RELAY_FORWARD) {
-        return Ok(Decoded { message: ClientMessage::decode(bytes, &mut budget)?, relay: None });
+        return Ok(Decoded {
+            message: ClientMessage::decode(bytes, &mut budget)?,
+            relay: None,
+        });
     }
     let chain = RelayChain::decode(bytes, &mut budget)?;
     let message = ClientMessage::decode(chain.payload(), &mut budget)?;
-    Ok(Decoded { message, relay: Some(chain) })
+    Ok(Decoded {
+        message,
+        relay: Some(chain),
+    })
 }

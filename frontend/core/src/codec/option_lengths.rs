@@ -34,13 +34,25 @@ pub(super) fn check_client_option(option: RawOption<'_>) -> Result<(), Discard> 
 
 /// A DUID is opaque, so only its length is checked (SV-106).
 fn check_duid(data: &[u8]) -> Result<(), Discard> {
-    if (DUID_LEN_MIN..=DUID_LEN_MAX).contains(&data.len()) { Ok(()) } else { Err(Discard::BadDuidLength) }
+    if (DUID_LEN_MIN..=DUID_LEN_MAX).contains(&data.len()) {
+        Ok(())
+    } else {
+        Err(Discard::BadDuidLength)
+    }
 }
 
 fn exactly(data: &[u8], len: usize) -> Result<(), Discard> {
-    if data.len() == len { Ok(()) } else { Err(Discard::BadOptionLength) }
+    if data.len() == len {
+        Ok(())
+    } else {
+        Err(Discard::BadOptionLength)
+    }
 }
 
 fn at_least(data: &[u8], len: usize) -> Result<(), Discard> {
-    if data.len() >= len { Ok(()) } else { Err(Discard::BadOptionLength) }
+    if data.len() >= len {
+        Ok(())
+    } else {
+        Err(Discard::BadOptionLength)
+    }
 }

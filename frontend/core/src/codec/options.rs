@@ -16,11 +16,16 @@ pub struct OptionBudget {
 impl OptionBudget {
     /// A full budget of [`OPTIONS_MAX`], for one datagram.
     pub const fn new() -> Self {
-        Self { remaining: OPTIONS_MAX }
+        Self {
+            remaining: OPTIONS_MAX,
+        }
     }
 
     pub(super) fn spend(&mut self) -> Result<(), Discard> {
-        self.remaining = self.remaining.checked_sub(1).ok_or(Discard::TooManyOptions)?;
+        self.remaining = self
+            .remaining
+            .checked_sub(1)
+            .ok_or(Discard::TooManyOptions)?;
         Ok(())
     }
 }
@@ -93,7 +98,9 @@ impl<'a> Options<'a> {
 
     /// Data of every option with this code, in wire order.
     pub fn all(&self, code: u16) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.iter().filter(move |option| option.code == code).map(|option| option.data)
+        self.iter()
+            .filter(move |option| option.code == code)
+            .map(|option| option.data)
     }
 
     pub const fn as_bytes(&self) -> &'a [u8] {

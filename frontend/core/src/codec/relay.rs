@@ -88,7 +88,9 @@ impl<'a> RelayChain<'a> {
     pub fn decode(bytes: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
         let mut chain = Self::new(bytes);
         while chain.has_level()? {
-            chain.payload = chain.unwrap_level(budget)?.ok_or(Discard::RelayWithoutMessage)?;
+            chain.payload = chain
+                .unwrap_level(budget)?
+                .ok_or(Discard::RelayWithoutMessage)?;
         }
         Ok(chain)
     }
@@ -100,12 +102,21 @@ impl<'a> RelayChain<'a> {
         while chain.has_level()? {
             chain.payload = chain.unwrap_level(&mut budget)?.unwrap_or_default();
         }
-        if chain.levels.is_empty() { Err(Discard::RelayWithoutMessage) } else { Ok(chain) }
+        if chain.levels.is_empty() {
+            Err(Discard::RelayWithoutMessage)
+        } else {
+            Ok(chain)
+        }
     }
 
     /// A chain with no levels unwrapped yet.
     fn new(payload: &'a [u8]) -> Self {
-        Self { levels: SmallVec::new(), client_link_layer: None, payload, repeated_options: 0 }
+        Self {
+            levels: SmallVec::new(),
+            client_link_layer: None,
+            payload,
+            repeated_options: 0,
+        }
     }
 
     /// Whether the payload is another relay level.
@@ -173,7 +184,9 @@ impl<'a> RelayChain<'a> {
 
     /// The level nearest the client; its peer-address is the client's.
     pub fn innermost(&self) -> &RelayLevel<'a> {
-        self.levels.last().expect("a decoded chain has at least one level")
+        self.levels
+            .last()
+            .expect("a decoded chain has at least one level")
     }
 
     /// The innermost peer-address.
@@ -183,12 +196,17 @@ impl<'a> RelayChain<'a> {
 
     /// The level nearest the server, whose relay the answer is sent to.
     pub fn outermost(&self) -> &RelayLevel<'a> {
-        self.levels.first().expect("a decoded chain has at least one level")
+        self.levels
+            .first()
+            .expect("a decoded chain has at least one level")
     }
 
     /// The innermost level whose link-address is not `::`. That address identifies the client's link (SV-152).
     pub fn link_level(&self) -> Option<&RelayLevel<'a>> {
-        self.levels.iter().rev().find(|level| !level.header.link_address.is_unspecified())
+        self.levels
+            .iter()
+            .rev()
+            .find(|level| !level.header.link_address.is_unspecified())
     }
 
     /// Client Link-Layer Address of the innermost level: hardware type(2), address (SV-156).
@@ -209,7 +227,11 @@ impl<'a> RelayChain<'a> {
     /// The Relay-reply's destination port: the packet's source port if the outermost level has a Relay Source Port
     /// option, otherwise 547 (SV-103, RFC 8357 §5.2).
     pub fn reply_port(&self, packet_source_port: u16) -> u16 {
-        if self.outermost().relay_source_port.is_some() { packet_source_port } else { SERVER_PORT }
+        if self.outermost().relay_source_port.is_some() {
+            packet_source_port
+        } else {
+            SERVER_PORT
+        }
     }
 }
 

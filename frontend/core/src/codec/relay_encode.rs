@@ -44,7 +44,10 @@ fn echo(level: &RelayLevel<'_>, out: &mut Writer<'_>) -> Result<(), EncodeError>
         return Ok(());
     }
     for RawOption { code, data } in level.options {
-        let in_answer = matches!(code, opt::RELAY_MESSAGE | opt::INTERFACE_ID | opt::RELAY_SOURCE_PORT);
+        let in_answer = matches!(
+            code,
+            opt::RELAY_MESSAGE | opt::INTERFACE_ID | opt::RELAY_SOURCE_PORT
+        );
         if !in_answer && level.echo_request.contains(code) {
             out.option(code, data)?;
         }

@@ -33,7 +33,10 @@ pub struct Status<'a> {
 /// The first Status Code among `options`; `None` means Success (SV-206).
 fn status_of<'a>(options: &Options<'a>) -> Option<Status<'a>> {
     let (code, text) = options.first(opt::STATUS_CODE)?.split_first_chunk::<2>()?;
-    Some(Status { code: u16::from_be_bytes(*code), text })
+    Some(Status {
+        code: u16::from_be_bytes(*code),
+        text,
+    })
 }
 
 /// One IA of a server's message.
@@ -86,7 +89,9 @@ impl<'a> ServerMessage<'a> {
     ///
     /// Fails if the message is malformed, has another type or exceeds a limit in [`super::wire`].
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Discard> {
-        let (&[kind, x0, x1, x2], body) = bytes.split_first_chunk::<4>().ok_or(Discard::TruncatedHeader)?;
+        let (&[kind, x0, x1, x2], body) = bytes
+            .split_first_chunk::<4>()
+            .ok_or(Discard::TruncatedHeader)?;
         let kind = match kind {
             msg::ADVERTISE => ServerMessageKind::Advertise,
             msg::REPLY => ServerMessageKind::Reply,
@@ -122,7 +127,9 @@ impl<'a> ServerMessage<'a> {
             transaction_id: TransactionId([x0, x1, x2]),
             client_id: options.first(opt::CLIENT_ID),
             server_id: options.first(opt::SERVER_ID),
-            preference: options.first(opt::PREFERENCE).and_then(|data| data.first().copied()),
+            preference: options
+                .first(opt::PREFERENCE)
+                .and_then(|data| data.first().copied()),
             rapid_commit: options.first(opt::RAPID_COMMIT).is_some(),
             status: status_of(&options),
             ias,
@@ -157,14 +164,19 @@ pub fn unwrap_relay_reply(bytes: &[u8]) -> Result<RelayReply<'_>, Discard> {
         return Err(Discard::UnsupportedMessage);
     }
     let mut budget = OptionBudget::new();
-    let mut reply = RelayReply { levels: SmallVec::new(), payload: bytes };
+    let mut reply = RelayReply {
+        levels: SmallVec::new(),
+        payload: bytes,
+    };
     while reply.payload.first() == Some(&msg::RELAY_REPLY) {
         if reply.levels.len() == RELAY_LEVELS_MAX {
             return Err(Discard::RelayTooDeep);
         }
         let (header, body) = RelayHeader::split(reply.payload).ok_or(Discard::TruncatedHeader)?;
         let options = Options::parse(body, &mut budget)?;
-        reply.payload = options.first(opt::RELAY_MESSAGE).ok_or(Discard::RelayWithoutMessage)?;
+        reply.payload = options
+            .first(opt::RELAY_MESSAGE)
+            .ok_or(Discard::RelayWithoutMessage)?;
         reply.levels.push(ReplyLevel { header, options });
     }
     Ok(reply)

@@ -25,9 +25,14 @@ impl<'a> TemporaryIa<'a> {
     }
 
     fn read(data: &'a [u8], budget: &mut OptionBudget) -> Result<Self, Discard> {
-        let (iaid, body) = data.split_first_chunk::<4>().ok_or(Discard::BadOptionLength)?;
+        let (iaid, body) = data
+            .split_first_chunk::<4>()
+            .ok_or(Discard::BadOptionLength)?;
         let options = check_leases(IaKind::Na, body, budget)?;
-        Ok(Self { iaid: u32::from_be_bytes(*iaid), options })
+        Ok(Self {
+            iaid: u32::from_be_bytes(*iaid),
+            options,
+        })
     }
 }
 

@@ -17,7 +17,11 @@ pub fn validate(message: &ClientMessage<'_>) -> Result<(), Discard> {
         }
         MessageKind::Request | MessageKind::Renew | MessageKind::Release | MessageKind::Decline => {
             require_client_id(message)?;
-            if message.server_id.is_some() { Ok(()) } else { Err(Discard::NoServerId) }
+            if message.server_id.is_some() {
+                Ok(())
+            } else {
+                Err(Discard::NoServerId)
+            }
         }
         MessageKind::InformationRequest => {
             if message.ias.is_empty() {
@@ -32,17 +36,28 @@ pub fn validate(message: &ClientMessage<'_>) -> Result<(), Discard> {
             if message.options.first(opt::ORO).is_some() {
                 return Err(Discard::OroInRegistration);
             }
-            message.registration.map(|_| ()).ok_or(Discard::RegistrationAddress)
+            message
+                .registration
+                .map(|_| ())
+                .ok_or(Discard::RegistrationAddress)
         }
     }
 }
 
 fn require_client_id(message: &ClientMessage<'_>) -> Result<(), Discard> {
-    if message.client_id.is_some() { Ok(()) } else { Err(Discard::NoClientId) }
+    if message.client_id.is_some() {
+        Ok(())
+    } else {
+        Err(Discard::NoClientId)
+    }
 }
 
 fn forbid_server_id(message: &ClientMessage<'_>) -> Result<(), Discard> {
-    if message.server_id.is_none() { Ok(()) } else { Err(Discard::UnexpectedServerId) }
+    if message.server_id.is_none() {
+        Ok(())
+    } else {
+        Err(Discard::UnexpectedServerId)
+    }
 }
 
 /// Checks that a registration was sent from the address being registered. Other messages always pass.
@@ -50,7 +65,9 @@ fn forbid_server_id(message: &ClientMessage<'_>) -> Result<(), Discard> {
 /// `sender` is the packet's source or, if relayed, the innermost peer-address.
 pub fn validate_sender(message: &ClientMessage<'_>, sender: Ipv6Addr) -> Result<(), Discard> {
     match message.registration {
-        Some(registration) if registration.address != sender.to_bits() => Err(Discard::RegistrationSource),
+        Some(registration) if registration.address != sender.to_bits() => {
+            Err(Discard::RegistrationSource)
+        }
         _ => Ok(()),
     }
 }

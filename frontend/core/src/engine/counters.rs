@@ -163,8 +163,15 @@ impl Counters {
 
     /// Messages discarded because their relay is not accepted or no link matches.
     pub(super) fn origin_discards(&self) -> u64 {
-        let reasons = [Discard::RelayNotAllowed, Discard::NoLink, Discard::UnknownLinkConfirm];
-        reasons.iter().map(|reason| self.discards[reason.index()]).sum()
+        let reasons = [
+            Discard::RelayNotAllowed,
+            Discard::NoLink,
+            Discard::UnknownLinkConfirm,
+        ];
+        reasons
+            .iter()
+            .map(|reason| self.discards[reason.index()])
+            .sum()
     }
 
     #[must_use]

@@ -71,7 +71,11 @@ impl Engine {
     /// Creates an engine with no interfaces, configuration or leases.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        let Settings { frontend, hash_key, limits } = settings;
+        let Settings {
+            frontend,
+            hash_key,
+            limits,
+        } = settings;
         Self {
             exchange: Exchange::new(&hash_key, limits.held_messages_max),
             leases: Leases::new(frontend, hash_key, limits),
@@ -102,12 +106,17 @@ impl Engine {
         packet.destination.is_multicast()
             && packet.bytes.first() != Some(&msg::RELAY_FORWARD)
             && (packet.bytes.first() == Some(&msg::REQUEST)
-                || self.leases.fixed().hosts().is_some_and(|hosts| !hosts.is_empty())
+                || self
+                    .leases
+                    .fixed()
+                    .hosts()
+                    .is_some_and(|hosts| !hosts.is_empty())
                 || self.local.reads_link_layer
                 || self.trace.is_enabled())
             && self.local.link_of(packet.interface_index).is_some()
             && decode(packet.bytes).is_ok_and(|decoded| {
-                validate(&decoded.message).is_ok() && validate_sender(&decoded.message, packet.source).is_ok()
+                validate(&decoded.message).is_ok()
+                    && validate_sender(&decoded.message, packet.source).is_ok()
             })
     }
 
@@ -120,7 +129,9 @@ impl Engine {
         {
             let verdict = relays::check(network, self.local.interfaces(), &self.leases, packet);
             // Do not report the relay until the lease scan finishes: it may turn out to serve existing clients.
-            if verdict != Err(RelayRefusal::UnlistedInterface) || self.leases.known_relays().knows_relays() {
+            if verdict != Err(RelayRefusal::UnlistedInterface)
+                || self.leases.known_relays().knows_relays()
+            {
                 self.ignored_relays.record(now, packet, verdict);
             }
         }
@@ -138,7 +149,10 @@ impl Engine {
         }
         self.leases.apply(now, message, &mut notifications);
         self.update_reachability(now);
-        let mut failbacks = notifications.iter().filter(|item| self.is_failback(item)).peekable();
+        let mut failbacks = notifications
+            .iter()
+            .filter(|item| self.is_failback(item))
+            .peekable();
         if failbacks.peek().is_some() {
             let was_down = failbacks.any(|item| matches!(item, Notification::Liveness { .. }));
             self.leases.session_mut().start_failback(now, was_down);
@@ -148,7 +162,8 @@ impl Engine {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
                 Notification::Network => {
                     if let Some(network) = self.leases.network() {
-                        self.local.set_network(network.clone(), self.leases.session().frontend());
+                        self.local
+                            .set_network(network.clone(), self.leases.session().frontend());
                         self.ignored_relays.reset();
                         self.handler(now, replies).on_network_change();
                     }
@@ -160,9 +175,17 @@ impl Engine {
                     self.handler(now, replies).on_status_change(frontend, None);
                 }
                 Notification::Links { frontend, down, up } => {
-                    match if frontend == self.leases.session().frontend() { up } else { down }.as_slice() {
+                    match if frontend == self.leases.session().frontend() {
+                        up
+                    } else {
+                        down
+                    }
+                    .as_slice()
+                    {
                         [] => {}
-                        [link] => self.handler(now, replies).on_status_change(frontend, Some(*link)),
+                        [link] => self
+                            .handler(now, replies)
+                            .on_status_change(frontend, Some(*link)),
                         _ => self.handler(now, replies).on_status_change(frontend, None),
                     }
                 }
@@ -172,10 +195,12 @@ impl Engine {
                 Notification::LookedUp { link, duid } => {
                     self.handler(now, replies).on_lookup(*link, duid.as_bytes())
                 }
-                Notification::MayAdmit { message } => self.handler(now, replies).on_may_admit(*message),
-                Notification::Decided { link, duid } => {
-                    self.handler(now, replies).on_decision(*link, duid.as_bytes())
+                Notification::MayAdmit { message } => {
+                    self.handler(now, replies).on_may_admit(*message)
                 }
+                Notification::Decided { link, duid } => self
+                    .handler(now, replies)
+                    .on_decision(*link, duid.as_bytes()),
                 Notification::Loaded => {
                     self.handler(now, replies).on_loaded();
                     self.handler(now, replies).on_store_reachable();
@@ -187,9 +212,9 @@ impl Engine {
                 Notification::ReconfigureSecret { secret, requests } => {
                     self.exchange.set_reconfigure_secret(secret, *requests);
                 }
-                Notification::Reconfigure(request) => {
-                    self.handler(now, replies).enqueue_reconfigure(request.clone())
-                }
+                Notification::Reconfigure(request) => self
+                    .handler(now, replies)
+                    .enqueue_reconfigure(request.clone()),
                 _ => {}
             }
         }
@@ -199,7 +224,9 @@ impl Engine {
     /// Whether this frontend belongs to any relationship. True until there is a configuration.
     #[must_use]
     pub fn is_configured(&self) -> bool {
-        self.leases.own_network().has_relationship(self.leases.session().frontend())
+        self.leases
+            .own_network()
+            .has_relationship(self.leases.session().frontend())
     }
 
     /// The notifications from the last [`Engine::apply`], in order. The shell logs them and reacts if the session or
@@ -257,7 +284,9 @@ impl Engine {
 
     /// Sets the interface and relay status for the next heartbeat.
     pub fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
-        self.leases.session_mut().report_health(interfaces, relays_seen);
+        self.leases
+            .session_mut()
+            .report_health(interfaces, relays_seen);
     }
 
     /// Appends pending messages for the store to `out`, in order.
@@ -269,14 +298,18 @@ impl Engine {
                 heartbeat.links = self.exchange.take_link_reports();
             }
         }
-        self.exchange.drain_queries(now, self.leases.session().is_connected(), out);
+        self.exchange
+            .drain_queries(now, self.leases.session().is_connected(), out);
         self.trace.drain(out);
     }
 
     /// When [`Engine::tick`] and [`Engine::drain`] must next be called, or `None` if no timer is set.
     #[must_use]
     pub fn next_deadline(&self) -> Option<LocalTime> {
-        [self.leases.next_deadline(), self.exchange.next_deadline()].into_iter().flatten().min()
+        [self.leases.next_deadline(), self.exchange.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Detects process stalls. A shell that honours [`Engine::next_deadline`] calls this with each new clock reading,
@@ -310,7 +343,10 @@ impl Engine {
     /// Whether this frontend is taking clients back from its partner.
     fn is_failback(&self, notification: &Notification) -> bool {
         match notification {
-            Notification::Liveness { frontend, live: true } => frontend == self.leases.session().frontend(),
+            Notification::Liveness {
+                frontend,
+                live: true,
+            } => frontend == self.leases.session().frontend(),
             Notification::Links { frontend, up, .. } => {
                 !up.is_empty() && frontend == self.leases.session().frontend()
             }
@@ -319,7 +355,10 @@ impl Engine {
     }
 
     fn update_reachability(&mut self, now: LocalTime) {
-        if self.reachability.update(now, self.leases.session().is_connected()) {
+        if self
+            .reachability
+            .update(now, self.leases.session().is_connected())
+        {
             self.leases.rescan();
         }
     }
@@ -367,7 +406,12 @@ impl Engine {
     }
 
     /// Reports that a version is on disk, which may cause held messages to be answered.
-    pub fn working_set_synced(&mut self, now: LocalTime, version: u64, replies: &mut dyn ReplySink) {
+    pub fn working_set_synced(
+        &mut self,
+        now: LocalTime,
+        version: u64,
+        replies: &mut dyn ReplySink,
+    ) {
         for pool in self.leases.working_set_synced(now, version) {
             self.handler(now, replies).on_range_change(pool);
         }
@@ -427,14 +471,18 @@ impl Engine {
     #[must_use]
     pub fn interfaces_without_link(&self) -> Vec<UnservedInterface> {
         let network = self.leases.network();
-        network.map(|network| unserved(network, self.local.interfaces())).unwrap_or_default()
+        network
+            .map(|network| unserved(network, self.local.interfaces()))
+            .unwrap_or_default()
     }
 
     /// Interfaces on which clients can pose as a relay for any link (SEC-05).
     #[must_use]
     pub fn interfaces_open_to_clients(&self) -> Vec<String> {
         let network = self.leases.network();
-        network.map(|network| open_to_clients(network, self.local.interfaces())).unwrap_or_default()
+        network
+            .map(|network| open_to_clients(network, self.local.interfaces()))
+            .unwrap_or_default()
     }
 
     /// How long, and for how many new clients, this frontend can serve without the store (FO-904, FO-911).
@@ -446,10 +494,16 @@ impl Engine {
     /// Like [`Engine::survival_budget`], with earlier figures for the pools.
     pub fn survival_budget_with(&self, now: LocalTime, figures: &PoolFigures) -> SurvivalBudget {
         let mut budget = SurvivalBudget::new(now, &self.reachability, &self.leases, figures);
-        budget.warnings = self.interfaces_without_link().iter().map(UnservedInterface::warning).collect();
-        budget
-            .warnings
-            .extend(self.interfaces_open_to_clients().iter().map(|name| relay_spoofing_warning(name)));
+        budget.warnings = self
+            .interfaces_without_link()
+            .iter()
+            .map(UnservedInterface::warning)
+            .collect();
+        budget.warnings.extend(
+            self.interfaces_open_to_clients()
+                .iter()
+                .map(|name| relay_spoofing_warning(name)),
+        );
         budget
     }
 
@@ -472,7 +526,13 @@ impl Engine {
     /// Whether the store has ever accepted a session of this process.
     #[must_use]
     pub fn has_reached_store(&self) -> bool {
-        !matches!(self.reachability.state(), StoreReachability::Unreachable { was_reached: false, .. })
+        !matches!(
+            self.reachability.state(),
+            StoreReachability::Unreachable {
+                was_reached: false,
+                ..
+            }
+        )
     }
 
     /// The relays whose messages were ignored recently, under the current configuration.
@@ -489,7 +549,8 @@ impl Engine {
     /// Runs one bounded step of the lease scans for the budget and for known relays. Returns true if work remains;
     /// otherwise one call per second is enough.
     pub fn scan(&mut self, now: LocalTime) -> bool {
-        self.reachability.update(now, self.leases.session().is_connected());
+        self.reachability
+            .update(now, self.leases.session().is_connected());
         self.leases.scan(now)
     }
 

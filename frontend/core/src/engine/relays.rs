@@ -38,15 +38,24 @@ pub(super) fn check(
     packet: &Packet<'_>,
 ) -> Result<(), RelayRefusal> {
     let source = packet.source.to_bits();
-    let is_listed = network.relays.iter().any(|relays| relays.contains(Prefix::address(source)));
+    let is_listed = network
+        .relays
+        .iter()
+        .any(|relays| relays.contains(Prefix::address(source)));
     if !is_listed && !network.relays.is_empty() {
         return Err(RelayRefusal::UnlistedRelay);
     }
-    match interfaces.iter().find(|i| i.index == packet.interface_index) {
+    match interfaces
+        .iter()
+        .find(|i| i.index == packet.interface_index)
+    {
         Some(interface) if interface.relays || interface.link.is_none() => Ok(()),
         Some(_) => Err(RelayRefusal::ClientsOnly),
         // Without a list of interfaces the frontend serves only relays, on any interface.
-        None if interfaces.is_empty() || is_listed || leases.known_relays().has_served_through(source) => {
+        None if interfaces.is_empty()
+            || is_listed
+            || leases.known_relays().has_served_through(source) =>
+        {
             Ok(())
         }
         None => Err(RelayRefusal::UnlistedInterface),
@@ -92,13 +101,24 @@ struct Sighting {
 impl IgnoredRelays {
     /// Records a datagram discarded because of its relay or link. `verdict` is the result of [`check`].
     #[cold]
-    pub(super) fn record(&mut self, now: LocalTime, packet: &Packet<'_>, verdict: Result<(), RelayRefusal>) {
+    pub(super) fn record(
+        &mut self,
+        now: LocalTime,
+        packet: &Packet<'_>,
+        verdict: Result<(), RelayRefusal>,
+    ) {
         if packet.bytes.first() != Some(&msg::RELAY_FORWARD) {
             return;
         }
-        let Some(header) = RelayHeader::read(packet.bytes) else { return };
+        let Some(header) = RelayHeader::read(packet.bytes) else {
+            return;
+        };
         // If the relay is not accepted, its link-address does not matter.
-        let link_bits = if verdict.is_ok() { header.link_address.to_bits() } else { 0 };
+        let link_bits = if verdict.is_ok() {
+            header.link_address.to_bits()
+        } else {
+            0
+        };
         let key = (packet.interface_index, packet.source.to_bits(), link_bits);
         self.known.retain(|sighting| now < sighting.until);
         if let Some(sighting) = self.known.iter_mut().find(|sighting| sighting.key == key) {
@@ -110,15 +130,29 @@ impl IgnoredRelays {
         }
         let reason = match verdict {
             Err(refusal) => IgnoreReason::Refused(refusal),
-            Ok(()) => IgnoreReason::NoLink { link_address: innermost_link_address(packet.bytes) },
+            Ok(()) => IgnoreReason::NoLink {
+                link_address: innermost_link_address(packet.bytes),
+            },
         };
-        let relay = IgnoredRelay { interface_index: packet.interface_index, relay: packet.source, reason };
-        self.known.push(Sighting { key, relay, until: now + REPORTED_FOR });
+        let relay = IgnoredRelay {
+            interface_index: packet.interface_index,
+            relay: packet.source,
+            reason,
+        };
+        self.known.push(Sighting {
+            key,
+            relay,
+            until: now + REPORTED_FOR,
+        });
         self.unreported.push(relay);
     }
 
     pub(super) fn recent(&self, now: LocalTime) -> Vec<IgnoredRelay> {
-        self.known.iter().filter(|sighting| now < sighting.until).map(|sighting| sighting.relay).collect()
+        self.known
+            .iter()
+            .filter(|sighting| now < sighting.until)
+            .map(|sighting| sighting.relay)
+            .collect()
     }
 
     /// Resets deduplication after a configuration change, so that relays that are still ignored are reported again.
@@ -137,5 +171,7 @@ fn innermost_link_address(bytes: &[u8]) -> Ipv6Addr {
     let chain = decoded.as_ref().and_then(|decoded| decoded.relay.as_ref());
     let levels = chain.map(RelayChain::levels).unwrap_or_default();
     let mut addresses = levels.iter().rev().map(|level| level.header.link_address);
-    addresses.find(|address| !address.is_unspecified()).unwrap_or(Ipv6Addr::UNSPECIFIED)
+    addresses
+        .find(|address| !address.is_unspecified())
+        .unwrap_or(Ipv6Addr::UNSPECIFIED)
 }

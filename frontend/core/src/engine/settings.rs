@@ -27,7 +27,11 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { held_messages_max: 4096, updates_per_batch_max: 1024, batch_delay_max: Duration::ZERO }
+        Self {
+            held_messages_max: 4096,
+            updates_per_batch_max: 1024,
+            batch_delay_max: Duration::ZERO,
+        }
     }
 }
 
@@ -36,6 +40,9 @@ impl Limits {
     /// would lose more in a crash, and leave too little of the partner's 200 ms hold for the commit.
     #[must_use]
     pub fn production() -> Self {
-        Self { batch_delay_max: Duration::from_millis(50), ..Self::default() }
+        Self {
+            batch_delay_max: Duration::from_millis(50),
+            ..Self::default()
+        }
     }
 }

@@ -34,7 +34,11 @@ impl UnservedInterface {
     /// Describes the problem and its fix.
     #[must_use]
     pub fn warning(&self) -> String {
-        let Self { interface, link, suggestion } = self;
+        let Self {
+            interface,
+            link,
+            suggestion,
+        } = self;
         let remedy = match suggestion {
             Some(suggestion) => format!("did you mean `{suggestion}`?"),
             None if link == Interface::ANY_LINK => {
@@ -53,10 +57,20 @@ impl UnservedInterface {
 pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<UnservedInterface> {
     let names = || network.links.iter().map(|link| link.name.as_str());
     let check = |interface: &Interface| {
-        let link = interface.link.clone().filter(|link| network.link_named(link).is_none())?;
-        let suggestion =
-            if link == Interface::ANY_LINK { None } else { nearest(&link, names()).map(str::to_owned) };
-        Some(UnservedInterface { interface: interface.name.clone(), link, suggestion })
+        let link = interface
+            .link
+            .clone()
+            .filter(|link| network.link_named(link).is_none())?;
+        let suggestion = if link == Interface::ANY_LINK {
+            None
+        } else {
+            nearest(&link, names()).map(str::to_owned)
+        };
+        Some(UnservedInterface {
+            interface: interface.name.clone(),
+            link,
+            suggestion,
+        })
     };
     interfaces.iter().filter_map(check).collect()
 }
@@ -65,16 +79,24 @@ pub(super) fn unserved(network: &Network, interfaces: &[Interface]) -> Vec<Unser
 /// clients and relays, and the network file's relay list is empty or covers client addresses.
 pub(super) fn open_to_clients(network: &Network, interfaces: &[Interface]) -> Vec<String> {
     let open = |interface: &&Interface| {
-        let link = interface.link.as_deref().and_then(|name| network.link_named(name));
+        let link = interface
+            .link
+            .as_deref()
+            .and_then(|name| network.link_named(name));
         let covers_clients = |relays: &Prefix| {
             relays.ip().is_unicast_link_local()
-                || link.is_some_and(|link| link.prefixes.iter().any(|prefix| prefix.overlaps(*relays)))
+                || link
+                    .is_some_and(|link| link.prefixes.iter().any(|prefix| prefix.overlaps(*relays)))
         };
         interface.relays
             && interface.link.is_some()
             && (network.relays.is_empty() || network.relays.iter().any(covers_clients))
     };
-    interfaces.iter().filter(open).map(|interface| interface.name.clone()).collect()
+    interfaces
+        .iter()
+        .filter(open)
+        .map(|interface| interface.name.clone())
+        .collect()
 }
 
 pub(super) fn relay_spoofing_warning(interface: &str) -> String {

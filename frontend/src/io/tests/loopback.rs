@@ -19,9 +19,15 @@ fn sv_102_answer_returns_to_source_with_correct_packet_info() {
     assert_eq!(receive(&client), (b"solicit".to_vec(), server.address));
     let seen = seen.recv_timeout(TIMEOUT).unwrap();
     assert_eq!(seen.bytes, b"solicit");
-    assert_eq!(std::net::SocketAddr::V6(seen.source), client.local_addr().unwrap());
+    assert_eq!(
+        std::net::SocketAddr::V6(seen.source),
+        client.local_addr().unwrap()
+    );
     assert_eq!(seen.destination, Ipv6Addr::LOCALHOST);
-    assert_eq!(seen.interface_index, nix::net::if_::if_nametoindex("lo").unwrap());
+    assert_eq!(
+        seen.interface_index,
+        nix::net::if_::if_nametoindex("lo").unwrap()
+    );
     server.thread.stop().unwrap();
 }
 
@@ -34,20 +40,39 @@ fn every_datagram_of_many_batches_is_answered_once() {
     let client = client(Ipv6Addr::LOCALHOST);
     let mut answered = BTreeSet::new();
     for number in 0..COUNT {
-        client.send_to(&number.to_be_bytes(), server.address).unwrap();
+        client
+            .send_to(&number.to_be_bytes(), server.address)
+            .unwrap();
         if number % IN_FLIGHT == IN_FLIGHT - 1 {
             for _ in 0..IN_FLIGHT {
                 assert!(answered.insert(receive(&client).0), "answered twice");
             }
         }
     }
-    assert_eq!(answered, (0..COUNT).map(|n| n.to_be_bytes().to_vec()).collect());
+    assert_eq!(
+        answered,
+        (0..COUNT).map(|n| n.to_be_bytes().to_vec()).collect()
+    );
     server.thread.stop().unwrap();
     let counts = server.stats.counts();
-    assert_eq!((counts.datagrams_handled, counts.replies_sent), (u64::from(COUNT), u64::from(COUNT)));
+    assert_eq!(
+        (counts.datagrams_handled, counts.replies_sent),
+        (u64::from(COUNT), u64::from(COUNT))
+    );
     assert!((1..=u64::from(COUNT)).contains(&counts.batches_received));
-    assert_eq!(counts.datagrams_on_unlisted_interfaces, u64::from(COUNT), "no interface is configured");
-    assert_eq!((counts.replies_failed, counts.receive_errors, counts.datagrams_truncated), (0, 0, 0));
+    assert_eq!(
+        counts.datagrams_on_unlisted_interfaces,
+        u64::from(COUNT),
+        "no interface is configured"
+    );
+    assert_eq!(
+        (
+            counts.replies_failed,
+            counts.receive_errors,
+            counts.datagrams_truncated
+        ),
+        (0, 0, 0)
+    );
 }
 
 #[test]
@@ -72,7 +97,9 @@ fn r4_replies_past_send_deadline_are_withheld() {
     let server = serve(&loopback_any_port(), handler);
     let client = client(Ipv6Addr::LOCALHOST);
     client.send_to(b"too late", server.address).unwrap();
-    wait_until("the reply is counted as withheld", || server.stats.counts().replies_withheld == 1);
+    wait_until("the reply is counted as withheld", || {
+        server.stats.counts().replies_withheld == 1
+    });
     may_send.store(true, Ordering::SeqCst);
     client.send_to(b"in time", server.address).unwrap();
     assert_eq!(receive(&client).0, b"in time");
@@ -111,7 +138,9 @@ fn standby_receives_every_datagram_and_still_answers() {
         client.send_to(&[], server.address).unwrap();
         std::thread::sleep(Duration::from_millis(3));
     }
-    wait_until("all are handled", || server.stats.counts().datagrams_handled == 60);
+    wait_until("all are handled", || {
+        server.stats.counts().datagrams_handled == 60
+    });
     client.send_to(b"retransmission", server.address).unwrap();
     assert_eq!(receive(&client).0, b"retransmission");
     server.thread.stop().unwrap();
@@ -123,11 +152,26 @@ struct Misaddressed;
 
 impl PacketHandler for Misaddressed {
     fn handle(&mut self, _: LocalTime, packet: &Received<'_>, out: &mut Outbox) {
-        let path =
-            ReplyPath { destination: packet.source, interface_index: 0, source: packet.reply_source() };
-        out.push(b"foreign source", ReplyPath { source: Some("2001:db8::1".parse().unwrap()), ..path });
+        let path = ReplyPath {
+            destination: packet.source,
+            interface_index: 0,
+            source: packet.reply_source(),
+        };
+        out.push(
+            b"foreign source",
+            ReplyPath {
+                source: Some("2001:db8::1".parse().unwrap()),
+                ..path
+            },
+        );
         out.push(b"good", path);
-        out.push(b"no such interface", ReplyPath { interface_index: 1 << 30, ..path });
+        out.push(
+            b"no such interface",
+            ReplyPath {
+                interface_index: 1 << 30,
+                ..path
+            },
+        );
     }
 
     fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
@@ -149,12 +193,20 @@ fn failed_reply_does_not_block_others() {
         client.send_to(b"?", server.address).unwrap();
         assert_eq!(receive(&client).0, b"good");
     }
-    wait_until("all failures are counted", || server.stats.counts().replies_failed == 20);
+    wait_until("all failures are counted", || {
+        server.stats.counts().replies_failed == 20
+    });
     server.thread.stop().unwrap();
     assert_eq!(server.stats.counts().replies_sent, 10);
     let failures = server.stats.send_failures();
-    let reasons: Vec<_> = failures.iter().map(|f| (f.errno, f.explicit_source, f.count)).collect();
-    assert_eq!(reasons, [(Errno::ENODEV, true, 10), (Errno::EINVAL, true, 10)]);
+    let reasons: Vec<_> = failures
+        .iter()
+        .map(|f| (f.errno, f.explicit_source, f.count))
+        .collect();
+    assert_eq!(
+        reasons,
+        [(Errno::ENODEV, true, 10), (Errno::EINVAL, true, 10)]
+    );
 }
 
 /// Ignores packets. Each tick forwards the numbers sent by the test and reports any deadline reached.
@@ -194,7 +246,18 @@ type Reached = (LocalTime, LocalTime);
 
 fn ticker(deadlines_left: u32) -> (Ticker, Sender<u32>, Receiver<u32>, Receiver<Reached>) {
     let ((tx, inbox), (outbox, rx), (reached, fired)) = (channel(), channel(), channel());
-    (Ticker { inbox, outbox, deadlines_left, deadline: clock::now(), reached }, tx, rx, fired)
+    (
+        Ticker {
+            inbox,
+            outbox,
+            deadlines_left,
+            deadline: clock::now(),
+            reached,
+        },
+        tx,
+        rx,
+        fired,
+    )
 }
 
 #[test]
@@ -207,7 +270,9 @@ fn wake_triggers_tick_that_sees_prior_writes() {
         server.waker.wake();
         assert_eq!(rx.recv_timeout(TIMEOUT), Ok(number));
         // A spurious tick could have delivered the number, so check the wake-up count too.
-        wait_until("the wake-up is taken", || server.stats.counts().wakeups > wakeups);
+        wait_until("the wake-up is taken", || {
+            server.stats.counts().wakeups > wakeups
+        });
     }
     server.thread.stop().unwrap();
 }
@@ -230,7 +295,13 @@ fn deadline_triggers_tick_without_packets() {
 #[test]
 fn stop_ends_idle_thread_and_returns_handler() {
     let (handler, _tx, _rx, _fired) = ticker(7);
-    let server = serve(&loopback_any_port(), Ticker { deadline: LocalTime::NEVER, ..handler });
+    let server = serve(
+        &loopback_any_port(),
+        Ticker {
+            deadline: LocalTime::NEVER,
+            ..handler
+        },
+    );
     assert!(!server.thread.is_finished());
     assert_eq!(server.thread.stop().unwrap().deadlines_left, 7);
 }
@@ -266,40 +337,70 @@ fn handler_panic_is_reported_with_its_message() {
 #[test]
 fn a_second_server_on_the_port_is_refused_with_the_reason() {
     let first = ServerSocket::open(&loopback_any_port()).unwrap();
-    let config = SocketConfig { local: first.local_addr(), ..SocketConfig::default() };
+    let config = SocketConfig {
+        local: first.local_addr(),
+        ..SocketConfig::default()
+    };
     let refused = ServerSocket::open(&config).unwrap_err();
-    assert_eq!(refused, SocketError::InUse { local: first.local_addr() });
+    assert_eq!(
+        refused,
+        SocketError::InUse {
+            local: first.local_addr()
+        }
+    );
     assert!(refused.to_string().contains("another DHCPv6 server"));
     // The wildcard address includes the one in use.
     let local = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, first.local_addr().port(), 0, 0);
-    let config = SocketConfig { local, ..SocketConfig::default() };
-    assert_eq!(ServerSocket::open(&config).unwrap_err(), SocketError::InUse { local });
+    let config = SocketConfig {
+        local,
+        ..SocketConfig::default()
+    };
+    assert_eq!(
+        ServerSocket::open(&config).unwrap_err(),
+        SocketError::InUse { local }
+    );
 }
 
 #[test]
 fn binding_non_local_address_fails() {
     let local = SocketAddrV6::new("2001:db8::1".parse().unwrap(), 0, 0, 0);
-    let config = SocketConfig { local, ..SocketConfig::default() };
-    assert_eq!(ServerSocket::open(&config).unwrap_err(), SocketError::NoSuchAddress { local });
+    let config = SocketConfig {
+        local,
+        ..SocketConfig::default()
+    };
+    assert_eq!(
+        ServerSocket::open(&config).unwrap_err(),
+        SocketError::NoSuchAddress { local }
+    );
 }
 
 #[test]
 fn unicast_socket_allows_monitoring_but_not_multicast() {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let start = |clients| {
-        let interface = InterfaceConfig { name: "lo".to_owned(), clients, site: false };
+        let interface = InterfaceConfig {
+            name: "lo".to_owned(),
+            clients,
+            site: false,
+        };
         InterfaceMonitor::start(Arc::clone(&socket), vec![interface], Waker::new().unwrap())
     };
     let (interface, local) = ("lo".to_owned(), socket.local_addr());
-    assert_eq!(start(true).unwrap_err(), SocketError::MulticastNeedsAnyAddress { interface, local });
+    assert_eq!(
+        start(true).unwrap_err(),
+        SocketError::MulticastNeedsAnyAddress { interface, local }
+    );
     let health = start(false).unwrap().table().health();
     assert!(health[0].can_serve(), "{health:?}");
 }
 
 #[test]
 fn the_receive_buffer_is_enlarged_as_far_as_allowed() {
-    let small =
-        ServerSocket::open(&SocketConfig { receive_buffer_len: 8_192, ..loopback_any_port() }).unwrap();
+    let small = ServerSocket::open(&SocketConfig {
+        receive_buffer_len: 8_192,
+        ..loopback_any_port()
+    })
+    .unwrap();
     let large = ServerSocket::open(&loopback_any_port()).unwrap();
     assert!(large.receive_buffer_len().unwrap() > small.receive_buffer_len().unwrap());
 }
@@ -308,7 +409,9 @@ fn the_receive_buffer_is_enlarged_as_far_as_allowed() {
 fn datagrams_queued_during_stall_are_dropped() {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let client = client(Ipv6Addr::LOCALHOST);
-    client.send_to(b"an old Release", socket.local_addr()).unwrap();
+    client
+        .send_to(b"an old Release", socket.local_addr())
+        .unwrap();
     std::thread::sleep(Duration::from_millis(2_100));
     client.send_to(b"a Renew", socket.local_addr()).unwrap();
     let (handler, _seen, _) = echo();

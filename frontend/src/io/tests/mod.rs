@@ -70,8 +70,15 @@ impl PacketHandler for Echo {
     fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
 
     fn send_limit(&self) -> SendLimit {
-        let before = if self.may_send.load(Ordering::SeqCst) { LocalTime::NEVER } else { LocalTime::ZERO };
-        SendLimit { before, clocks: None }
+        let before = if self.may_send.load(Ordering::SeqCst) {
+            LocalTime::NEVER
+        } else {
+            LocalTime::ZERO
+        };
+        SendLimit {
+            before,
+            clocks: None,
+        }
     }
 
     fn next_deadline(&self) -> Option<LocalTime> {
@@ -88,7 +95,10 @@ struct Server<H> {
 }
 
 fn loopback_any_port() -> SocketConfig {
-    SocketConfig { local: SocketAddrV6::new(Ipv6Addr::LOCALHOST, 0, 0, 0), ..SocketConfig::default() }
+    SocketConfig {
+        local: SocketAddrV6::new(Ipv6Addr::LOCALHOST, 0, 0, 0),
+        ..SocketConfig::default()
+    }
 }
 
 fn serve<H: PacketHandler + 'static>(config: &SocketConfig, handler: H) -> Server<H> {
@@ -103,7 +113,13 @@ fn serve_on<H: PacketHandler + 'static>(
     waker: Waker,
     handler: H,
 ) -> Server<H> {
-    serve_with(socket, interfaces, waker, handler, Some(([7; 16], Bounds::default())))
+    serve_with(
+        socket,
+        interfaces,
+        waker,
+        handler,
+        Some(([7; 16], Bounds::default())),
+    )
 }
 
 fn serve_with<H: PacketHandler + 'static>(
@@ -123,13 +139,25 @@ fn serve_with<H: PacketHandler + 'static>(
         overload_queue,
         send_threads: 2,
     };
-    Server { address, stats, waker, thread: parts.spawn(handler).unwrap() }
+    Server {
+        address,
+        stats,
+        waker,
+        thread: parts.spawn(handler).unwrap(),
+    }
 }
 
 fn echo() -> (Echo, Receiver<SeenPacket>, Arc<AtomicBool>) {
     let (seen, seen_rx) = channel();
     let may_send = Arc::new(AtomicBool::new(true));
-    (Echo { seen, may_send: Arc::clone(&may_send) }, seen_rx, may_send)
+    (
+        Echo {
+            seen,
+            may_send: Arc::clone(&may_send),
+        },
+        seen_rx,
+        may_send,
+    )
 }
 
 fn client(local: Ipv6Addr) -> UdpSocket {
@@ -141,8 +169,12 @@ fn client(local: Ipv6Addr) -> UdpSocket {
 /// Receives one datagram and returns its payload and source.
 fn receive(socket: &UdpSocket) -> (Vec<u8>, SocketAddrV6) {
     let mut buffer = [0; 65_536];
-    let (len, from) = socket.recv_from(&mut buffer).expect("an answer before the timeout");
-    let std::net::SocketAddr::V6(from) = from else { panic!("an IPv6 socket") };
+    let (len, from) = socket
+        .recv_from(&mut buffer)
+        .expect("an answer before the timeout");
+    let std::net::SocketAddr::V6(from) = from else {
+        panic!("an IPv6 socket")
+    };
     (buffer[..len].to_vec(), from)
 }
 

@@ -31,8 +31,15 @@ fn in_namespace(test: impl FnOnce() + Send) {
 
 /// Runs `ip` in the calling thread's namespace.
 fn ip(arguments: &str) {
-    let output = Command::new("ip").args(arguments.split(' ')).output().expect("the ip command is installed");
-    assert!(output.status.success(), "ip {arguments}: {}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new("ip")
+        .args(arguments.split(' '))
+        .output()
+        .expect("the ip command is installed");
+    assert!(
+        output.status.success(),
+        "ip {arguments}: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 /// A pair of connected interfaces, both up.
@@ -44,7 +51,10 @@ fn veth(one: &str, other: &str) {
 
 fn any_address() -> SocketConfig {
     let local = SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, 0, 0, 0);
-    SocketConfig { local, ..SocketConfig::default() }
+    SocketConfig {
+        local,
+        ..SocketConfig::default()
+    }
 }
 
 fn index_of(name: &str) -> u32 {
@@ -54,7 +64,9 @@ fn index_of(name: &str) -> u32 {
 fn send(client: &UdpSocket, bytes: &[u8], group: Ipv6Addr, port: u16, interface: &str) {
     let to = SocketAddrV6::new(group, port, 0, index_of(interface));
     // The link-local address appears shortly after the link.
-    wait_until("the datagram can be sent", || client.send_to(bytes, to).is_ok());
+    wait_until("the datagram can be sent", || {
+        client.send_to(bytes, to).is_ok()
+    });
 }
 
 #[test]
@@ -65,14 +77,18 @@ fn reply_source_is_request_destination() {
         ip("address add fd00::2/128 dev lo");
         // Even on loopback, a new address is briefly tentative and cannot be bound.
         for address in ["fd00::1", "fd00::2"] {
-            wait_until("the address is usable", || UdpSocket::bind((address, 0)).is_ok());
+            wait_until("the address is usable", || {
+                UdpSocket::bind((address, 0)).is_ok()
+            });
         }
         let (handler, seen, _) = echo();
         let server = serve(&any_address(), handler);
         // By default the kernel would answer fd00::1 from fd00::1.
         let client = client("fd00::1".parse().unwrap());
         let second: Ipv6Addr = "fd00::2".parse().unwrap();
-        client.send_to(b"renew", (second, server.address.port())).unwrap();
+        client
+            .send_to(b"renew", (second, server.address.port()))
+            .unwrap();
         let (bytes, from) = receive(&client);
         assert_eq!((bytes, *from.ip()), (b"renew".to_vec(), second));
         assert_eq!(seen.recv_timeout(TIMEOUT).unwrap().destination, second);
@@ -89,7 +105,11 @@ fn sv_101_multicast_is_served_only_on_configured_interfaces() {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
         let port = socket.local_addr().port();
         let waker = Waker::new().unwrap();
-        let interface = InterfaceConfig { name: "server0".to_owned(), clients: true, site: false };
+        let interface = InterfaceConfig {
+            name: "server0".to_owned(),
+            clients: true,
+            site: false,
+        };
         let mut monitor =
             InterfaceMonitor::start(Arc::clone(&socket), vec![interface], waker.clone()).unwrap();
         wait_until("the link is up", || {
@@ -101,24 +121,43 @@ fn sv_101_multicast_is_served_only_on_configured_interfaces() {
         let client = client(Ipv6Addr::UNSPECIFIED);
         // Another socket's membership on another interface must not deliver packets to the handler.
         let other = socket2::SockRef::from(&client);
-        other.join_multicast_v6(&ALL_RELAYS_AND_SERVERS, index_of("server1")).unwrap();
-        send(&client, b"not for us", ALL_RELAYS_AND_SERVERS, port, "client1");
+        other
+            .join_multicast_v6(&ALL_RELAYS_AND_SERVERS, index_of("server1"))
+            .unwrap();
+        send(
+            &client,
+            b"not for us",
+            ALL_RELAYS_AND_SERVERS,
+            port,
+            "client1",
+        );
         send(&client, b"not joined", ALL_SERVERS, port, "client0");
         send(&client, b"solicit", ALL_RELAYS_AND_SERVERS, port, "client0");
         let seen = seen.recv_timeout(TIMEOUT).unwrap();
         assert_eq!(seen.bytes, b"solicit");
-        assert_eq!((seen.destination, seen.interface_index), (ALL_RELAYS_AND_SERVERS, index_of("server0")));
+        assert_eq!(
+            (seen.destination, seen.interface_index),
+            (ALL_RELAYS_AND_SERVERS, index_of("server0"))
+        );
         let (bytes, from) = receive(&client);
         assert_eq!((bytes, from.port()), (b"solicit".to_vec(), port));
         assert!(from.ip().is_unicast_link_local());
-        assert_eq!(from.scope_id(), index_of("client0"), "the answer came by the client's own link");
+        assert_eq!(
+            from.scope_id(),
+            index_of("client0"),
+            "the answer came by the client's own link"
+        );
         let health = &monitor.table().health()[0];
         assert_eq!(
             (health.datagrams_received, health.index.map(NonZeroU32::get)),
             (1, Some(index_of("server0")))
         );
         server.thread.stop().unwrap();
-        assert_eq!(server.stats.counts().datagrams_not_joined, 1, "a membership of another process");
+        assert_eq!(
+            server.stats.counts().datagrams_not_joined,
+            1,
+            "a membership of another process"
+        );
     });
 }
 
@@ -129,7 +168,11 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
         let port = socket.local_addr().port();
         let waker = Waker::new().unwrap();
-        let interface = InterfaceConfig { name: "server0".to_owned(), clients: true, site: true };
+        let interface = InterfaceConfig {
+            name: "server0".to_owned(),
+            clients: true,
+            site: true,
+        };
         let mut monitor =
             InterfaceMonitor::start(Arc::clone(&socket), vec![interface], waker.clone()).unwrap();
         let table = monitor.table();
@@ -147,7 +190,10 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
             for group in [ALL_RELAYS_AND_SERVERS, ALL_SERVERS] {
                 send(&client, round.as_bytes(), group, port, "client0");
                 let seen = seen.recv_timeout(TIMEOUT).unwrap();
-                assert_eq!((seen.bytes.as_slice(), seen.destination), (round.as_bytes(), group));
+                assert_eq!(
+                    (seen.bytes.as_slice(), seen.destination),
+                    (round.as_bytes(), group)
+                );
                 assert_eq!(seen.interface_index, index_of("server0"));
             }
         };
@@ -170,7 +216,10 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
         assert!(monitor.scan());
         assert!(!table.health()[0].joined);
         let problem = table.health()[0].problem.clone().unwrap();
-        assert!(problem.contains("server0") && problem.contains("1280"), "{problem}");
+        assert!(
+            problem.contains("server0") && problem.contains("1280"),
+            "{problem}"
+        );
         ip("link set server0 mtu 1500");
         assert_receives("has IPv6 again", &mut monitor);
 
@@ -194,8 +243,13 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
 fn monitor_thread_detects_interface_and_stops_on_drop() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
-        let interface = InterfaceConfig { name: "server0".to_owned(), clients: true, site: false };
-        let monitor = InterfaceMonitor::start(socket, vec![interface], Waker::new().unwrap()).unwrap();
+        let interface = InterfaceConfig {
+            name: "server0".to_owned(),
+            clients: true,
+            site: false,
+        };
+        let monitor =
+            InterfaceMonitor::start(socket, vec![interface], Waker::new().unwrap()).unwrap();
         let table = monitor.table();
         let thread = monitor.spawn(Duration::from_millis(5)).unwrap();
         veth("server0", "client0");
@@ -214,11 +268,15 @@ fn patterns_follow_interfaces_and_yield_to_exact_names() {
             clients: true,
             site: false,
         });
-        let mut monitor = InterfaceMonitor::start(socket, entries.into(), Waker::new().unwrap()).unwrap();
+        let mut monitor =
+            InterfaceMonitor::start(socket, entries.into(), Waker::new().unwrap()).unwrap();
         let mut scan = || {
             monitor.scan();
-            let ours =
-                monitor.table().health().into_iter().filter(|found| found.config.name.starts_with('v'));
+            let ours = monitor
+                .table()
+                .health()
+                .into_iter()
+                .filter(|found| found.config.name.starts_with('v'));
             ours.map(|found| format!("{} {} {}", found.entry, found.config.name, found.joined))
                 .collect::<Vec<_>>()
         };
@@ -256,15 +314,30 @@ fn messages_wait_in_order_for_neighbour_discovery() {
                 .map(|message| (message.packet().bytes[0], message.packet().link_layer))
                 .collect::<Vec<_>>()
         };
-        wait_until("a probe can be sent", || resolver.resolve(at(0), packet(7, &[1])).is_none());
+        wait_until("a probe can be sent", || {
+            resolver.resolve(at(0), packet(7, &[1])).is_none()
+        });
         assert!(resolver.resolve(at(0), packet(8, &[2])).is_none());
         assert_eq!(ready(&mut resolver, 5), []);
         ip("neighbour replace fe80::7 dev server0 lladdr 02:02:02:02:02:02");
         assert!(resolver.resolve(at(6), packet(7, &[3])).is_none());
-        assert_eq!(ready(&mut resolver, 10), [(1, Some([2; 6])), (3, Some([2; 6]))]);
-        assert_eq!(resolver.resolve(at(11), packet(7, &[4])).unwrap().link_layer, Some([2; 6]));
+        assert_eq!(
+            ready(&mut resolver, 10),
+            [(1, Some([2; 6])), (3, Some([2; 6]))]
+        );
+        assert_eq!(
+            resolver
+                .resolve(at(11), packet(7, &[4]))
+                .unwrap()
+                .link_layer,
+            Some([2; 6])
+        );
         assert!(resolver.resolve(at(12), packet(8, &[5])).is_none());
-        assert_eq!(ready(&mut resolver, 1500), [(2, None)], "the Renew is dropped");
+        assert_eq!(
+            ready(&mut resolver, 1500),
+            [(2, None)],
+            "the Renew is dropped"
+        );
         assert!(
             (0..2000).any(|_| resolver.resolve(at(2000), packet(8, &[1])).is_some()),
             "the queue is bounded"
@@ -287,9 +360,23 @@ impl PacketHandler for GhostResponder {
         for number in 0..GHOST_COUNT {
             let ghost = Ipv6Addr::new(0xfe80, 0, 0, 0, 0xdead, 0, 0, number);
             let destination = SocketAddrV6::new(ghost, 546, 0, 0);
-            assert!(out.push(&[0; 200], ReplyPath { destination, interface_index, source: None }));
+            assert!(out.push(
+                &[0; 200],
+                ReplyPath {
+                    destination,
+                    interface_index,
+                    source: None
+                }
+            ));
         }
-        assert!(out.push(b"you", ReplyPath { destination: packet.source, interface_index, source: None }));
+        assert!(out.push(
+            b"you",
+            ReplyPath {
+                destination: packet.source,
+                interface_index,
+                source: None
+            }
+        ));
     }
 
     fn tick(&mut self, _: LocalTime, _: &mut Outbox) {}
@@ -311,7 +398,11 @@ fn sec_06_replies_to_spoofed_addresses_do_not_block_real_clients() {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
         let port = socket.local_addr().port();
         let waker = Waker::new().unwrap();
-        let interface = InterfaceConfig { name: "server0".to_owned(), clients: true, site: false };
+        let interface = InterfaceConfig {
+            name: "server0".to_owned(),
+            clients: true,
+            site: false,
+        };
         let mut monitor =
             InterfaceMonitor::start(Arc::clone(&socket), vec![interface], waker.clone()).unwrap();
         wait_until("the link is up", || {

@@ -27,7 +27,9 @@ impl PacketHandler for Recorder {
         }
         if std::mem::take(&mut self.gated) {
             // Meanwhile the socket fills up.
-            self.gate.recv_timeout(TIMEOUT).expect("the test opens the gate");
+            self.gate
+                .recv_timeout(TIMEOUT)
+                .expect("the test opens the gate");
         }
     }
 
@@ -49,7 +51,12 @@ fn message(kind: u8, number: u32) -> Vec<u8> {
 /// Queues all datagrams in the socket, then returns them grouped by the round that handled them.
 fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>>, PacketCounts) {
     let ((open, gate), (rounds, rounds_rx)) = (channel(), channel());
-    let handler = Recorder { gate, gated: true, round: Vec::new(), rounds };
+    let handler = Recorder {
+        gate,
+        gated: true,
+        round: Vec::new(),
+        rounds,
+    };
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let table = Arc::new(InterfaceTable::default());
     let waker = Waker::new().unwrap();
@@ -58,7 +65,10 @@ fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>
     let client = client(Ipv6Addr::LOCALHOST);
     // The tick after the first datagram blocks on the gate.
     client.send_to(b"first", server.address).unwrap();
-    assert_eq!(rounds_rx.recv_timeout(TIMEOUT).unwrap(), [b"first".to_vec()]);
+    assert_eq!(
+        rounds_rx.recv_timeout(TIMEOUT).unwrap(),
+        [b"first".to_vec()]
+    );
     for bytes in datagrams {
         assert_eq!(client.send_to(bytes, server.address).unwrap(), bytes.len());
     }
@@ -75,7 +85,10 @@ fn run_backlog(overload_queue: bool, datagrams: &[Vec<u8>]) -> (Vec<Vec<Vec<u8>>
 /// Solicits, then as many Requests, then as many Renews.
 fn three_classes(each: u32) -> Vec<Vec<u8>> {
     let kinds = [msg::SOLICIT, msg::REQUEST, msg::RENEW];
-    kinds.into_iter().flat_map(|kind| (0..each).map(move |number| message(kind, number))).collect()
+    kinds
+        .into_iter()
+        .flat_map(|kind| (0..each).map(move |number| message(kind, number)))
+        .collect()
 }
 
 #[test]
@@ -84,23 +97,41 @@ fn sec_01_overload_backlog_is_handled_by_priority_in_bounded_rounds() {
     let datagrams = three_classes(EACH);
     let (rounds, counts) = run_backlog(true, &datagrams);
     let all: Vec<Vec<u8>> = rounds.concat();
-    assert_eq!(all.iter().collect::<BTreeSet<_>>(), datagrams.iter().collect(), "each once, none lost");
+    assert_eq!(
+        all.iter().collect::<BTreeSet<_>>(),
+        datagrams.iter().collect(),
+        "each once, none lost"
+    );
     // Renews were sent last, behind 300 others, and all are received before any is handled. Except for the sixteenth
     // that goes to lower classes, Renews are handled first.
     let position = |class| {
-        let positions = all.iter().enumerate().filter(|(_, bytes)| class_of(bytes) == class);
+        let positions = all
+            .iter()
+            .enumerate()
+            .filter(|(_, bytes)| class_of(bytes) == class);
         positions.map(|(at, _)| at).max().unwrap()
     };
     let last_renew = position(Class::Extending);
-    assert!(last_renew < 165, "the last Renew was handled as number {last_renew}");
     assert!(
-        last_renew < position(Class::Requesting) && position(Class::Requesting) < position(Class::Soliciting)
+        last_renew < 165,
+        "the last Renew was handled as number {last_renew}"
+    );
+    assert!(
+        last_renew < position(Class::Requesting)
+            && position(Class::Requesting) < position(Class::Soliciting)
     );
     let lens: Vec<usize> = rounds.iter().map(Vec::len).collect();
-    assert!(lens.iter().all(|len| *len <= 256) && lens.len() >= 2, "{lens:?}");
+    assert!(
+        lens.iter().all(|len| *len <= 256) && lens.len() >= 2,
+        "{lens:?}"
+    );
     assert_eq!(counts.datagrams_queued, u64::from(3 * EACH));
     assert_eq!(
-        (counts.datagrams_shed_full, counts.datagrams_shed_stale, counts.datagrams_superseded),
+        (
+            counts.datagrams_shed_full,
+            counts.datagrams_shed_stale,
+            counts.datagrams_superseded
+        ),
         (0, 0, 0)
     );
 }
@@ -122,12 +153,17 @@ fn sec_01_overload_copies_of_one_message_are_handled_once() {
     let all = rounds.concat();
     assert_eq!(all.iter().collect::<BTreeSet<_>>().len(), distinct);
     // One round receives everything before any of it is handled.
-    assert_eq!((all.len(), counts.datagrams_superseded), (distinct, distinct as u64));
+    assert_eq!(
+        (all.len(), counts.datagrams_superseded),
+        (distinct, distinct as u64)
+    );
 }
 
 #[test]
 fn a_few_datagrams_are_handled_without_the_queue() {
-    let datagrams: Vec<_> = (0..40).map(|number| message(msg::SOLICIT, number)).collect();
+    let datagrams: Vec<_> = (0..40)
+        .map(|number| message(msg::SOLICIT, number))
+        .collect();
     let (rounds, counts) = run_backlog(true, &datagrams);
     assert_eq!(rounds.concat(), datagrams);
     assert_eq!(counts.datagrams_queued, 0);

@@ -31,38 +31,73 @@ impl PacketHandler for LimitedEcho {
 fn run_burst(limit: SendLimit) -> (UdpSocket, PacketCounts) {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
     let client = client(Ipv6Addr::LOCALHOST);
-    socket2::SockRef::from(&client).set_recv_buffer_size(1 << 20).unwrap();
+    socket2::SockRef::from(&client)
+        .set_recv_buffer_size(1 << 20)
+        .unwrap();
     for number in 0..COUNT {
-        client.send_to(&number.to_be_bytes(), socket.local_addr()).unwrap();
+        client
+            .send_to(&number.to_be_bytes(), socket.local_addr())
+            .unwrap();
     }
     let interfaces = Arc::new(InterfaceTable::default());
-    let server = serve_with(socket, interfaces, Waker::new().unwrap(), LimitedEcho(echo().0, limit), None);
-    wait_until("all are handled", || server.stats.counts().datagrams_handled == u64::from(COUNT));
+    let server = serve_with(
+        socket,
+        interfaces,
+        Waker::new().unwrap(),
+        LimitedEcho(echo().0, limit),
+        None,
+    );
+    wait_until("all are handled", || {
+        server.stats.counts().datagrams_handled == u64::from(COUNT)
+    });
     server.thread.stop().unwrap();
     let counts = server.stats.counts();
-    assert!(counts.rounds_given_to_senders >= 4, "two threads take two rounds each at once: {counts:?}");
+    assert!(
+        counts.rounds_given_to_senders >= 4,
+        "two threads take two rounds each at once: {counts:?}"
+    );
     (client, counts)
 }
 
 #[test]
 fn workers_send_each_reply_once_before_stop() {
-    let (client, counts) =
-        run_burst(SendLimit { before: LocalTime::NEVER, clocks: Some(ClockPair::sample()) });
+    let (client, counts) = run_burst(SendLimit {
+        before: LocalTime::NEVER,
+        clocks: Some(ClockPair::sample()),
+    });
     assert_eq!(counts.replies_sent, u64::from(COUNT));
     let answered: BTreeSet<_> = (0..COUNT).map(|_| receive(&client).0).collect();
-    assert_eq!(answered, (0..COUNT).map(|number| number.to_be_bytes().to_vec()).collect());
+    assert_eq!(
+        answered,
+        (0..COUNT)
+            .map(|number| number.to_be_bytes().to_vec())
+            .collect()
+    );
 }
 
 #[test]
 fn r4_no_thread_sends_after_deadline_or_machine_pause() {
     let now = ClockPair::sample();
-    let before_a_pause = ClockPair { wall: now.wall - Duration::from_secs(5), ..now };
+    let before_a_pause = ClockPair {
+        wall: now.wall - Duration::from_secs(5),
+        ..now
+    };
     for limit in [
-        SendLimit { before: clock::now(), clocks: Some(now) },
-        SendLimit { before: LocalTime::NEVER, clocks: Some(before_a_pause) },
+        SendLimit {
+            before: clock::now(),
+            clocks: Some(now),
+        },
+        SendLimit {
+            before: LocalTime::NEVER,
+            clocks: Some(before_a_pause),
+        },
     ] {
         let (_, counts) = run_burst(limit);
-        assert_eq!((counts.replies_sent, counts.replies_withheld), (0, u64::from(COUNT)), "{limit:?}");
+        assert_eq!(
+            (counts.replies_sent, counts.replies_withheld),
+            (0, u64::from(COUNT)),
+            "{limit:?}"
+        );
     }
 }
 

@@ -9,7 +9,11 @@ use crate::io::InterfaceName;
 
 fn path() -> ReplyPath {
     let destination = SocketAddrV6::new(Ipv6Addr::LOCALHOST, 546, 0, 0);
-    ReplyPath { destination, interface_index: 0, source: None }
+    ReplyPath {
+        destination,
+        interface_index: 0,
+        source: None,
+    }
 }
 
 #[test]
@@ -21,14 +25,23 @@ fn local_time_never_goes_back() {
 
 #[test]
 fn drift_is_absolute_difference_in_elapsed_time() {
-    let start = ClockPair { local: LocalTime::from_millis(5_000), wall: Duration::from_secs(100) };
+    let start = ClockPair {
+        local: LocalTime::from_millis(5_000),
+        wall: Duration::from_secs(100),
+    };
     let later = |local_ms, wall_ms| ClockPair {
         local: LocalTime::from_millis(local_ms),
         wall: Duration::from_millis(wall_ms),
     };
     assert_eq!(later(6_000, 101_000).drift_since(&start), Duration::ZERO);
-    assert_eq!(later(6_000, 104_000).drift_since(&start), Duration::from_secs(3));
-    assert_eq!(later(9_000, 101_000).drift_since(&start), Duration::from_secs(3));
+    assert_eq!(
+        later(6_000, 104_000).drift_since(&start),
+        Duration::from_secs(3)
+    );
+    assert_eq!(
+        later(9_000, 101_000).drift_since(&start),
+        Duration::from_secs(3)
+    );
     assert_eq!(
         later(6_000, 90_000).drift_since(&start),
         Duration::from_secs(11),
@@ -41,7 +54,8 @@ fn drift_is_absolute_difference_in_elapsed_time() {
 #[test]
 fn outbox_keeps_committed_replies_in_order_and_forgets_the_rest() {
     let mut out = Outbox::new();
-    out.begin().extend_from_slice(b"forgotten by the next begin");
+    out.begin()
+        .extend_from_slice(b"forgotten by the next begin");
     out.begin().extend_from_slice(b"one");
     assert!(out.commit(path()));
     out.begin().extend_from_slice(b"abandoned");
@@ -59,7 +73,10 @@ fn outbox_keeps_committed_replies_in_order_and_forgets_the_rest() {
 fn outbox_refuses_and_counts_replies_over_limits() {
     let mut out = Outbox::new();
     assert!(!out.push(b"", path()), "an empty reply");
-    assert!(!out.push(&vec![0; REPLY_LEN_MAX + 1], path()), "longer than a datagram");
+    assert!(
+        !out.push(&vec![0; REPLY_LEN_MAX + 1], path()),
+        "longer than a datagram"
+    );
     assert!(out.push(&[0; REPLY_LEN_MAX], path()));
     out.clear();
     for _ in 0..REPLIES_MAX {
@@ -104,15 +121,24 @@ fn kernel_tables_are_read_and_their_headings_skipped() {
     );
     assert_eq!(parse_device_line("eth0: 1 2 3"), None);
     let line = "2    eth0            ff020000000000000000000000010002     1 00000004 0";
-    assert_eq!(parse_membership_line(line), Some((2, ALL_RELAYS_AND_SERVERS)));
+    assert_eq!(
+        parse_membership_line(line),
+        Some((2, ALL_RELAYS_AND_SERVERS))
+    );
     assert_eq!(parse_membership_line("2 eth0 not-a-group 1 0 0"), None);
     assert_eq!(parse_membership_line(""), None);
     let address = |flags| format!("fe80000000000000fcd27bfffe5f12aa 1f 40 20 {flags}     eth0");
     assert_eq!(parse_link_local_line(&address("80")), Some(31));
     assert_eq!(parse_link_local_line(&address("c0")), None, "tentative");
     assert_eq!(parse_link_local_line(&address("88")), None, "a duplicate");
-    assert_eq!(parse_link_local_line("00000000000000000000000000000001 01 80 10 80       lo"), None);
-    assert_eq!(parse_link_local_line("fe80000000000000fcd27bfffe5f12aa 1f"), None);
+    assert_eq!(
+        parse_link_local_line("00000000000000000000000000000001 01 80 10 80       lo"),
+        None
+    );
+    assert_eq!(
+        parse_link_local_line("fe80000000000000fcd27bfffe5f12aa 1f"),
+        None
+    );
 }
 
 #[test]
@@ -125,7 +151,11 @@ fn interface_names_are_checked() {
         ("*", "lo", false),
         ("lo", "lo", true),
     ] {
-        assert_eq!(pattern.parse::<InterfaceName>().unwrap().matches(name), is_match, "{pattern} {name}");
+        assert_eq!(
+            pattern.parse::<InterfaceName>().unwrap().matches(name),
+            is_match,
+            "{pattern} {name}"
+        );
     }
     for bad in ["", "name-of-16-bytes", "a/b", "a b", "..", "vlan["] {
         assert!(bad.parse::<InterfaceName>().is_err(), "{bad}");

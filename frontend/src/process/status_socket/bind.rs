@@ -35,11 +35,17 @@ pub enum StatusSocketError {
     InUse { path: PathBuf },
     /// A system call failed.
     #[error("cannot create status socket {}: {}", path.display(), describe_system_error(path, operation, source))]
-    System { path: PathBuf, operation: &'static str, source: std::io::Error },
+    System {
+        path: PathBuf,
+        operation: &'static str,
+        source: std::io::Error,
+    },
 }
 
 fn describe_system_error(path: &Path, operation: &str, error: &std::io::Error) -> String {
-    let dir = path.parent().map_or_else(|| "/".into(), |dir| dir.display().to_string());
+    let dir = path
+        .parent()
+        .map_or_else(|| "/".into(), |dir| dir.display().to_string());
     let user = this_user();
     match error.kind() {
         ErrorKind::NotFound => format!(
@@ -77,44 +83,71 @@ impl Drop for SocketFile {
 
 /// Opens the socket in non-blocking mode, replacing a stale socket file. Any other file at `path` is left untouched
 /// and causes an error.
-pub(in crate::process) fn open(path: &Path) -> Result<(UnixListener, SocketFile), StatusSocketError> {
-    let failed =
-        |operation| move |source| StatusSocketError::System { path: path.to_owned(), operation, source };
+pub(in crate::process) fn open(
+    path: &Path,
+) -> Result<(UnixListener, SocketFile), StatusSocketError> {
+    let failed = |operation| {
+        move |source| StatusSocketError::System {
+            path: path.to_owned(),
+            operation,
+            source,
+        }
+    };
     let address = SockAddr::unix(path).map_err(failed("parsing the path"))?;
     remove_stale(path, &address)?;
-    let socket = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
+    let socket =
+        Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
     socket.bind(&address).map_err(failed("binding"))?;
     let metadata = std::fs::symlink_metadata(path).map_err(failed("reading file metadata"))?;
-    let file = SocketFile { path: path.to_owned(), device: metadata.dev(), inode: metadata.ino() };
-    std::fs::set_permissions(path, Permissions::from_mode(MODE)).map_err(failed("setting permissions"))?;
+    let file = SocketFile {
+        path: path.to_owned(),
+        device: metadata.dev(),
+        inode: metadata.ino(),
+    };
+    std::fs::set_permissions(path, Permissions::from_mode(MODE))
+        .map_err(failed("setting permissions"))?;
     socket.listen(BACKLOG).map_err(failed("listening"))?;
-    socket.set_nonblocking(true).map_err(failed("setting non-blocking mode"))?;
+    socket
+        .set_nonblocking(true)
+        .map_err(failed("setting non-blocking mode"))?;
     Ok((UnixListener::from(socket), file))
 }
 
 /// Removes the socket file if it has no listener.
 fn remove_stale(path: &Path, address: &SockAddr) -> Result<(), StatusSocketError> {
-    let failed =
-        |operation| move |source| StatusSocketError::System { path: path.to_owned(), operation, source };
+    let failed = |operation| {
+        move |source| StatusSocketError::System {
+            path: path.to_owned(),
+            operation,
+            source,
+        }
+    };
     let metadata = match std::fs::symlink_metadata(path) {
         Ok(metadata) => metadata,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(failed("reading file metadata")(error)),
     };
     if !metadata.file_type().is_socket() {
-        return Err(StatusSocketError::NotASocket { path: path.to_owned() });
+        return Err(StatusSocketError::NotASocket {
+            path: path.to_owned(),
+        });
     }
-    let probe = Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
+    let probe =
+        Socket::new(Domain::UNIX, Type::STREAM, None).map_err(failed("creating a socket"))?;
     // Non-blocking, because the listener's backlog may be full.
-    probe.set_nonblocking(true).map_err(failed("setting non-blocking mode"))?;
+    probe
+        .set_nonblocking(true)
+        .map_err(failed("setting non-blocking mode"))?;
     match probe.connect(address) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
             std::fs::remove_file(path).map_err(failed("removing the stale socket"))
         }
-        Ok(()) => Err(StatusSocketError::InUse { path: path.to_owned() }),
-        Err(error) if error.kind() == ErrorKind::WouldBlock => {
-            Err(StatusSocketError::InUse { path: path.to_owned() })
-        }
+        Ok(()) => Err(StatusSocketError::InUse {
+            path: path.to_owned(),
+        }),
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Err(StatusSocketError::InUse {
+            path: path.to_owned(),
+        }),
         Err(error) => Err(failed("checking whether the socket is in use")(error)),
     }
 }

@@ -17,4 +17,6 @@ mod tests;
 pub use bind::StatusSocketError;
 pub(super) use bind::{SocketFile, open};
 pub(super) use serve::{LatestBudget, serve};
-pub use view::{BUDGET_REQUEST, BudgetView, KnownLeasesView, PoolView, StatusResponse, StoreView, VERSION};
+pub use view::{
+    BUDGET_REQUEST, BudgetView, KnownLeasesView, PoolView, StatusResponse, StoreView, VERSION,
+};

@@ -24,17 +24,23 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub(in crate::process) type LatestBudget = Option<Arc<SurvivalBudget>>;
 
 /// Serves until the runtime shuts down.
-pub(in crate::process) async fn serve(listener: UnixListener, published: watch::Receiver<LatestBudget>) {
+pub(in crate::process) async fn serve(
+    listener: UnixListener,
+    published: watch::Receiver<LatestBudget>,
+) {
     let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         // The semaphore is never closed.
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
+            return;
+        };
         match listener.accept().await {
             Ok((stream, _)) => {
                 let published = published.borrow().clone();
                 tokio::spawn(async move {
                     // Errors and timeouts affect only this caller.
-                    let _ = tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream, published)).await;
+                    let _ =
+                        tokio::time::timeout(CONNECTION_TIMEOUT, answer(stream, published)).await;
                     drop(permit);
                 });
             }
@@ -53,7 +59,11 @@ async fn answer(mut stream: UnixStream, published: LatestBudget) -> std::io::Res
         if let Some(end) = request[..len].iter().position(|byte| *byte == b'\n') {
             break request[..end].trim_ascii();
         }
-        let read = if len < REQUEST_MAX { stream.read(&mut request[len..]).await? } else { 0 };
+        let read = if len < REQUEST_MAX {
+            stream.read(&mut request[len..]).await?
+        } else {
+            0
+        };
         // The connection has ended, or the request is longer than any valid one.
         if read == 0 {
             break request[..len].trim_ascii();

@@ -62,10 +62,14 @@ fn start(dir: &TempDir) -> (SocketFile, watch::Sender<LatestBudget>) {
 }
 
 async fn query(path: &Path, request: &[u8]) -> StatusResponse {
-    let mut stream = with_timeout("a connection", UnixStream::connect(path)).await.unwrap();
+    let mut stream = with_timeout("a connection", UnixStream::connect(path))
+        .await
+        .unwrap();
     stream.write_all(request).await.unwrap();
     let mut answer = Vec::new();
-    with_timeout("an answer", stream.read_to_end(&mut answer)).await.unwrap();
+    with_timeout("an answer", stream.read_to_end(&mut answer))
+        .await
+        .unwrap();
     assert_eq!(answer.pop(), Some(b'\n'));
     serde_json::from_slice(&answer).unwrap()
 }
@@ -88,7 +92,10 @@ fn only_stale_socket_is_replaced() {
     // Simulate a running process whose accept queue is full.
     let full: Vec<_> = (0..64).map_while(|_| connect_now(&dir.socket())).collect();
     assert!(full.len() < 64, "the kernel's queue is bounded");
-    assert!(matches!(open(&dir.socket()), Err(StatusSocketError::InUse { .. })));
+    assert!(matches!(
+        open(&dir.socket()),
+        Err(StatusSocketError::InUse { .. })
+    ));
     drop((listener, full));
     // Simulate a killed process: the file exists but has no listener.
     let old = std::fs::symlink_metadata(dir.socket()).unwrap();
@@ -105,7 +112,10 @@ fn only_stale_socket_is_replaced() {
 fn connect_now(path: &Path) -> Option<socket2::Socket> {
     let socket = socket2::Socket::new(socket2::Domain::UNIX, socket2::Type::STREAM, None).unwrap();
     socket.set_nonblocking(true).unwrap();
-    socket.connect(&socket2::SockAddr::unix(path).unwrap()).ok().map(|()| socket)
+    socket
+        .connect(&socket2::SockAddr::unix(path).unwrap())
+        .ok()
+        .map(|()| socket)
 }
 
 #[test]
@@ -113,14 +123,20 @@ fn non_socket_file_is_not_replaced() {
     let dir = TempDir::new("file");
     std::fs::write(dir.socket(), "precious").unwrap();
     let refused = open(&dir.socket()).unwrap_err();
-    assert!(matches!(refused, StatusSocketError::NotASocket { .. }), "{refused}");
+    assert!(
+        matches!(refused, StatusSocketError::NotASocket { .. }),
+        "{refused}"
+    );
     assert_eq!(std::fs::read_to_string(dir.socket()).unwrap(), "precious");
     // Symlinks to sockets are not followed.
     let elsewhere = dir.0.join("elsewhere");
     let link = dir.0.join("link");
     drop(std::os::unix::net::UnixListener::bind(&elsewhere).unwrap());
     std::os::unix::fs::symlink(&elsewhere, &link).unwrap();
-    assert!(matches!(open(&link), Err(StatusSocketError::NotASocket { .. })));
+    assert!(matches!(
+        open(&link),
+        Err(StatusSocketError::NotASocket { .. })
+    ));
     let missing = open(&dir.0.join("no/such/folder.sock")).unwrap_err();
     assert!(missing.to_string().contains("does not exist"), "{missing}");
 }
@@ -135,8 +151,21 @@ async fn one_line_is_answered_by_one_line() {
     let answer = query(&dir.socket(), b"budget\r\n").await;
     assert_eq!((answer.version, answer.error), (VERSION, None));
     let view = answer.budget.unwrap();
-    assert_eq!((view.frontend.as_str(), view.untold_leases, view.store.in_reach), ("fe-a", 3, true));
-    for garbage in [&b"\n"[..], b"status\n", b"budget budget\n", &[0xff; 64], b"GET / HTTP/1.1\r\n\r\n"] {
+    assert_eq!(
+        (
+            view.frontend.as_str(),
+            view.untold_leases,
+            view.store.in_reach
+        ),
+        ("fe-a", 3, true)
+    );
+    for garbage in [
+        &b"\n"[..],
+        b"status\n",
+        b"budget budget\n",
+        &[0xff; 64],
+        b"GET / HTTP/1.1\r\n\r\n",
+    ] {
         let answer = query(&dir.socket(), garbage).await;
         assert!(answer.budget.is_none() && answer.error.unwrap().contains("invalid request"));
     }

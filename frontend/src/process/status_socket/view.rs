@@ -109,11 +109,19 @@ pub struct KnownLeasesView {
 
 impl StatusResponse {
     pub(super) fn budget(budget: BudgetView) -> Self {
-        Self { version: VERSION, budget: Some(budget), error: None }
+        Self {
+            version: VERSION,
+            budget: Some(budget),
+            error: None,
+        }
     }
 
     pub(super) fn error(error: String) -> Self {
-        Self { version: VERSION, budget: None, error: Some(error) }
+        Self {
+            version: VERSION,
+            budget: None,
+            error: Some(error),
+        }
     }
 }
 
@@ -126,7 +134,10 @@ impl BudgetView {
                 in_reach: budget.store == StoreReachability::Reachable,
                 was_reached: !matches!(
                     budget.store,
-                    StoreReachability::Unreachable { was_reached: false, .. }
+                    StoreReachability::Unreachable {
+                        was_reached: false,
+                        ..
+                    }
                 ),
                 out_of_reach_ms: budget.unreachable_for().map(saturating_ms),
                 problem: budget.store_problem.clone(),

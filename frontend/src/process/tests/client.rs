@@ -29,7 +29,10 @@ impl Client {
     pub(super) async fn new(server: SocketAddrV6, number: u8) -> Self {
         let socket = UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).await.unwrap();
         socket.connect(server).await.unwrap();
-        Self { socket, duid: [0, 3, 0, 1, 2, 0, 0, 0, 0, number] }
+        Self {
+            socket,
+            duid: [0, 3, 0, 1, 2, 0, 0, 0, 0, number],
+        }
     }
 
     pub(super) async fn solicit(&self) -> Response {
@@ -84,7 +87,9 @@ impl Client {
     }
 
     async fn answer(&self) -> Response {
-        with_timeout("an answer", self.read()).await.expect("a readable answer")
+        with_timeout("an answer", self.read())
+            .await
+            .expect("a readable answer")
     }
 
     async fn read(&self) -> Option<Response> {
@@ -92,7 +97,11 @@ impl Client {
         let len = self.socket.recv(&mut buffer).await.ok()?;
         let relay = unwrap_relay_reply(&buffer[..len]).unwrap();
         let message = ServerMessage::decode(relay.payload).unwrap();
-        let lease = message.ias.first().and_then(|ia| ia.leases().next()).expect("an IA with an address");
+        let lease = message
+            .ias
+            .first()
+            .and_then(|ia| ia.leases().next())
+            .expect("an IA with an address");
         Some(Response {
             kind: message.kind,
             server_id: message.server_id.unwrap().to_vec(),

@@ -61,7 +61,11 @@ async fn until(
 async fn until_serving(running: &FrontendHandle) {
     until("the frontend may lease", running, |status| {
         let leases = &status.engine.leases;
-        leases.is_loaded && leases.pools.iter().any(|p| p.slots_free > 0 && !p.autonomy_left.is_zero())
+        leases.is_loaded
+            && leases
+                .pools
+                .iter()
+                .any(|p| p.slots_free > 0 && !p.autonomy_left.is_zero())
     })
     .await;
 }

@@ -14,7 +14,8 @@ async fn a_frontend_starts_without_a_store_and_serves_as_soon_as_there_is_one() 
     let address = stopped_store.address.clone();
     drop(stopped_store);
     let running = start(&address);
-    let searching = |s: &FrontendStatus| matches!(s.session, SessionState::Searching { problem: Some(_) });
+    let searching =
+        |s: &FrontendStatus| matches!(s.session, SessionState::Searching { problem: Some(_) });
     until("the error is reported", &running, searching).await;
     let _store = ScriptedStore::start_on(FakeStore::start_at(address.parse().unwrap()).await, 1);
     let client = Client::new(running.local_addr(), 1).await;
@@ -39,7 +40,10 @@ async fn wait_resolves_when_packet_thread_exits() {
 
 #[test]
 fn invalid_config_is_refused_with_reason() {
-    assert!(matches!(FrontendProcess::start(config(&[])), Err(StartError::NoStore)));
+    assert!(matches!(
+        FrontendProcess::start(config(&[])),
+        Err(StartError::NoStore)
+    ));
     let bad = FrontendProcess::start(config(&["nowhere"])).unwrap_err();
     assert!(bad.to_string().contains("HOST:PORT"), "{bad}");
     let first = FrontendProcess::start(config(&["127.0.0.1:9"])).unwrap();

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use leasehold_model::network::{Network, fill_defaults};
 use leasehold_model::session::{
-    BatchOutcome, FromStore, LoadChunk, RangeRecord, RefusalReason, Refused, SessionBatch, StoreEvent,
-    StreamEntry, ToStore, Welcome,
+    BatchOutcome, FromStore, LoadChunk, RangeRecord, RefusalReason, Refused, SessionBatch,
+    StoreEvent, StreamEntry, ToStore, Welcome,
 };
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex, RangeId, UpdateSeq};
@@ -75,10 +75,21 @@ impl ScriptedStore {
         let shared = Arc::clone(&ledger);
         let task = tokio::spawn(async move {
             while let Some(call) = store.next_call().await {
-                shared.lock().await.serve(call, &received_tx, &mut commands).await;
+                shared
+                    .lock()
+                    .await
+                    .serve(call, &received_tx, &mut commands)
+                    .await;
             }
         });
-        Self { address, extends, received, emit, ledger, task }
+        Self {
+            address,
+            extends,
+            received,
+            emit,
+            ledger,
+            task,
+        }
     }
 
     /// Simulates a crash and returns the persistent state.
@@ -95,11 +106,17 @@ impl ScriptedStore {
             }
         });
         free.await;
-        Arc::into_inner(ledger).expect("the only holder, as just counted").into_inner()
+        Arc::into_inner(ledger)
+            .expect("the only holder, as just counted")
+            .into_inner()
     }
 
     /// Receives messages until `filter` returns `Some`.
-    pub(super) async fn wait_for<T>(&mut self, what: &str, filter: impl Fn(&ToStore) -> Option<T>) -> T {
+    pub(super) async fn wait_for<T>(
+        &mut self,
+        what: &str,
+        filter: impl Fn(&ToStore) -> Option<T>,
+    ) -> T {
         with_timeout(what, async {
             loop {
                 let message = self.received.recv().await.expect("the script runs");
@@ -149,8 +166,16 @@ impl Ledger {
                 ToStore::Hello(hello)
                     if hello.resume_epoch != Epoch::NONE && hello.resume_epoch != self.epoch =>
                 {
-                    let (reason, detail) = (RefusalReason::UnknownSession, "never heard of it".to_owned());
-                    call.send(FromStore::Refused(Refused { reason, detail, leader_address: None })).await;
+                    let (reason, detail) = (
+                        RefusalReason::UnknownSession,
+                        "never heard of it".to_owned(),
+                    );
+                    call.send(FromStore::Refused(Refused {
+                        reason,
+                        detail,
+                        leader_address: None,
+                    }))
+                    .await;
                 }
                 ToStore::Hello(hello) => {
                     let resumed = hello.resume_epoch == self.epoch && hello.loaded;
@@ -180,8 +205,11 @@ impl Ledger {
                 }
                 ToStore::Batch(_) => {}
                 ToStore::Heartbeat(_) => {
-                    call.send(FromStore::HeartbeatAck { log_index: self.index, successor_ended: false })
-                        .await;
+                    call.send(FromStore::HeartbeatAck {
+                        log_index: self.index,
+                        successor_ended: false,
+                    })
+                    .await;
                 }
                 ToStore::HostQueries(_)
                 | ToStore::HostRequest { .. }
@@ -191,7 +219,13 @@ impl Ledger {
                 | ToStore::JournalBatch(_) => {}
                 ToStore::Lookup { link, duid } => {
                     let (link, duid) = (*link, duid.clone());
-                    call.send(FromStore::Lookup { link, duid, leases: vec![], index: self.index }).await;
+                    call.send(FromStore::Lookup {
+                        link,
+                        duid,
+                        leases: vec![],
+                        index: self.index,
+                    })
+                    .await;
                 }
             }
             // The test may have stopped listening.
@@ -228,7 +262,10 @@ impl Ledger {
         let mut events = Vec::new();
         for request in &batch.requests {
             for _ in 0..request.ranges {
-                let range = RangeId { pool: request.pool, index: self.next_range_index };
+                let range = RangeId {
+                    pool: request.pool,
+                    index: self.next_range_index,
+                };
                 self.next_range_index += 1;
                 let frontend = Some(FrontendId::new("fe-a").unwrap());
                 let record = RangeRecord {
@@ -254,7 +291,10 @@ impl Ledger {
 
     fn append(&mut self, events: Vec<StoreEvent>) -> StreamEntry {
         self.index = LogIndex(self.index.0 + 1);
-        let entry = StreamEntry { index: self.index, events };
+        let entry = StreamEntry {
+            index: self.index,
+            events,
+        };
         self.history.push(entry.clone());
         entry
     }
@@ -267,7 +307,10 @@ pub(in crate::process) fn network() -> Arc<Network> {
         version: 1,
         links: vec![v1::Link {
             name: "lan".to_owned(),
-            prefixes: vec![v1::Prefix { address: bytes("2001:db8:1::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix {
+                address: bytes("2001:db8:1::"),
+                length_bits: 64,
+            }],
             ..v1::Link::default()
         }],
         pools: vec![v1::Pool {

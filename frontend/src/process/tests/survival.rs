@@ -22,7 +22,9 @@ async fn query(path: &Path) -> Option<BudgetView> {
     stream.write_all(b"budget\n").await.unwrap();
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).await.unwrap();
-    serde_json::from_slice::<StatusResponse>(&answer).unwrap().budget
+    serde_json::from_slice::<StatusResponse>(&answer)
+        .unwrap()
+        .budget
 }
 
 /// Polls until the budget meets the condition. It is recomputed once a second.
@@ -43,7 +45,10 @@ async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
     let store = ScriptedStore::start().await;
     let address = store.address.clone();
     let path = socket("survival");
-    let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&[&address]) };
+    let config = FrontendConfig {
+        status_socket: Some(path.clone()),
+        ..config(&[&address])
+    };
     let running = FrontendProcess::start(config).unwrap();
     until_serving(&running).await;
     let client = Client::new(running.local_addr(), 1).await;
@@ -60,10 +65,18 @@ async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
     let ledger = store.crash().await;
     // Losing the store triggers an immediate recount, which includes this lease.
     let lost = budget("the loss", &path, |view| {
-        !view.store.in_reach && view.pools[0].known.as_ref().is_some_and(|known| known.active == 1)
+        !view.store.in_reach
+            && view.pools[0]
+                .known
+                .as_ref()
+                .is_some_and(|known| known.active == 1)
     })
     .await;
-    assert!(lost.store.was_reached && lost.summary.contains("has been disconnected"), "{}", lost.summary);
+    assert!(
+        lost.store.was_reached && lost.summary.contains("has been disconnected"),
+        "{}",
+        lost.summary
+    );
     let before = &lost.pools[0];
     assert!(before.autonomy_left_ms < before.autonomy_ms);
     for number in 2..=4 {
@@ -77,8 +90,12 @@ async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
     assert!(spent.pools[0].autonomy_left_ms < before.autonomy_left_ms);
     assert!(spent.store.out_of_reach_ms > lost.store.out_of_reach_ms);
 
-    let _back = ScriptedStore::start_with(FakeStore::start_at(address.parse().unwrap()).await, ledger);
-    let back = budget("the return", &path, |view| view.store.in_reach && view.untold_leases == 0).await;
+    let _back =
+        ScriptedStore::start_with(FakeStore::start_at(address.parse().unwrap()).await, ledger);
+    let back = budget("the return", &path, |view| {
+        view.store.in_reach && view.untold_leases == 0
+    })
+    .await;
     assert!(back.pools[0].autonomy_left_ms > spent.pools[0].autonomy_left_ms);
     drop(running);
     assert!(!path.exists(), "the socket is removed on exit");
@@ -88,16 +105,26 @@ async fn fo_904_socket_reports_outage_new_leases_and_recovery() {
 async fn refused_frontend_reports_the_reason() {
     let mut store = FakeStore::start().await;
     let path = socket("refused");
-    let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&[&store.address]) };
+    let config = FrontendConfig {
+        status_socket: Some(path.clone()),
+        ..config(&[&store.address])
+    };
     let running = FrontendProcess::start(config).unwrap();
     let refusing = tokio::spawn(async move {
         while let Some(call) = store.next_call().await {
             let detail = "the network configuration does not name it".to_owned();
-            let refused = Refused { reason: RefusalReason::Forbidden, leader_address: None, detail };
+            let refused = Refused {
+                reason: RefusalReason::Forbidden,
+                leader_address: None,
+                detail,
+            };
             call.send(FromStore::Refused(refused)).await;
         }
     });
-    let report = budget("the reason", &path, |view| view.summary.contains("does not name it")).await;
+    let report = budget("the reason", &path, |view| {
+        view.summary.contains("does not name it")
+    })
+    .await;
     assert!(
         report.summary.contains("has had no store session") && report.store.problem.is_some(),
         "{report:?}"
@@ -110,7 +137,10 @@ async fn refused_frontend_reports_the_reason() {
 fn unusable_socket_path_fails_startup() {
     let path = socket("occupied");
     std::fs::write(&path, "something else").unwrap();
-    let config = FrontendConfig { status_socket: Some(path.clone()), ..config(&["127.0.0.1:9"]) };
+    let config = FrontendConfig {
+        status_socket: Some(path.clone()),
+        ..config(&["127.0.0.1:9"])
+    };
     let refused = FrontendProcess::start(config).unwrap_err();
     std::fs::remove_file(&path).unwrap();
     assert!(refused.to_string().contains("is not a socket"), "{refused}");

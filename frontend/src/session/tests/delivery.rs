@@ -15,8 +15,11 @@ fn not_leader(leader: Option<&str>) -> FromStore {
 
 #[tokio::test]
 async fn follows_redirect_to_leader() {
-    let (mut follower, mut other, mut leader) =
-        (FakeStore::start().await, FakeStore::start().await, FakeStore::start().await);
+    let (mut follower, mut other, mut leader) = (
+        FakeStore::start().await,
+        FakeStore::start().await,
+        FakeStore::start().await,
+    );
     let addresses = [&follower, &other, &leader].map(|store| store.address.clone());
     let mut session = start_session(&addresses);
     let _sender = session.sender().await;
@@ -24,7 +27,10 @@ async fn follows_redirect_to_leader() {
     follower.call().await.send(refusal.clone()).await;
     assert_eq!(session.until_disconnected().await, [refusal]);
     open(&mut session, &mut leader, 7).await;
-    let connected = SessionState::Connected { address: leader.address.clone(), epoch: Epoch(7) };
+    let connected = SessionState::Connected {
+        address: leader.address.clone(),
+        epoch: Epoch(7),
+    };
     assert_eq!(*session.state.borrow(), connected);
     assert!(other.is_quiet(), "the redirect skips other nodes");
 }
@@ -35,7 +41,11 @@ async fn fo_304_plaintext_redirect_to_unknown_node_is_ignored() {
     let mut session = start_session(&[follower.address.clone()]);
     for _ in 0..3 {
         let _sender = session.sender().await;
-        follower.call().await.send(not_leader(Some(&stranger.address))).await;
+        follower
+            .call()
+            .await
+            .send(not_leader(Some(&stranger.address)))
+            .await;
         session.until_disconnected().await;
     }
     assert!(stranger.is_quiet());
@@ -47,9 +57,13 @@ async fn reports_missing_store_and_connects_when_it_starts() {
     let address = late.address.clone();
     drop(late);
     let mut session = start_session(std::slice::from_ref(&address));
-    let problem =
-        session.state.wait_for(|state| matches!(state, SessionState::Searching { problem: Some(_) }));
-    let problem = format!("{:?}", *with_timeout("an error report", problem).await.unwrap());
+    let problem = session
+        .state
+        .wait_for(|state| matches!(state, SessionState::Searching { problem: Some(_) }));
+    let problem = format!(
+        "{:?}",
+        *with_timeout("an error report", problem).await.unwrap()
+    );
     assert!(problem.contains(&address), "{problem}");
     // The first listener may hold the port for a moment longer.
     let address: std::net::SocketAddr = address.parse().unwrap();
@@ -77,17 +91,27 @@ async fn messages_go_both_ways_in_order() {
         }
         for number in 0..COUNT {
             let duid = leasehold_proto::types::Duid::new(&number.to_be_bytes()).unwrap();
-            let expected = ToStore::Lookup { link: leasehold_proto::types::LinkId(1), duid };
+            let expected = ToStore::Lookup {
+                link: leasehold_proto::types::LinkId(1),
+                duid,
+            };
             assert_eq!(call.recv().await, Some(expected));
         }
         call
     });
     for number in 0..COUNT {
         let duid = leasehold_proto::types::Duid::new(&number.to_be_bytes()).unwrap();
-        sender.send(ToStore::Lookup { link: leasehold_proto::types::LinkId(1), duid }).unwrap();
+        sender
+            .send(ToStore::Lookup {
+                link: leasehold_proto::types::LinkId(1),
+                duid,
+            })
+            .unwrap();
         assert_eq!(session.message().await, answer(number));
     }
-    with_timeout("all messages received", store_task).await.unwrap();
+    with_timeout("all messages received", store_task)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
@@ -119,7 +143,9 @@ async fn send_distinguishes_full_queue_from_closed_connection() {
     let mut session = start_session(&[store.address.clone()]);
     let (sender, call) = open(&mut session, &mut store, 1).await;
     // The runtime is single-threaded, so nothing drains the queue meanwhile.
-    let queued = (0..=SEND_QUEUE_MAX).take_while(|_| sender.send(hello()).is_ok()).count();
+    let queued = (0..=SEND_QUEUE_MAX)
+        .take_while(|_| sender.send(hello()).is_ok())
+        .count();
     assert_eq!(queued, SEND_QUEUE_MAX);
     assert_eq!(sender.send(hello()), Err(SendError::Full));
     call.fail().await;
@@ -130,7 +156,9 @@ async fn send_distinguishes_full_queue_from_closed_connection() {
 #[tokio::test]
 async fn the_task_ends_with_the_packet_thread() {
     let store = FakeStore::start().await;
-    let TestSession { from_session, task, .. } = start_session(std::slice::from_ref(&store.address));
+    let TestSession {
+        from_session, task, ..
+    } = start_session(std::slice::from_ref(&store.address));
     drop(from_session);
     with_timeout("the task's end", task).await.unwrap();
 }
@@ -141,17 +169,31 @@ async fn bad_store_address_is_reported_while_connected() {
     let dead = stopped.address.clone();
     drop(stopped);
     let store = FakeStore::start().await;
-    let stores = [store.address.clone(), dead.clone(), "127.0.0.1:nonsense".to_owned()];
+    let stores = [
+        store.address.clone(),
+        dead.clone(),
+        "127.0.0.1:nonsense".to_owned(),
+    ];
     let config = SessionConfig {
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
         report: watch::channel(Default::default()).1,
     };
-    let connected = SessionState::Connected { address: store.address.clone(), epoch: Epoch(1) };
+    let connected = SessionState::Connected {
+        address: store.address.clone(),
+        epoch: Epoch(1),
+    };
     let (_sender, state) = watch::channel(connected);
-    let warnings = with_timeout("the probe", crate::session::addresses::probe(&config, state)).await;
+    let warnings = with_timeout(
+        "the probe",
+        crate::session::addresses::probe(&config, state),
+    )
+    .await;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
-    assert!(warnings[0].contains(&dead) && warnings[0].contains("address is correct"), "{warnings:?}");
+    assert!(
+        warnings[0].contains(&dead) && warnings[0].contains("address is correct"),
+        "{warnings:?}"
+    );
     assert!(warnings[1].contains("nonsense"), "{warnings:?}");
 }

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::v1;
-use leasehold_proto_grpc::services::frontend_session_server::{FrontendSession, FrontendSessionServer};
+use leasehold_proto_grpc::services::frontend_session_server::{
+    FrontendSession, FrontendSessionServer,
+};
 use leasehold_proto_grpc::tls::{ConnectionLimits, Security, listen, server};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -43,8 +45,14 @@ impl FrontendSession for Service {
         request: Request<Streaming<v1::FrontendMessage>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let (to_frontend, answers) = mpsc::channel(SEND_BUFFER);
-        let call = Call { from_frontend: request.into_inner(), to_frontend };
-        self.calls.send(call).await.map_err(|_| Status::unavailable("the test is over"))?;
+        let call = Call {
+            from_frontend: request.into_inner(),
+            to_frontend,
+        };
+        self.calls
+            .send(call)
+            .await
+            .map_err(|_| Status::unavailable("the test is over"))?;
         Ok(Response::new(ReceiverStream::new(answers)))
     }
 }
@@ -69,20 +77,33 @@ impl FakeStore {
             }
         })
         .await;
-        let incoming = listen(listener, &Security::InsecureLoopback, ConnectionLimits::default()).unwrap();
+        let incoming = listen(
+            listener,
+            &Security::InsecureLoopback,
+            ConnectionLimits::default(),
+        )
+        .unwrap();
         let address = incoming.local_address().to_string();
         let (sender, calls) = mpsc::channel(16);
         let service = FrontendSessionServer::new(Service { calls: sender });
         // A test drops all traffic towards the store, and a keepalive would limit that test to five seconds.
-        let serving =
-            server().http2_keepalive_interval(None).add_service(service).serve_with_incoming(incoming);
+        let serving = server()
+            .http2_keepalive_interval(None)
+            .add_service(service)
+            .serve_with_incoming(incoming);
         let task = tokio::spawn(async move { serving.await.unwrap() });
-        Self { address, calls, task }
+        Self {
+            address,
+            calls,
+            task,
+        }
     }
 
     /// Waits for the next call, with a timeout.
     pub(crate) async fn call(&mut self) -> Call {
-        with_timeout("a call at the store", self.calls.recv()).await.expect("the server runs")
+        with_timeout("a call at the store", self.calls.recv())
+            .await
+            .expect("the server runs")
     }
 
     /// Waits for the next call without a timeout; `None` once the server has stopped.
@@ -105,8 +126,10 @@ impl Drop for FakeStore {
 impl Call {
     /// Receives the frontend's next message; `None` at the end of the stream.
     pub(crate) async fn recv(&mut self) -> Option<ToStore> {
-        let raw =
-            with_timeout("a message of the frontend", self.from_frontend.message()).await.ok().flatten()?;
+        let raw = with_timeout("a message of the frontend", self.from_frontend.message())
+            .await
+            .ok()
+            .flatten()?;
         Some(ToStore::try_from(&raw).unwrap())
     }
 
@@ -128,11 +151,16 @@ impl Call {
 
     /// Sends a message that may be invalid.
     pub(crate) async fn send_raw(&self, message: v1::StoreMessage) -> bool {
-        with_timeout("room for a message", self.to_frontend.send(Ok(message))).await.is_ok()
+        with_timeout("room for a message", self.to_frontend.send(Ok(message)))
+            .await
+            .is_ok()
     }
 
     /// Ends the stream with an error.
     pub(crate) async fn fail(self) {
-        let _ = self.to_frontend.send(Err(Status::unavailable("going down"))).await;
+        let _ = self
+            .to_frontend
+            .send(Err(Status::unavailable("going down")))
+            .await;
     }
 }

@@ -23,7 +23,9 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Waits for a future, for at most [`TIMEOUT`].
 pub(crate) async fn with_timeout<F: Future>(what: &str, future: F) -> F::Output {
-    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
+    tokio::time::timeout(TIMEOUT, future)
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 /// A session under test, and the packet thread's end of its inbox.
@@ -42,7 +44,11 @@ fn start_session(stores: &[String]) -> TestSession {
         security: Security::InsecureLoopback,
         report: watch::channel(Default::default()).1,
     };
-    TestSession { from_session, state, task: tokio::spawn(maintain(config, inbox, sender)) }
+    TestSession {
+        from_session,
+        state,
+        task: tokio::spawn(maintain(config, inbox, sender)),
+    }
 }
 
 impl TestSession {
@@ -111,7 +117,10 @@ fn welcome(epoch: u64) -> FromStore {
 }
 
 fn answer(log_index: u64) -> FromStore {
-    FromStore::HeartbeatAck { log_index: LogIndex(log_index), successor_ended: false }
+    FromStore::HeartbeatAck {
+        log_index: LogIndex(log_index),
+        successor_ended: false,
+    }
 }
 
 /// Performs the Hello/Welcome handshake on the next connection.

@@ -45,7 +45,10 @@ async fn load_does_not_wait_for_window_updates() {
     let (_sender, call) = open(&mut session, &mut store, 7).await;
     silent.store(true, Ordering::SeqCst);
     let range = |index| RangeRecord {
-        range: RangeId { pool: PoolId(u32::MAX), index: u64::MAX - index },
+        range: RangeId {
+            pool: PoolId(u32::MAX),
+            index: u64::MAX - index,
+        },
         owner: Epoch(u64::MAX),
         frontend: Some(FrontendId::new("a-frontend-with-a-rather-long-name").unwrap()),
         closed: false,

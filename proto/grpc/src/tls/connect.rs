@@ -25,7 +25,9 @@ use super::error::{ConnectError, TlsError};
 use super::established::Chain;
 use super::material::Material;
 use super::security::{Security, is_loopback};
-use super::stream::{FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle};
+use super::stream::{
+    FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle,
+};
 use super::verify::ExpectedServer;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 
@@ -37,7 +39,11 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// [`TlsError::Address`] if the address is invalid.
-pub fn channel(address: &str, security: &Security, expected: ExpectedServer) -> Result<Channel, TlsError> {
+pub fn channel(
+    address: &str,
+    security: &Security,
+    expected: ExpectedServer,
+) -> Result<Channel, TlsError> {
     Ok(endpoint(address)?.connect_with_connector_lazy(connector(security, expected)))
 }
 
@@ -46,7 +52,9 @@ pub fn channel(address: &str, security: &Security, expected: ExpectedServer) -> 
 /// # Errors
 /// [`TlsError::Address`] if the address is invalid.
 pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
-    let invalid = || TlsError::Address { address: address.to_owned() };
+    let invalid = || TlsError::Address {
+        address: address.to_owned(),
+    };
     // Use the http scheme, or tonic would try to do TLS itself.
     let uri: Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
     if uri.port_u16().is_none() || uri.host().is_none_or(str::is_empty) || uri.path() != "/" {
@@ -65,7 +73,11 @@ pub fn endpoint(address: &str) -> Result<Endpoint, TlsError> {
 /// `expected`, because servers are not authenticated.
 #[must_use]
 pub fn connector(security: &Security, expected: ExpectedServer) -> Connector {
-    Connector { security: security.clone(), expected: Arc::new(expected), timeout: CONNECT_TIMEOUT }
+    Connector {
+        security: security.clone(),
+        expected: Arc::new(expected),
+        timeout: CONNECT_TIMEOUT,
+    }
 }
 
 /// Connects to one server, using the current certificate files each time.
@@ -85,7 +97,9 @@ impl Connector {
     }
 
     async fn connect(self, uri: Uri) -> Result<TokioIo<PeerStream>, ConnectError> {
-        let address = uri.authority().map_or_else(String::new, ToString::to_string);
+        let address = uri
+            .authority()
+            .map_or_else(String::new, ToString::to_string);
         let attempt = async {
             let (stream, peer) = self.open_tcp(&address).await?;
             match &self.security {
@@ -93,8 +107,10 @@ impl Connector {
                 Security::Mutual(tls) => {
                     let material = tls.current();
                     let config = material.client_config(&self.expected)?;
-                    let stream = handshake(TlsConnector::from(Arc::new(config)), stream, peer).await?;
-                    let chain = Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
+                    let stream =
+                        handshake(TlsConnector::from(Arc::new(config)), stream, peer).await?;
+                    let chain =
+                        Chain::from(stream.get_ref().1.peer_certificates().unwrap_or_default());
                     let wire = PeerStream::tls(stream);
                     let handle = Arc::downgrade(&wire.handle());
                     tokio::spawn(recheck_loop(Arc::clone(tls), material, chain, handle, peer));
@@ -104,24 +120,39 @@ impl Connector {
         };
         match tokio::time::timeout(self.timeout, attempt).await {
             Ok(outcome) => outcome.map(TokioIo::new),
-            Err(_) => Err(ConnectError::Timeout { address, timeout_ms: self.timeout.as_millis() }),
+            Err(_) => Err(ConnectError::Timeout {
+                address,
+                timeout_ms: self.timeout.as_millis(),
+            }),
         }
     }
 
     /// Tries each resolved address in turn, and returns the last error if all fail.
     async fn open_tcp(&self, address: &str) -> Result<(TcpStream, SocketAddr), ConnectError> {
-        let unresolved = |detail: String| ConnectError::Resolve { address: address.to_owned(), detail };
-        let found = lookup_host(address).await.map_err(|error| unresolved(error.to_string()))?;
+        let unresolved = |detail: String| ConnectError::Resolve {
+            address: address.to_owned(),
+            detail,
+        };
+        let found = lookup_host(address)
+            .await
+            .map_err(|error| unresolved(error.to_string()))?;
         let mut failure = unresolved("no addresses found".to_owned());
         for peer in found {
             if let Err(refused) = may_dial(&self.security, peer) {
                 failure = refused;
                 continue;
             }
-            match TcpStream::connect(peer).await.and_then(|stream| stream.set_nodelay(true).map(|()| stream))
+            match TcpStream::connect(peer)
+                .await
+                .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
             {
                 Ok(stream) => return Ok((stream, peer)),
-                Err(source) => failure = ConnectError::Tcp { address: peer, source },
+                Err(source) => {
+                    failure = ConnectError::Tcp {
+                        address: peer,
+                        source,
+                    }
+                }
             }
         }
         Err(failure)
@@ -131,7 +162,9 @@ impl Connector {
 /// Restricts plaintext connections to loopback addresses.
 pub(super) fn may_dial(security: &Security, peer: SocketAddr) -> Result<(), ConnectError> {
     match security {
-        Security::InsecureLoopback if !is_loopback(peer) => Err(ConnectError::NotLoopback { address: peer }),
+        Security::InsecureLoopback if !is_loopback(peer) => {
+            Err(ConnectError::NotLoopback { address: peer })
+        }
         _ => Ok(()),
     }
 }
@@ -146,7 +179,9 @@ async fn recheck_loop(
 ) {
     loop {
         tokio::time::sleep(RECHECK_INTERVAL).await;
-        let Some(handle) = handle.upgrade() else { return };
+        let Some(handle) = handle.upgrade() else {
+            return;
+        };
         let current = tls.current();
         if Arc::ptr_eq(&current, &verified_with) {
             continue;
@@ -169,8 +204,10 @@ pub(super) async fn handshake(
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
     let failed = |error: &io::Error| ConnectError::handshake(peer, error);
     // The name is a placeholder: verification ignores it (see `verify`), and IP addresses are never sent in SNI.
-    let mut stream =
-        connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await.map_err(|e| failed(&e))?;
+    let mut stream = connector
+        .connect(ServerName::IpAddress(peer.ip().into()), stream)
+        .await
+        .map_err(|e| failed(&e))?;
     match stream.fill_buf().await {
         Ok([]) => Err(failed(&io::ErrorKind::UnexpectedEof.into())),
         Ok(_) => Ok(stream),

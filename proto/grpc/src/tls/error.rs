@@ -35,7 +35,11 @@ impl fmt::Display for FileKind {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot read {what} {}: {source}", path.display())]
-    Read { what: FileKind, path: PathBuf, source: io::Error },
+    Read {
+        what: FileKind,
+        path: PathBuf,
+        source: io::Error,
+    },
     /// The file does not contain the expected PEM item.
     #[error("{what} {} is not usable: {detail}", path.display())]
     Content {
@@ -50,10 +54,17 @@ pub enum TlsError {
     KeyMismatch { key: PathBuf, cert: PathBuf },
     #[error("certificate {} was not signed by the CA in {}: {detail}; reissue it with that CA or \
      configure the correct CA file", cert.display(), ca.display())]
-    Chain { cert: PathBuf, ca: PathBuf, detail: String },
+    Chain {
+        cert: PathBuf,
+        ca: PathBuf,
+        detail: String,
+    },
     /// The certificate has no valid Leasehold identity.
     #[error("certificate {}: {source}", path.display())]
-    Identity { path: PathBuf, source: IdentityError },
+    Identity {
+        path: PathBuf,
+        source: IdentityError,
+    },
     /// A reloaded certificate has a different identity.
     #[error("certificate {} is now for {found}, but this process is running as {wanted}; restore the \
      original certificate or restart", path.display())]
@@ -90,7 +101,10 @@ pub enum ConnectError {
     )]
     NotLoopback { address: SocketAddr },
     #[error("cannot connect to {address}: {source}")]
-    Tcp { address: SocketAddr, source: io::Error },
+    Tcp {
+        address: SocketAddr,
+        source: io::Error,
+    },
     #[error("connection to {address} timed out after {timeout_ms} ms")]
     Timeout { address: String, timeout_ms: u128 },
     /// The handshake failed locally or was rejected by the server.
@@ -111,19 +125,31 @@ impl ConnectError {
         let is_wrong_server = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
             Some(rustls::Error::InvalidMessage(_)) => true,
             Some(rustls::Error::InvalidCertificate(CertificateError::Other(other))) => {
-                matches!(other.0.downcast_ref(), Some(IdentityError::UnexpectedServer { .. }))
+                matches!(
+                    other.0.downcast_ref(),
+                    Some(IdentityError::UnexpectedServer { .. })
+                )
             }
             _ => false,
         };
-        Self::Handshake { address, reason: explain_io(error), is_wrong_server }
+        Self::Handshake {
+            address,
+            reason: explain_io(error),
+            is_wrong_server,
+        }
     }
 }
 
 /// Describes an I/O error on a TLS stream.
 pub(super) fn explain_io(error: &io::Error) -> String {
-    match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+    match error
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+    {
         Some(tls) => explain(tls),
-        None if error.kind() == io::ErrorKind::UnexpectedEof => "the peer closed the connection".to_owned(),
+        None if error.kind() == io::ErrorKind::UnexpectedEof => {
+            "the peer closed the connection".to_owned()
+        }
         None => error.to_string(),
     }
 }
@@ -136,7 +162,10 @@ pub(super) fn explain(error: &rustls::Error) -> String {
         }
         rustls::Error::InvalidCertificate(why) => explain_certificate(why),
         rustls::Error::AlertReceived(alert) => {
-            format!("the peer rejected the connection: {}", explain_alert(*alert))
+            format!(
+                "the peer rejected the connection: {}",
+                explain_alert(*alert)
+            )
         }
         rustls::Error::InvalidMessage(_) => "the peer does not speak TLS".to_owned(),
         other => other.to_string(),
@@ -156,13 +185,15 @@ fn explain_certificate(error: &CertificateError) -> String {
             "the peer's certificate was signed by a CA that is not in our CA file".to_owned()
         }
         CertificateError::UnknownRevocationStatus => {
-            "our revocation list does not cover the CA that signed the peer's certificate".to_owned()
+            "our revocation list does not cover the CA that signed the peer's certificate"
+                .to_owned()
         }
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
             format!("the peer's certificate is not valid for this purpose ({error})")
         }
         CertificateError::BadSignature => {
-            "the peer's certificate was signed by a different CA with the same name as ours".to_owned()
+            "the peer's certificate was signed by a different CA with the same name as ours"
+                .to_owned()
         }
         CertificateError::Other(other) => other.to_string(),
         other => format!("the peer's certificate is invalid ({other})"),
@@ -192,5 +223,9 @@ fn explain_alert(alert: AlertDescription) -> String {
 
 pub(super) fn content_error(what: FileKind, path: &Path, detail: &dyn fmt::Display) -> TlsError {
     let detail = format!("{detail}; regenerate it with `leasehold certs`");
-    TlsError::Content { what, path: path.to_owned(), detail }
+    TlsError::Content {
+        what,
+        path: path.to_owned(),
+        detail,
+    }
 }

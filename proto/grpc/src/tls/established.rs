@@ -76,12 +76,17 @@ struct OpenConnection {
 impl OpenConnection {
     /// Approximate bytes received per second.
     fn receive_rate(&self, now: Instant) -> u64 {
-        let age = now.saturating_duration_since(self.since).max(RATE_WINDOW_MIN);
+        let age = now
+            .saturating_duration_since(self.since)
+            .max(RATE_WINDOW_MIN);
         self.client.handle.received() / age.as_secs().max(1)
     }
 
     fn needs_reverify(&self, material: &Arc<Material>) -> bool {
-        self.client.proof.as_ref().is_some_and(|proof| !Arc::ptr_eq(&proof.verified_with, material))
+        self.client
+            .proof
+            .as_ref()
+            .is_some_and(|proof| !Arc::ptr_eq(&proof.verified_with, material))
     }
 }
 
@@ -116,9 +121,16 @@ impl OpenConnections {
     ) -> ConnectionPermit {
         let mut table = self.table();
         // Plaintext peers have no identity, so only the total limit applies.
-        let own_limit =
-            if client.identity.is_some() { limits.connections_per_identity } else { limits.connections };
-        if table.counts.get(&client.identity).is_some_and(|held| *held >= own_limit) {
+        let own_limit = if client.identity.is_some() {
+            limits.connections_per_identity
+        } else {
+            limits.connections
+        };
+        if table
+            .counts
+            .get(&client.identity)
+            .is_some_and(|held| *held >= own_limit)
+        {
             table.close_quietest(&client.identity, now);
         } else if table.entries.len() >= limits.connections
             && let Some((largest, _)) = table.counts.iter().max_by_key(|(_, held)| **held)
@@ -129,19 +141,29 @@ impl OpenConnections {
         let key = table.next;
         table.next += 1;
         *table.counts.entry(client.identity.clone()).or_default() += 1;
-        table.entries.insert(key, OpenConnection { client, since: now });
+        table
+            .entries
+            .insert(key, OpenConnection { client, since: now });
         drop(table);
-        ConnectionPermit { connections: Arc::clone(self), key }
+        ConnectionPermit {
+            connections: Arc::clone(self),
+            key,
+        }
     }
 
     /// Closes connections that have not sent the HTTP/2 preface in time.
     pub(super) fn close_silent(&self, now: Instant) {
         let mut table = self.table();
         let is_silent = |e: &OpenConnection| {
-            e.client.handle.received() < PREFACE_LEN && now.duration_since(e.since) >= PREFACE_TIMEOUT
+            e.client.handle.received() < PREFACE_LEN
+                && now.duration_since(e.since) >= PREFACE_TIMEOUT
         };
-        let silent: Vec<u64> =
-            table.entries.iter().filter(|(_, e)| is_silent(e)).map(|(key, _)| *key).collect();
+        let silent: Vec<u64> = table
+            .entries
+            .iter()
+            .filter(|(_, e)| is_silent(e))
+            .map(|(key, _)| *key)
+            .collect();
         for key in silent {
             table.close(key, "timed out waiting for the HTTP/2 preface");
         }
@@ -149,16 +171,24 @@ impl OpenConnections {
 
     /// Whether any connection has not been verified against `material` yet.
     pub(super) fn needs_reverify(&self, material: &Arc<Material>) -> bool {
-        self.table().entries.values().any(|entry| entry.needs_reverify(material))
+        self.table()
+            .entries
+            .values()
+            .any(|entry| entry.needs_reverify(material))
     }
 
     /// Verifies connections against `material` and closes those no longer trusted. Does not hold the lock while
     /// checking signatures.
     pub(super) fn reverify(&self, material: &Arc<Material>) {
         let table = self.table();
-        let stale = table.entries.iter().filter(|(_, entry)| entry.needs_reverify(material));
+        let stale = table
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.needs_reverify(material));
         let chains: Vec<(u64, Chain)> = stale
-            .filter_map(|(key, entry)| Some((*key, Arc::clone(&entry.client.proof.as_ref()?.chain))))
+            .filter_map(|(key, entry)| {
+                Some((*key, Arc::clone(&entry.client.proof.as_ref()?.chain)))
+            })
             .collect();
         drop(table);
         for (key, chain) in chains {
@@ -166,7 +196,11 @@ impl OpenConnections {
             let mut table = self.table();
             if let Some(reason) = distrusted {
                 table.close(key, &reason);
-            } else if let Some(proof) = table.entries.get_mut(&key).and_then(|e| e.client.proof.as_mut()) {
+            } else if let Some(proof) = table
+                .entries
+                .get_mut(&key)
+                .and_then(|e| e.client.proof.as_mut())
+            {
                 proof.verified_with = Arc::clone(material);
             }
         }
@@ -180,27 +214,39 @@ impl OpenConnections {
 
 impl Table {
     fn close_quietest(&mut self, identity: &Option<Identity>, now: Instant) {
-        let candidates = self.entries.iter().filter(|(_, e)| e.client.identity == *identity);
-        let Some(key) = candidates.min_by_key(|(key, e)| (e.receive_rate(now), **key)).map(|(key, _)| *key)
+        let candidates = self
+            .entries
+            .iter()
+            .filter(|(_, e)| e.client.identity == *identity);
+        let Some(key) = candidates
+            .min_by_key(|(key, e)| (e.receive_rate(now), **key))
+            .map(|(key, _)| *key)
         else {
             return;
         };
         let held = self.counts.get(identity).copied().unwrap_or(0);
         self.close(
             key,
-            &format!("connection limit reached ({held} open); this was the least active connection"),
+            &format!(
+                "connection limit reached ({held} open); this was the least active connection"
+            ),
         );
     }
 
     /// Closes a connection and removes it from the table immediately.
     fn close(&mut self, key: u64, reason: &str) {
-        let Some(entry) = self.remove(key) else { return };
+        let Some(entry) = self.remove(key) else {
+            return;
+        };
         let who = entry.client;
         who.handle.close();
         // After the first 64, warn only at powers of two, so that a flood cannot fill the log.
         self.ended += 1;
-        let (peer, who) =
-            (who.peer, who.identity.map_or_else(|| "plain text".to_owned(), |identity| identity.to_string()));
+        let (peer, who) = (
+            who.peer,
+            who.identity
+                .map_or_else(|| "plain text".to_owned(), |identity| identity.to_string()),
+        );
         if self.ended < 64 || self.ended.is_power_of_two() {
             // Log reference: A store node closed a connection because the caller's certificate is no longer trusted
             // or the caller exceeded a limit. This is expected after a revocation. Otherwise, investigate the caller
@@ -241,7 +287,11 @@ mod tests {
 
     impl Peer {
         fn is_open(&self, connections: &OpenConnections) -> bool {
-            connections.table().entries.values().any(|e| Arc::ptr_eq(&e.client.handle, &self.handle))
+            connections
+                .table()
+                .entries
+                .values()
+                .any(|e| Arc::ptr_eq(&e.client.handle, &self.handle))
         }
     }
 
@@ -254,32 +304,64 @@ mod tests {
         let identity = name.map(|name| Identity::new("berlin", Role::Frontend, name).unwrap());
         let handle = Arc::new(StreamHandle::default());
         let peer = "[::1]:9".parse().unwrap();
-        let accepted = AcceptedPeer { peer, identity, proof: None, handle: Arc::clone(&handle) };
+        let accepted = AcceptedPeer {
+            peer,
+            identity,
+            proof: None,
+            handle: Arc::clone(&handle),
+        };
         let permit = connections.admit(accepted, limits, now);
-        Peer { handle, _permit: permit }
+        Peer {
+            handle,
+            _permit: permit,
+        }
     }
 
     #[tokio::test]
     async fn fo_304_sec_11_evicts_quietest_connection_of_largest_identity() {
         let connections = Arc::new(OpenConnections::default());
-        let limits =
-            ConnectionLimits { connections: 6, connections_per_identity: 4, ..ConnectionLimits::default() };
+        let limits = ConnectionLimits {
+            connections: 6,
+            connections_per_identity: 4,
+            ..ConnectionLimits::default()
+        };
         let start = Instant::now();
         let send_data = |peer: &Peer| peer.handle.add_received(1_000_000);
         let honest = admit(&connections, Some("fe-a"), &limits, start);
-        let greedy: Vec<Peer> = (0..4).map(|_| admit(&connections, Some("fe-x"), &limits, start)).collect();
+        let greedy: Vec<Peer> = (0..4)
+            .map(|_| admit(&connections, Some("fe-x"), &limits, start))
+            .collect();
         send_data(&greedy[0]);
         // An identity's fifth connection closes its oldest idle one.
-        let fifth = admit(&connections, Some("fe-x"), &limits, start + Duration::from_secs(60));
+        let fifth = admit(
+            &connections,
+            Some("fe-x"),
+            &limits,
+            start + Duration::from_secs(60),
+        );
         assert!(
             greedy[0].is_open(&connections)
                 && !greedy[1].is_open(&connections)
                 && greedy[2].is_open(&connections)
         );
         // The table is full, so a new connection evicts one from the identity that has the most.
-        let second = admit(&connections, Some("fe-b"), &limits, start + Duration::from_secs(60));
-        let third = admit(&connections, Some("fe-c"), &limits, start + Duration::from_secs(60));
-        assert!(honest.is_open(&connections) && second.is_open(&connections) && third.is_open(&connections));
+        let second = admit(
+            &connections,
+            Some("fe-b"),
+            &limits,
+            start + Duration::from_secs(60),
+        );
+        let third = admit(
+            &connections,
+            Some("fe-c"),
+            &limits,
+            start + Duration::from_secs(60),
+        );
+        assert!(
+            honest.is_open(&connections)
+                && second.is_open(&connections)
+                && third.is_open(&connections)
+        );
         assert!(
             greedy[0].is_open(&connections)
                 && !greedy[2].is_open(&connections)
@@ -293,12 +375,22 @@ mod tests {
     #[tokio::test]
     async fn fo_304_active_plaintext_connection_survives_idle_flood() {
         let connections = Arc::new(OpenConnections::default());
-        let limits = ConnectionLimits { connections: 8, ..ConnectionLimits::default() };
+        let limits = ConnectionLimits {
+            connections: 8,
+            ..ConnectionLimits::default()
+        };
         let start = Instant::now();
         let session = admit(&connections, None, &limits, start);
         session.handle.add_received(60 * 300);
         let idle: Vec<Peer> = (0..100)
-            .map(|n| admit(&connections, None, &limits, start + Duration::from_millis(60_000 + n)))
+            .map(|n| {
+                admit(
+                    &connections,
+                    None,
+                    &limits,
+                    start + Duration::from_millis(60_000 + n),
+                )
+            })
             .collect();
         assert!(session.is_open(&connections));
         assert_eq!(connections.table().entries.len(), 8);

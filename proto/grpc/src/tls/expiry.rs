@@ -14,7 +14,10 @@ const RENEWAL_GRACE_SECS: i64 = 86_400;
 
 /// A warning if the certificate has expired, will soon, or has missed its automatic renewal.
 pub(super) fn certificate_warning(material: &Material, now_unix_secs: i64) -> Option<Warning> {
-    let (from, until) = (material.not_before_unix_secs(), material.not_after_unix_secs());
+    let (from, until) = (
+        material.not_before_unix_secs(),
+        material.not_after_unix_secs(),
+    );
     let (code, warn_at, advice) = match material.renew_at_unix_secs() {
         Some(due) => (
             WarningCode::RenewalFailing,
@@ -29,22 +32,38 @@ pub(super) fn certificate_warning(material: &Material, now_unix_secs: i64) -> Op
     };
     (now_unix_secs >= warn_at).then(|| {
         let left = until.saturating_sub(now_unix_secs);
-        let effect = if left > 0 { "" } else { "existing connections stay open, but new ones are refused; " };
-        Warning::new(code, format!("the certificate {}: {effect}{advice}", expires(left)))
+        let effect = if left > 0 {
+            ""
+        } else {
+            "existing connections stay open, but new ones are refused; "
+        };
+        Warning::new(
+            code,
+            format!("the certificate {}: {effect}{advice}", expires(left)),
+        )
     })
 }
 
 /// A warning if the CA or an intermediate in the certificate's chain has expired or will soon.
 pub(super) fn ca_warning(material: &Material, now_unix_secs: i64) -> Option<Warning> {
-    let left = material.ca_not_after_unix_secs().saturating_sub(now_unix_secs);
-    (left < CA_WARN_BEFORE_SECS)
-        .then(|| Warning::new(WarningCode::CaExpiring, format!("the CA certificate {}", expires(left))))
+    let left = material
+        .ca_not_after_unix_secs()
+        .saturating_sub(now_unix_secs);
+    (left < CA_WARN_BEFORE_SECS).then(|| {
+        Warning::new(
+            WarningCode::CaExpiring,
+            format!("the CA certificate {}", expires(left)),
+        )
+    })
 }
 
 fn expires(left_secs: i64) -> String {
     match left_secs {
         ..=0 => "has expired".to_owned(),
-        1..7200 => format!("expires in {}", format_millis(left_secs.unsigned_abs() * 1000)),
+        1..7200 => format!(
+            "expires in {}",
+            format_millis(left_secs.unsigned_abs() * 1000)
+        ),
         7200..=172_800 => format!("expires in {} hours", left_secs / 3600),
         _ => format!("expires in {} days", left_secs / 86_400),
     }

@@ -32,7 +32,11 @@ pub struct HalfOpen<T> {
 impl<T> HalfOpen<T> {
     /// `capacity` is raised to at least 1.
     pub fn new(capacity: usize) -> Self {
-        Self { capacity: capacity.max(1), entries: BTreeMap::new(), next: 0 }
+        Self {
+            capacity: capacity.max(1),
+            entries: BTreeMap::new(),
+            next: 0,
+        }
     }
 
     /// The key that the next [`Self::insert`] will use.
@@ -42,7 +46,11 @@ impl<T> HalfOpen<T> {
 
     /// Adds a handshake and returns the one evicted to make room, if any.
     pub fn insert(&mut self, source: Source, handshake: T) -> Option<T> {
-        let evicted = if self.entries.len() >= self.capacity { self.evict() } else { None };
+        let evicted = if self.entries.len() >= self.capacity {
+            self.evict()
+        } else {
+            None
+        };
         self.entries.insert(self.next, (source, handshake));
         self.next = self.next.wrapping_add(1);
         evicted
@@ -58,10 +66,16 @@ impl<T> HalfOpen<T> {
         for (source, _) in self.entries.values() {
             *counts.entry(*source).or_default() += 1;
         }
-        let flooding =
-            counts.into_iter().find(|(_, count)| *count > self.capacity / 2).map(|(source, _)| source);
+        let flooding = counts
+            .into_iter()
+            .find(|(_, count)| *count > self.capacity / 2)
+            .map(|(source, _)| source);
         let is_candidate = |source: &Source| flooding.is_none_or(|flooding| *source == flooding);
-        let key = self.entries.iter().find(|(_, (source, _))| is_candidate(source)).map(|(key, _)| *key)?;
+        let key = self
+            .entries
+            .iter()
+            .find(|(_, (source, _))| is_candidate(source))
+            .map(|(key, _)| *key)?;
         self.entries.remove(&key).map(|(_, handshake)| handshake)
     }
 }
@@ -82,7 +96,10 @@ mod tests {
             assert_eq!(table.insert(source("2001:db8:0:1::1"), name), None);
         }
         // The flood uses another address of its /64. It still counts as one source.
-        assert_eq!(table.insert(source("2001:db8:0:1:ffff::2"), "f3"), Some("f0"));
+        assert_eq!(
+            table.insert(source("2001:db8:0:1:ffff::2"), "f3"),
+            Some("f0")
+        );
         assert_eq!(table.insert(source("2001:db8:0:1::3"), "f4"), Some("f1"));
         assert_eq!(table.entries.len(), 4);
         assert!(table.entries.values().any(|(_, name)| *name == "peer"));

@@ -23,12 +23,18 @@ pub struct HttpsFiles {
 impl HttpsFiles {
     /// Validates the files, and returns the certificate's expiry in Unix time.
     pub fn check(&self) -> Result<i64, TlsError> {
-        Ok(parsed(&self.load()?.cert[0]).map_or(i64::MAX, |own| own.validity().not_after.timestamp()))
+        Ok(parsed(&self.load()?.cert[0])
+            .map_or(i64::MAX, |own| own.validity().not_after.timestamp()))
     }
 
     fn load(&self) -> Result<Arc<CertifiedKey>, TlsError> {
-        load_key(&self.cert, &self.key, certificates(FileKind::Cert, &self.cert)?, &ring::default_provider())
-            .map(Arc::new)
+        load_key(
+            &self.cert,
+            &self.key,
+            certificates(FileKind::Cert, &self.cert)?,
+            &ring::default_provider(),
+        )
+        .map(Arc::new)
     }
 
     fn stamps(&self) -> [Stamp; 2] {
@@ -71,7 +77,11 @@ impl Https {
     /// Without `files`, the server presents the node's certificate.
     pub fn open(node: Arc<MutualTls>, files: Option<HttpsFiles>) -> Result<Self, TlsError> {
         let supplied = match files {
-            Some(files) => Some(Mutex::new(Supplied { seen: files.stamps(), key: files.load()?, files })),
+            Some(files) => Some(Mutex::new(Supplied {
+                seen: files.stamps(),
+                key: files.load()?,
+                files,
+            })),
             None => None,
         };
         Ok(Self { node, supplied })
@@ -79,8 +89,10 @@ impl Https {
 
     /// The configuration for one handshake.
     pub fn config(&self) -> Result<Arc<ServerConfig>, TlsError> {
-        let key =
-            self.supplied.as_ref().map(|own| own.lock().unwrap_or_else(PoisonError::into_inner).current());
+        let key = self
+            .supplied
+            .as_ref()
+            .map(|own| own.lock().unwrap_or_else(PoisonError::into_inner).current());
         self.node.current().https_config(key)
     }
 }

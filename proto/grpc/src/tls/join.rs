@@ -16,7 +16,9 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -54,11 +56,24 @@ pub(super) async fn serve(
     let request = receive(&mut stream, REQUEST_LEN_MAX).await?;
     let (reply, result) = oneshot::channel();
     // A full queue drops `reply`.
-    drop(calls.try_send(JoinCall { request, peer, reply }));
-    let answer = match result.await.unwrap_or_else(|_| Err(Status::unavailable("too many join requests"))) {
-        Ok(joined) => JoinAnswer { joined: Some(joined), ..JoinAnswer::default() },
+    drop(calls.try_send(JoinCall {
+        request,
+        peer,
+        reply,
+    }));
+    let answer = match result
+        .await
+        .unwrap_or_else(|_| Err(Status::unavailable("too many join requests")))
+    {
+        Ok(joined) => JoinAnswer {
+            joined: Some(joined),
+            ..JoinAnswer::default()
+        },
         Err(status) => {
-            let leader = status.metadata().get(LEADER_METADATA).and_then(|leader| leader.to_str().ok());
+            let leader = status
+                .metadata()
+                .get(LEADER_METADATA)
+                .and_then(|leader| leader.to_str().ok());
             JoinAnswer {
                 joined: None,
                 code: status.code().into(),
@@ -86,8 +101,16 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
             }
             let result = timeout(RETRY_TIMEOUT, exchange(&address, token.ca_hash, &request)).await;
             let why = match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
-                Ok(JoinAnswer { joined: Some(joined), .. }) => return Ok(joined),
-                Ok(JoinAnswer { code, message, leader, .. }) => {
+                Ok(JoinAnswer {
+                    joined: Some(joined),
+                    ..
+                }) => return Ok(joined),
+                Ok(JoinAnswer {
+                    code,
+                    message,
+                    leader,
+                    ..
+                }) => {
                     if !leader.is_empty() {
                         next.push_front(leader);
                     } else if Code::from(code) != Code::Unavailable {
@@ -97,9 +120,14 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
                     message
                 }
                 Err(error) => {
-                    let tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+                    let tls = error
+                        .get_ref()
+                        .and_then(|inner| inner.downcast_ref::<Error>());
                     may_recover |= tls.is_none();
-                    if matches!(tls, Some(Error::InvalidCertificate(CertificateError::UnknownIssuer))) {
+                    if matches!(
+                        tls,
+                        Some(Error::InvalidCertificate(CertificateError::UnknownIssuer))
+                    ) {
                         "the server's CA does not match the token, which may be for another cluster"
                             .to_owned()
                     } else {
@@ -110,16 +138,28 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
             tried.insert(address, why);
         }
         if !may_recover || start.elapsed() > RETRY_TIMEOUT {
-            let lines: String = tried.iter().map(|(address, why)| format!("\n  {address}: {why}")).collect();
-            return Err(Status::unavailable(format!("cannot join through any store node:{lines}")));
+            let lines: String = tried
+                .iter()
+                .map(|(address, why)| format!("\n  {address}: {why}"))
+                .collect();
+            return Err(Status::unavailable(format!(
+                "cannot join through any store node:{lines}"
+            )));
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 
-async fn exchange(address: &str, ca_hash: [u8; 32], request: &JoinRequest) -> io::Result<JoinAnswer> {
+async fn exchange(
+    address: &str,
+    ca_hash: [u8; 32],
+    request: &JoinRequest,
+) -> io::Result<JoinAnswer> {
     let provider = Arc::new(ring::default_provider());
-    let verifier = PinnedStore { ca_hash, algorithms: provider.signature_verification_algorithms };
+    let verifier = PinnedStore {
+        ca_hash,
+        algorithms: provider.signature_verification_algorithms,
+    };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
@@ -129,21 +169,30 @@ async fn exchange(address: &str, ca_hash: [u8; 32], request: &JoinRequest) -> io
     config.alpn_protocols = vec![super::material::JOIN_PROTOCOL.to_vec()];
     let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
     let name = ServerName::IpAddress(stream.peer_addr()?.ip().into());
-    let mut stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
+    let mut stream = TlsConnector::from(Arc::new(config))
+        .connect(name, stream)
+        .await?;
     send(&mut stream, request).await?;
     receive(&mut stream, ANSWER_LEN_MAX).await
 }
 
 async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> io::Result<()> {
     let len = u32::try_from(message.encoded_len()).map_err(io::Error::other)?;
-    stream.write_all(&[len.to_be_bytes().to_vec(), message.encode_to_vec()].concat()).await?;
+    stream
+        .write_all(&[len.to_be_bytes().to_vec(), message.encode_to_vec()].concat())
+        .await?;
     stream.flush().await
 }
 
-async fn receive<M: Message + Default>(stream: &mut (impl AsyncRead + Unpin), len_max: u32) -> io::Result<M> {
+async fn receive<M: Message + Default>(
+    stream: &mut (impl AsyncRead + Unpin),
+    len_max: u32,
+) -> io::Result<M> {
     let len = stream.read_u32().await?;
     if len > len_max {
-        return Err(io::Error::other(format!("the join message exceeds {len_max} bytes")));
+        return Err(io::Error::other(format!(
+            "the join message exceeds {len_max} bytes"
+        )));
     }
     let mut bytes = vec![0; len as usize];
     stream.read_exact(&mut bytes).await?;
@@ -166,13 +215,23 @@ impl ServerCertVerifier for PinnedStore {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let ca = intermediates.iter().find(|ca| key_hash(ca) == Some(self.ca_hash));
+        let ca = intermediates
+            .iter()
+            .find(|ca| key_hash(ca) == Some(self.ca_hash));
         let mut roots = RootCertStore::empty();
         roots.add(ca.ok_or(CertificateError::UnknownIssuer)?.clone())?;
         let parsed = ParsedCertificate::try_from(end_entity)?;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, now, self.algorithms.all)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &roots,
+            intermediates,
+            now,
+            self.algorithms.all,
+        )?;
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
-        ExpectedServer::any_store(peer.cluster()).check(&peer).map_err(refused)?;
+        ExpectedServer::any_store(peer.cluster())
+            .check(&peer)
+            .map_err(refused)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -218,14 +277,28 @@ mod tests {
             let security = Security::open(ca.issue("berlin", role, "a").files).unwrap();
             let listener = tokio::net::TcpListener::bind("[::1]:0").await.unwrap();
             let incoming = listen(listener, &security, ConnectionLimits::default()).unwrap();
-            let (mut calls, address) = (incoming.accept_joins(), incoming.local_address().to_string());
-            let ca_hash = if is_pinned { security.material().unwrap().ca_hash().unwrap() } else { [0; 32] };
-            let request = JoinRequest { secret: vec![1; len], ..JoinRequest::default() };
+            let (mut calls, address) = (
+                incoming.accept_joins(),
+                incoming.local_address().to_string(),
+            );
+            let ca_hash = if is_pinned {
+                security.material().unwrap().ca_hash().unwrap()
+            } else {
+                [0; 32]
+            };
+            let request = JoinRequest {
+                secret: vec![1; len],
+                ..JoinRequest::default()
+            };
             tokio::select! {
                 _ = calls.recv() => assert!(is_delivered),
                 result = exchange(&address, ca_hash, &request) => assert!(!is_delivered && result.is_err(), "{result:?}"),
             }
-            assert_eq!(incoming.stats().accepted(), 0, "the connection must not reach gRPC");
+            assert_eq!(
+                incoming.stats().accepted(),
+                0,
+                "the connection must not reach gRPC"
+            );
         }
     }
 }

@@ -24,7 +24,9 @@ use tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
 use super::error::{TlsError, explain_io};
-use super::established::{AcceptedPeer, Chain, ConnectionLimits, ConnectionPermit, OpenConnections, Proof};
+use super::established::{
+    AcceptedPeer, Chain, ConnectionLimits, ConnectionPermit, OpenConnections, Proof,
+};
 use super::half_open::{HalfOpen, Source};
 use super::join::{self, JoinCall};
 use super::material::JOIN_PROTOCOL;
@@ -142,7 +144,10 @@ impl Stream for Incoming {
     type Item = Result<Connection, io::Error>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.get_mut().ready.poll_recv(cx).map(|connection| connection.map(Ok))
+        self.get_mut()
+            .ready
+            .poll_recv(cx)
+            .map(|connection| connection.map(Ok))
     }
 }
 
@@ -162,7 +167,9 @@ pub fn listen(
     security: &Security,
     limits: ConnectionLimits,
 ) -> Result<Incoming, TlsError> {
-    let address = listener.local_addr().map_err(|source| TlsError::Listener { source })?;
+    let address = listener
+        .local_addr()
+        .map_err(|source| TlsError::Listener { source })?;
     if matches!(security, Security::InsecureLoopback) && !is_loopback(address) {
         return Err(TlsError::NotLoopback { address });
     }
@@ -185,7 +192,13 @@ pub fn listen(
         joins: Arc::clone(&joins),
     };
     let acceptor = tokio::spawn(accept_loop(listener, Arc::new(gate))).abort_handle();
-    Ok(Incoming { ready, stats, address, acceptor, joins })
+    Ok(Incoming {
+        ready,
+        stats,
+        address,
+        acceptor,
+        joins,
+    })
 }
 
 /// State shared by a listener's handshakes.
@@ -203,7 +216,9 @@ struct Acceptor {
 async fn recheck_loop(connections: Weak<OpenConnections>, security: Security) {
     loop {
         tokio::time::sleep(RECHECK_INTERVAL).await;
-        let Some(connections) = connections.upgrade() else { return };
+        let Some(connections) = connections.upgrade() else {
+            return;
+        };
         connections.close_silent(Instant::now());
         if let Some(material) = security.material()
             && connections.needs_reverify(&material)
@@ -265,7 +280,9 @@ impl Acceptor {
                     let done = tokio::time::timeout(self.limits.handshake_timeout, handshake)
                         .await
                         .map_err(|_| "TLS handshake timed out".to_owned())??;
-                    let Some(authenticated) = done else { return Ok(None) };
+                    let Some(authenticated) = done else {
+                        return Ok(None);
+                    };
                     authenticated
                 }
                 // Defence in depth: a loopback listener should only ever see local peers.
@@ -288,8 +305,14 @@ impl Acceptor {
                 proof,
                 handle: wire.handle(),
             };
-            let permit = self.connections.admit(accepted, &self.limits, Instant::now());
-            Ok(Some(Connection { wire, peer: info, _permit: permit }))
+            let permit = self
+                .connections
+                .admit(accepted, &self.limits, Instant::now());
+            Ok(Some(Connection {
+                wire,
+                peer: info,
+                _permit: permit,
+            }))
         };
         match admitted.await {
             Ok(None) => {}
@@ -312,23 +335,50 @@ async fn handshake(
     joins: Option<&mpsc::Sender<JoinCall>>,
 ) -> Result<Option<(PeerStream, PeerInfo, Option<Proof>)>, String> {
     let failed = |error: io::Error| explain_io(&error);
-    let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await.map_err(failed)?;
+    let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream)
+        .await
+        .map_err(failed)?;
     let verified_with = tls.current();
-    let is_join =
-        start.client_hello().alpn().is_some_and(|mut offered| offered.any(|name| name == JOIN_PROTOCOL));
+    let is_join = start
+        .client_hello()
+        .alpn()
+        .is_some_and(|mut offered| offered.any(|name| name == JOIN_PROTOCOL));
     if is_join && let Some(joins) = joins {
-        let stream = start.into_stream(Arc::clone(&verified_with.join)).await.map_err(failed)?;
-        return join::serve(stream, address, joins).await.map(|()| None).map_err(failed);
+        let stream = start
+            .into_stream(Arc::clone(&verified_with.join))
+            .await
+            .map_err(failed)?;
+        return join::serve(stream, address, joins)
+            .await
+            .map(|()| None)
+            .map_err(failed);
     }
-    let stream = start.into_stream(verified_with.server_config()).await.map_err(failed)?;
+    let stream = start
+        .into_stream(verified_with.server_config())
+        .await
+        .map_err(failed)?;
     let (_, session) = stream.get_ref();
     // The verifier has already read the same certificate during the handshake.
     let chain = Chain::from(session.peer_certificates().unwrap_or_default());
-    let end_entity = chain.first().ok_or_else(|| "the peer presented no certificate".to_owned())?;
+    let end_entity = chain
+        .first()
+        .ok_or_else(|| "the peer presented no certificate".to_owned())?;
     let facts = certificate_info(end_entity).map_err(|error| error.to_string())?;
     let caller = Caller::Authenticated(Arc::new(facts.identity));
-    let info = PeerInfo { address, caller, serial: Some(facts.serial.into()), chain: Arc::clone(&chain) };
-    Ok(Some((PeerStream::tls(stream), info, Some(Proof { chain, verified_with }))))
+    let info = PeerInfo {
+        address,
+        caller,
+        serial: Some(facts.serial.into()),
+        chain: Arc::clone(&chain),
+    };
+    Ok(Some((
+        PeerStream::tls(stream),
+        info,
+        Some(Proof {
+            chain,
+            verified_with,
+        }),
+    )))
 }
 
 /// One accepted connection. tonic puts its [`PeerInfo`] into the extensions of each request.
@@ -358,7 +408,11 @@ impl AsyncRead for Connection {
 }
 
 impl AsyncWrite for Connection {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.get_mut().wire).poll_write(cx, bytes)
     }
 

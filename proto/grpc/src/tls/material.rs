@@ -26,8 +26,8 @@ use super::origin::RevokedBefore;
 use super::pem::{explain_pem, pem_text, read_pem_items};
 use super::revocation;
 use super::verify::{
-    CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier, certificate_info,
-    key_hash, parsed, root_subject,
+    CertificateInfo, ClientIdentityVerifier, ExpectedServer, ServerIdentityVerifier,
+    certificate_info, key_hash, parsed, root_subject,
 };
 use crate::identity::Identity;
 
@@ -79,20 +79,38 @@ impl Material {
         let cas = certificates(FileKind::Ca, &files.ca)?;
         let roots = Arc::new(load_roots(&files.ca, &cas)?);
         let certificates = certificates(FileKind::Cert, &files.cert)?;
-        let facts = certificate_info(&certificates[0])
-            .map_err(|source| TlsError::Identity { path: files.cert.clone(), source })?;
+        let facts = certificate_info(&certificates[0]).map_err(|source| TlsError::Identity {
+            path: files.cert.clone(),
+            source,
+        })?;
         check_chain(files, &roots, &provider, &certificates, &facts)?;
         let known: Vec<_> = cas.iter().chain(&certificates[1..]).collect();
-        let (chain, covered) =
-            revocation::verifier(&files.ca, files.crl.as_deref(), &known, &roots, &provider, revoked)?;
-        let covered = covered.into_iter().filter(|known| cas.iter().any(|ca| ca[..] == known[..]));
-        let trusted = covered.filter_map(|known| Some(parsed(known)?.subject().to_string())).collect();
+        let (chain, covered) = revocation::verifier(
+            &files.ca,
+            files.crl.as_deref(),
+            &known,
+            &roots,
+            &provider,
+            revoked,
+        )?;
+        let covered = covered
+            .into_iter()
+            .filter(|known| cas.iter().any(|ca| ca[..] == known[..]));
+        let trusted = covered
+            .filter_map(|known| Some(parsed(known)?.subject().to_string()))
+            .collect();
         let ca = root_subject(&certificates);
         let key = load_key(&files.cert, &files.key, certificates.clone(), &provider)?;
         // A joining client has only the hash of the CA, so it needs the certificate too.
-        let with_cas = CertifiedKey::new([&certificates[..], &cas[..]].concat(), Arc::clone(&key.key));
+        let with_cas =
+            CertifiedKey::new([&certificates[..], &cas[..]].concat(), Arc::clone(&key.key));
         let anonymous = WebPkiClientVerifier::no_client_auth();
-        let join = server_config(JOIN_PROTOCOL, Arc::new(with_cas.into()), anonymous, &provider)?;
+        let join = server_config(
+            JOIN_PROTOCOL,
+            Arc::new(with_cas.into()),
+            anonymous,
+            &provider,
+        )?;
         let own = Arc::new(SingleCertAndKey::from(key));
         let verifier = ClientIdentityVerifier {
             chain: Arc::clone(&chain),
@@ -100,7 +118,19 @@ impl Material {
             is_mandatory: true,
         };
         let server = server_config(b"h2", Arc::clone(&own), Arc::new(verifier), &provider)?;
-        Ok(Self { facts, certificates, cas, ca, trusted, own, roots, chain, provider, server, join })
+        Ok(Self {
+            facts,
+            certificates,
+            cas,
+            ca,
+            trusted,
+            own,
+            roots,
+            chain,
+            provider,
+            server,
+            join,
+        })
     }
 
     /// This node's certificate, followed by any intermediates.
@@ -132,7 +162,9 @@ impl Material {
     #[must_use]
     pub fn ca_not_after_unix_secs(&self) -> i64 {
         let cas = self.certificates[1..].iter().chain(self.root());
-        cas.filter_map(|ca| Some(parsed(ca)?.validity().not_after.timestamp())).min().unwrap_or(i64::MAX)
+        cas.filter_map(|ca| Some(parsed(ca)?.validity().not_after.timestamp()))
+            .min()
+            .unwrap_or(i64::MAX)
     }
 
     /// When automatic renewal is due, or `None` if the certificate is not marked for it.
@@ -188,7 +220,10 @@ impl Material {
     pub fn distrust_reason(&self, chain: &[CertificateDer<'static>]) -> Option<String> {
         let (end_entity, intermediates) = chain.split_first()?;
         let facts = certificate_info(end_entity).ok()?;
-        match self.chain.verify_client_cert(end_entity, intermediates, within_validity(&facts)) {
+        match self
+            .chain
+            .verify_client_cert(end_entity, intermediates, within_validity(&facts))
+        {
             Err(
                 error @ rustls::Error::InvalidCertificate(
                     CertificateError::Revoked
@@ -207,7 +242,10 @@ impl Material {
     }
 
     /// The configuration for accepting HTTPS connections, with `key` or else this node's certificate.
-    pub(super) fn https_config(&self, key: Option<Arc<CertifiedKey>>) -> Result<Arc<ServerConfig>, TlsError> {
+    pub(super) fn https_config(
+        &self,
+        key: Option<Arc<CertifiedKey>>,
+    ) -> Result<Arc<ServerConfig>, TlsError> {
         let own = key.map_or_else(|| Arc::clone(&self.own), |key| Arc::new(key.into()));
         let verifier = ClientIdentityVerifier {
             chain: Arc::clone(&self.chain),
@@ -218,7 +256,10 @@ impl Material {
     }
 
     /// The configuration for one connection to one server.
-    pub(super) fn client_config(&self, expected: &ExpectedServer) -> Result<ClientConfig, TlsError> {
+    pub(super) fn client_config(
+        &self,
+        expected: &ExpectedServer,
+    ) -> Result<ClientConfig, TlsError> {
         let verifier = ServerIdentityVerifier {
             roots: Arc::clone(&self.roots),
             chain: Arc::clone(&self.chain),
@@ -240,7 +281,9 @@ impl Material {
 }
 
 fn setup_error(error: &rustls::Error) -> TlsError {
-    TlsError::Setup { detail: error.to_string() }
+    TlsError::Setup {
+        detail: error.to_string(),
+    }
 }
 
 fn server_config(
@@ -276,25 +319,35 @@ fn check_chain(
     certificates: &[CertificateDer<'static>],
     facts: &CertificateInfo,
 ) -> Result<(), TlsError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
-        .build()
-        .map_err(|e| content_error(FileKind::Ca, &files.ca, &e))?;
+    let verifier =
+        WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider))
+            .build()
+            .map_err(|e| content_error(FileKind::Ca, &files.ca, &e))?;
     verifier
         .verify_client_cert(&certificates[0], &certificates[1..], within_validity(facts))
         .map(|_| ())
-        .map_err(|e| TlsError::Chain { cert: files.cert.clone(), ca: files.ca.clone(), detail: explain(&e) })
+        .map_err(|e| TlsError::Chain {
+            cert: files.cert.clone(),
+            ca: files.ca.clone(),
+            detail: explain(&e),
+        })
 }
 
 fn load_roots(path: &Path, cas: &[CertificateDer<'static>]) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in cas {
-        roots.add(certificate.clone()).map_err(|e| content_error(FileKind::Ca, path, &e))?;
+        roots
+            .add(certificate.clone())
+            .map_err(|e| content_error(FileKind::Ca, path, &e))?;
     }
     Ok(roots)
 }
 
 /// Reads one or more certificates from a file.
-pub(super) fn certificates(what: FileKind, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+pub(super) fn certificates(
+    what: FileKind,
+    path: &Path,
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     read_pem_items(what, path, "CERTIFICATE")
 }
 
@@ -304,12 +357,22 @@ pub(super) fn load_key(
     certificates: Vec<CertificateDer<'static>>,
     provider: &CryptoProvider,
 ) -> Result<CertifiedKey, TlsError> {
-    let failed = |source| TlsError::Read { what: FileKind::Key, path: path.to_owned(), source };
+    let failed = |source| TlsError::Read {
+        what: FileKind::Key,
+        path: path.to_owned(),
+        source,
+    };
     let mut file = File::open(path).map_err(failed)?;
     let mode = file.metadata().map_err(failed)?.permissions().mode() & 0o777;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(failed)?;
-    let unusable = || content_error(FileKind::Key, path, &"the file contains no usable private key");
+    let unusable = || {
+        content_error(
+            FileKind::Key,
+            path,
+            &"the file contains no usable private key",
+        )
+    };
     let text = pem_text(bytes);
     let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| TlsError::Content {
         what: FileKind::Key,
@@ -318,12 +381,16 @@ pub(super) fn load_key(
     })?;
     // Check permissions after parsing, because they matter only if the file is a key.
     if mode & 0o007 != 0 {
-        return Err(TlsError::KeyExposed { path: path.to_owned(), mode });
+        return Err(TlsError::KeyExposed {
+            path: path.to_owned(),
+            mode,
+        });
     }
     CertifiedKey::from_der(certificates, key, provider).map_err(|error| match error {
-        rustls::Error::InconsistentKeys(_) => {
-            TlsError::KeyMismatch { key: path.to_owned(), cert: cert.to_owned() }
-        }
+        rustls::Error::InconsistentKeys(_) => TlsError::KeyMismatch {
+            key: path.to_owned(),
+            cert: cert.to_owned(),
+        },
         _ => unusable(),
     })
 }

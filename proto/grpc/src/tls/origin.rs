@@ -34,15 +34,25 @@ impl Origin {
     #[must_use]
     pub fn of_key(key: &[u8], unix_secs: i64) -> Self {
         // The first byte keeps the DER encoding free of padding.
-        Self { serial: [&[0x41][..], &sha256(key)[..16]].concat(), unix_secs }
+        Self {
+            serial: [&[0x41][..], &sha256(key)[..16]].concat(),
+            unix_secs,
+        }
     }
 
     pub(crate) fn to_uri(&self) -> String {
-        format!("{URI_PREFIX}{}:{}", HEXLOWER.encode(&self.serial), self.unix_secs)
+        format!(
+            "{URI_PREFIX}{}:{}",
+            HEXLOWER.encode(&self.serial),
+            self.unix_secs
+        )
     }
 
     pub(super) fn from_uri(uri: &str) -> Option<Self> {
         let (serial, unix_secs) = uri.strip_prefix(URI_PREFIX)?.split_once(':')?;
-        Some(Self { serial: HEXLOWER.decode(serial.as_bytes()).ok()?, unix_secs: unix_secs.parse().ok()? })
+        Some(Self {
+            serial: HEXLOWER.decode(serial.as_bytes()).ok()?,
+            unix_secs: unix_secs.parse().ok()?,
+        })
     }
 }

@@ -26,7 +26,10 @@ pub fn pem_text(bytes: Vec<u8>) -> Vec<u8> {
         [0, 1..=255, ..] => (&bytes, u16::from_be_bytes),
         _ => return bytes,
     };
-    let units: Vec<u16> = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+    let units: Vec<u16> = rest
+        .chunks_exact(2)
+        .map(|pair| unit([pair[0], pair[1]]))
+        .collect();
     String::from_utf16_lossy(&units).into_bytes()
 }
 
@@ -34,7 +37,9 @@ pub fn pem_text(bytes: Vec<u8>) -> Vec<u8> {
 #[must_use]
 pub fn explain_pem(error: &Error, text: &[u8], wanted: &str) -> String {
     match error {
-        Error::NoItemsFound if text.trim_ascii().is_empty() => "the file is empty; copy it again".to_owned(),
+        Error::NoItemsFound if text.trim_ascii().is_empty() => {
+            "the file is empty; copy it again".to_owned()
+        }
         Error::NoItemsFound => match first_label(text) {
             Some(found) => format!("expected {wanted}, found {found}; check the file name"),
             None => format!("the file contains no {wanted}; regenerate it with `leasehold certs`"),
@@ -47,7 +52,8 @@ pub fn explain_pem(error: &Error, text: &[u8], wanted: &str) -> String {
 fn first_label(text: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(text).ok()?;
     let (name, _) = text.split_once("-----BEGIN ")?.1.split_once("-----")?;
-    (name.len() <= LABEL_LEN_MAX && name.bytes().all(|b| b.is_ascii_uppercase() || b == b' ')).then_some(name)
+    (name.len() <= LABEL_LEN_MAX && name.bytes().all(|b| b.is_ascii_uppercase() || b == b' '))
+        .then_some(name)
 }
 
 /// Reads one or more items of a kind from a PEM file.
@@ -57,9 +63,23 @@ pub(super) fn read_pem_items<T: PemObject>(
     kind: &str,
 ) -> Result<Vec<T>, TlsError> {
     let read = std::fs::read(path);
-    let text = pem_text(read.map_err(|source| TlsError::Read { what, path: path.to_owned(), source })?);
+    let text = pem_text(read.map_err(|source| TlsError::Read {
+        what,
+        path: path.to_owned(),
+        source,
+    })?);
     let found = T::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    found.and_then(|found| if found.is_empty() { Err(Error::NoItemsFound) } else { Ok(found) }).map_err(
-        |error| TlsError::Content { what, path: path.to_owned(), detail: explain_pem(&error, &text, kind) },
-    )
+    found
+        .and_then(|found| {
+            if found.is_empty() {
+                Err(Error::NoItemsFound)
+            } else {
+                Ok(found)
+            }
+        })
+        .map_err(|error| TlsError::Content {
+            what,
+            path: path.to_owned(),
+            detail: explain_pem(&error, &text, kind),
+        })
 }

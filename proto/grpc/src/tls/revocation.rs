@@ -39,48 +39,73 @@ pub(super) fn verifier<'k>(
     provider: &Arc<CryptoProvider>,
     revoked: &Arc<RwLock<RevokedBefore>>,
 ) -> Result<VerifierAndCas<'k>, TlsError> {
-    let builder = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
+    let builder =
+        || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), Arc::clone(provider));
     let mut verifier = RevocationVerifier {
-        chain: builder().build().map_err(|e| content_error(FileKind::Ca, ca, &e))?,
+        chain: builder()
+            .build()
+            .map_err(|e| content_error(FileKind::Ca, ca, &e))?,
         lists: Vec::new(),
         serials: BTreeSet::new(),
         revoked: Arc::clone(revoked),
     };
-    let Some(path) = crl else { return Ok((Arc::new(verifier), known.to_vec())) };
-    let lists: Vec<CertificateRevocationListDer<'_>> = read_pem_items(FileKind::Crl, path, "X509 CRL")?;
+    let Some(path) = crl else {
+        return Ok((Arc::new(verifier), known.to_vec()));
+    };
+    let lists: Vec<CertificateRevocationListDer<'_>> =
+        read_pem_items(FileKind::Crl, path, "X509 CRL")?;
     let mut covered = known.to_vec();
-    covered.retain(|ca_cert| lists.iter().any(|list| is_signed_by(list, ca_cert, provider)));
+    covered.retain(|ca_cert| {
+        lists
+            .iter()
+            .any(|list| is_signed_by(list, ca_cert, provider))
+    });
     if covered.is_empty() {
         let detail = format!(
             "it was issued by a CA that is not in {}; copy crl.pem from this cluster's CA directory",
             ca.display()
         );
-        return Err(TlsError::Content { what: FileKind::Crl, path: path.to_owned(), detail });
+        return Err(TlsError::Content {
+            what: FileKind::Crl,
+            path: path.to_owned(),
+            detail,
+        });
     }
     for list in lists {
         if let Ok((_, parsed)) = CertificateRevocationList::from_der(&list) {
-            verifier
-                .serials
-                .extend(parsed.iter_revoked_certificates().map(|entry| entry.raw_serial().to_vec()));
+            verifier.serials.extend(
+                parsed
+                    .iter_revoked_certificates()
+                    .map(|entry| entry.raw_serial().to_vec()),
+            );
         }
-        let built = builder().with_crls([list]).only_check_end_entity_revocation().build();
-        verifier.lists.push(built.map_err(|e| content_error(FileKind::Crl, path, &e))?);
+        let built = builder()
+            .with_crls([list])
+            .only_check_end_entity_revocation()
+            .build();
+        verifier
+            .lists
+            .push(built.map_err(|e| content_error(FileKind::Crl, path, &e))?);
     }
     Ok((Arc::new(verifier), covered))
 }
 
 /// Whether `ca` signed the list. Matching names are not enough, because CAs can share a name.
 fn is_signed_by(list: &[u8], ca: &CertificateDer<'_>, provider: &CryptoProvider) -> bool {
-    let (Ok((_, list)), Ok((_, ca))) =
-        (CertificateRevocationList::from_der(list), X509Certificate::from_der(ca))
-    else {
+    let (Ok((_, list)), Ok((_, ca))) = (
+        CertificateRevocationList::from_der(list),
+        X509Certificate::from_der(ca),
+    ) else {
         return false;
     };
     let key = &ca.public_key().subject_public_key.data;
     let signature = &list.signature_value.data;
     list.issuer().as_raw() == ca.subject().as_raw()
-        && (provider.signature_verification_algorithms.all.iter())
-            .any(|algorithm| algorithm.verify_signature(key, list.tbs_cert_list.as_ref(), signature).is_ok())
+        && (provider.signature_verification_algorithms.all.iter()).any(|algorithm| {
+            algorithm
+                .verify_signature(key, list.tbs_cert_list.as_ref(), signature)
+                .is_ok()
+        })
 }
 
 #[derive(Debug)]
@@ -119,15 +144,23 @@ impl ClientCertVerifier for RevocationVerifier {
         let is_revoked = [facts.identity.node(), Some(facts.identity)]
             .iter()
             .flatten()
-            .any(|identity| revoked.get(identity).is_some_and(|before| facts.origin.unix_secs < *before));
+            .any(|identity| {
+                revoked
+                    .get(identity)
+                    .is_some_and(|before| facts.origin.unix_secs < *before)
+            });
         drop(revoked);
         if is_revoked || facts.renews && self.serials.contains(&facts.origin.serial) {
             return Err(CertificateError::Revoked.into());
         }
         if self.lists.is_empty() || facts.renews && !intermediates.is_empty() {
-            return self.chain.verify_client_cert(end_entity, intermediates, now);
+            return self
+                .chain
+                .verify_client_cert(end_entity, intermediates, now);
         }
-        let mut verified = Err(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus));
+        let mut verified = Err(Error::InvalidCertificate(
+            CertificateError::UnknownRevocationStatus,
+        ));
         for list in &self.lists {
             match list.verify_client_cert(end_entity, intermediates, now) {
                 Ok(good) => verified = Ok(good),

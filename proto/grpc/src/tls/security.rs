@@ -82,8 +82,13 @@ impl Security {
     /// Warnings about the expiry of this node's certificate and its CA.
     #[must_use]
     pub fn warnings(&self) -> Vec<Warning> {
-        let (Some(material), now) = (self.material(), watch::unix_now()) else { return Vec::new() };
-        certificate_warning(&material, now).into_iter().chain(ca_warning(&material, now)).collect()
+        let (Some(material), now) = (self.material(), watch::unix_now()) else {
+            return Vec::new();
+        };
+        certificate_warning(&material, now)
+            .into_iter()
+            .chain(ca_warning(&material, now))
+            .collect()
     }
 
     /// This node's identity, or `None` in plaintext mode.

@@ -46,7 +46,8 @@ impl StreamHandle {
     }
 
     pub(super) fn add_received(&self, bytes: usize) {
-        self.received.fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.received
+            .fetch_add(u64::try_from(bytes).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     fn waker(&self) -> std::sync::MutexGuard<'_, Option<Waker>> {
@@ -56,7 +57,10 @@ impl StreamHandle {
     /// Registers the task's waker, and fails if the connection has been closed.
     fn check(&self, cx: &Context<'_>) -> io::Result<()> {
         let mut waker = self.waker();
-        if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
+        if !waker
+            .as_ref()
+            .is_some_and(|known| known.will_wake(cx.waker()))
+        {
             *waker = Some(cx.waker().clone());
         }
         drop(waker);
@@ -86,11 +90,17 @@ pub struct PeerStream {
 impl PeerStream {
     /// Plain text to or from a loopback address.
     pub(super) fn plain(stream: TcpStream) -> Self {
-        Self { io: Io::Plain(stream), handle: Arc::default() }
+        Self {
+            io: Io::Plain(stream),
+            handle: Arc::default(),
+        }
     }
 
     pub(super) fn tls(stream: impl Into<TlsStream<TcpStream>>) -> Self {
-        Self { io: Io::Tls(Box::new(stream.into())), handle: Arc::default() }
+        Self {
+            io: Io::Tls(Box::new(stream.into())),
+            handle: Arc::default(),
+        }
     }
 
     pub(super) fn handle(&self) -> Arc<StreamHandle> {
@@ -111,13 +121,19 @@ impl AsyncRead for PeerStream {
             Io::Plain(io) => Pin::new(io).poll_read(cx, buffer),
             Io::Tls(io) => Pin::new(io).poll_read(cx, buffer),
         };
-        stream.handle.add_received(buffer.filled().len().saturating_sub(before));
+        stream
+            .handle
+            .add_received(buffer.filled().len().saturating_sub(before));
         read
     }
 }
 
 impl AsyncWrite for PeerStream {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
         let stream = self.get_mut();
         stream.handle.check(cx)?;
         match &mut stream.io {

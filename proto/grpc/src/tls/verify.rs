@@ -35,13 +35,21 @@ impl ExpectedServer {
     /// Any store node of a cluster.
     #[must_use]
     pub fn any_store(cluster: impl Into<String>) -> Self {
-        Self { cluster: cluster.into(), role: Role::Store, name: None }
+        Self {
+            cluster: cluster.into(),
+            role: Role::Store,
+            name: None,
+        }
     }
 
     /// One store node of a cluster.
     #[must_use]
     pub fn store(cluster: impl Into<String>, name: impl Into<String>) -> Self {
-        Self { cluster: cluster.into(), role: Role::Store, name: Some(name.into()) }
+        Self {
+            cluster: cluster.into(),
+            role: Role::Store,
+            name: Some(name.into()),
+        }
     }
 
     pub(super) fn check(&self, found: &Identity) -> Result<(), IdentityError> {
@@ -96,7 +104,8 @@ impl CertificateInfo {
         if !self.renews {
             return self.not_before_unix_secs;
         }
-        self.not_before_unix_secs.min(self.origin.unix_secs.saturating_sub(BACKDATE_SECS))
+        self.not_before_unix_secs
+            .min(self.origin.unix_secs.saturating_sub(BACKDATE_SECS))
     }
 }
 
@@ -107,14 +116,18 @@ fn verification_time(certificate: &CertificateDer<'_>, now: UnixTime) -> UnixTim
             if (info.accepted_from_unix_secs()..info.not_before_unix_secs)
                 .contains(&now.as_secs().cast_signed()) =>
         {
-            UnixTime::since_unix_epoch(Duration::from_secs(info.not_before_unix_secs.unsigned_abs()))
+            UnixTime::since_unix_epoch(Duration::from_secs(
+                info.not_before_unix_secs.unsigned_abs(),
+            ))
         }
         _ => now,
     }
 }
 
 pub(super) fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
-    X509Certificate::from_der(certificate).ok().map(|(_, parsed)| parsed)
+    X509Certificate::from_der(certificate)
+        .ok()
+        .map(|(_, parsed)| parsed)
 }
 
 /// The subject of the CA that a chain leads to.
@@ -135,12 +148,18 @@ pub fn key_hash(certificate: &[u8]) -> Option<[u8; 32]> {
 pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, IdentityError> {
     let unreadable = |detail: String| IdentityError::Unreadable { detail };
     let (_, certificate) = X509Certificate::from_der(der).map_err(|e| unreadable(e.to_string()))?;
-    let names = certificate.subject_alternative_name().map_err(|e| unreadable(e.to_string()))?;
-    let names = names.iter().flat_map(|extension| &extension.value.general_names);
+    let names = certificate
+        .subject_alternative_name()
+        .map_err(|e| unreadable(e.to_string()))?;
+    let names = names
+        .iter()
+        .flat_map(|extension| &extension.value.general_names);
     let hosts = names.clone().filter_map(|name| match *name {
         GeneralName::DNSName(name) if name != STORE_HOST_NAME => Some(name.to_owned()),
         GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
-        GeneralName::IPAddress(bytes) => Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string()),
+        GeneralName::IPAddress(bytes) => {
+            Some(IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_string())
+        }
         _ => None,
     });
     let uris = names.filter_map(|name| match name {
@@ -150,7 +169,11 @@ pub fn certificate_info(der: &CertificateDer<'_>) -> Result<CertificateInfo, Ide
     let stated = uris.clone().find_map(Origin::from_uri);
     let own_origin = || {
         // Other CAs may not backdate. Too late a time would escape a revocation.
-        let backdated = if certificate.issuer().to_string().contains(CA_NAME) { BACKDATE_SECS } else { 0 };
+        let backdated = if certificate.issuer().to_string().contains(CA_NAME) {
+            BACKDATE_SECS
+        } else {
+            0
+        };
         Origin {
             serial: certificate.raw_serial().to_vec(),
             unix_secs: certificate.validity().not_before.timestamp() + backdated,
@@ -224,7 +247,9 @@ impl ClientCertVerifier for ClientIdentityVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let now = verification_time(end_entity, now);
-        let verified = self.chain.verify_client_cert(end_entity, intermediates, now)?;
+        let verified = self
+            .chain
+            .verify_client_cert(end_entity, intermediates, now)?;
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
         if peer.cluster() != self.cluster {
             return Err(refused(IdentityError::WrongCluster {
@@ -264,8 +289,15 @@ impl ServerCertVerifier for ServerIdentityVerifier {
         let now = verification_time(end_entity, now);
         let parsed = ParsedCertificate::try_from(end_entity)?;
         let algorithms = self.provider.signature_verification_algorithms.all;
-        verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
-        self.chain.verify_client_cert(end_entity, intermediates, now)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &parsed,
+            &self.roots,
+            intermediates,
+            now,
+            algorithms,
+        )?;
+        self.chain
+            .verify_client_cert(end_entity, intermediates, now)?;
         let peer = certificate_info(end_entity).map_err(refused)?.identity;
         self.expected.check(&peer).map_err(refused)?;
         Ok(ServerCertVerified::assertion())

@@ -57,7 +57,12 @@ impl MutualTls {
         Ok(Self {
             files,
             revoked,
-            state: Mutex::new(State { seen, material, retry_at: None, last_warning: None }),
+            state: Mutex::new(State {
+                seen,
+                material,
+                retry_at: None,
+                last_warning: None,
+            }),
         })
     }
 
@@ -96,8 +101,13 @@ impl MutualTls {
         let mut state = self.lock();
         let now = unix_now();
         let left = state.material.not_after_unix_secs().saturating_sub(now);
-        let crossed = WARN_THRESHOLDS_SECS.iter().filter(|threshold| left <= **threshold).count();
-        if state.last_warning.is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous)
+        let crossed = WARN_THRESHOLDS_SECS
+            .iter()
+            .filter(|threshold| left <= **threshold)
+            .count();
+        if state
+            .last_warning
+            .is_none_or(|(at, previous)| at.elapsed() >= WARN_INTERVAL || crossed > previous)
             && let Some(warning) = certificate_warning(&state.material, now)
         {
             // Log reference: This process's certificate expires within 30 days, has expired, or has missed its
@@ -152,13 +162,20 @@ impl MutualTls {
 }
 
 pub(super) fn unix_now() -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
     i64::try_from(now.as_secs()).unwrap_or(i64::MAX)
 }
 
 fn stamps(files: &TlsFiles) -> [Stamp; 4] {
-    [Some(&files.ca), Some(&files.cert), Some(&files.key), files.crl.as_ref()]
-        .map(|path| path.and_then(|path| stamp(path)))
+    [
+        Some(&files.ca),
+        Some(&files.cert),
+        Some(&files.key),
+        files.crl.as_ref(),
+    ]
+    .map(|path| path.and_then(|path| stamp(path)))
 }
 
 pub(super) fn stamp(path: &Path) -> Stamp {

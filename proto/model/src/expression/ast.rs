@@ -204,7 +204,12 @@ impl Path {
 impl Step {
     /// The first option with this code.
     pub(super) const fn first(code: u16) -> Self {
-        Self { skip: 0, code, enterprise: None, is_wildcard: false }
+        Self {
+            skip: 0,
+            code,
+            enterprise: None,
+            is_wildcard: false,
+        }
     }
 }
 

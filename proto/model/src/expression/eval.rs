@@ -53,7 +53,13 @@ impl<'a> Evaluator<'a> {
     }
 
     pub(super) fn with_budget(facts: &'a Facts<'a>, steps: usize) -> Self {
-        Self { facts, steps_left: steps, classes: SmallVec::new(), trace: None, last_value: None }
+        Self {
+            facts,
+            steps_left: steps,
+            classes: SmallVec::new(),
+            trace: None,
+            last_value: None,
+        }
     }
 
     pub fn matches(&mut self, expression: &'a Expression) -> Result<bool, TooCostly> {
@@ -66,7 +72,9 @@ impl<'a> Evaluator<'a> {
 
     /// Returns `None` if the budget is exceeded or a function argument is invalid.
     pub fn value_of(&mut self, expression: &'a ValueExpression) -> Option<Vec<u8>> {
-        self.value(&expression.0, &[]).ok().map(|bytes| bytes.to_vec())
+        self.value(&expression.0, &[])
+            .ok()
+            .map(|bytes| bytes.to_vec())
     }
 
     /// Whether the message has every option from which the value is built.
@@ -83,7 +91,8 @@ impl<'a> Evaluator<'a> {
             Value::Call(_, values) => values.iter().all(|value| self.has_parts(value)),
             Value::IfElse(parts) => {
                 let (test, then, otherwise) = &**parts;
-                self.test(test).is_ok_and(|is_true| self.has_parts(if is_true { then } else { otherwise }))
+                self.test(test)
+                    .is_ok_and(|is_true| self.has_parts(if is_true { then } else { otherwise }))
             }
             Value::Constant(_) | Value::Instance | Value::Packet(_) => true,
         }
@@ -94,17 +103,32 @@ impl<'a> Evaluator<'a> {
         self.trace = Some(Vec::new());
         let last = match self.test(&expression.test) {
             Ok(_) => None,
-            Err(EvalError::InvalidArgument) => Some("a function argument has the wrong length".to_owned()),
+            Err(EvalError::InvalidArgument) => {
+                Some("a function argument has the wrong length".to_owned())
+            }
             Err(EvalError::TooCostly) => {
                 Some("the evaluation cost limit was exceeded for this message".to_owned())
             }
         };
         let describe = |(span, matched, value): TraceEntry| {
-            let test = expression.text.get(span).unwrap_or_default().split_whitespace().collect::<Vec<_>>();
-            let value = value.map(|value| format!(" for {value}")).unwrap_or_default();
+            let test = expression
+                .text
+                .get(span)
+                .unwrap_or_default()
+                .split_whitespace()
+                .collect::<Vec<_>>();
+            let value = value
+                .map(|value| format!(" for {value}"))
+                .unwrap_or_default();
             format!("`{}` is {matched}{value}", test.join(" "))
         };
-        self.trace.take().into_iter().flatten().map(describe).chain(last).collect()
+        self.trace
+            .take()
+            .into_iter()
+            .flatten()
+            .map(describe)
+            .chain(last)
+            .collect()
     }
 
     /// Evaluates a test that does not depend on the message.
@@ -121,7 +145,9 @@ impl<'a> Evaluator<'a> {
     ) -> Result<(), TooCostly> {
         let mut visit_instance = |evaluator: &mut Self, instance: &'a [u8]| {
             let value = evaluator.value(value, instance)?;
-            evaluator.spend(value.len() / BYTES_PER_STEP + visit(&value)).map(|()| false)
+            evaluator
+                .spend(value.len() / BYTES_PER_STEP + visit(&value))
+                .map(|()| false)
         };
         let outcome = match each {
             Some(path) => self.find(path, &mut visit_instance),
@@ -172,10 +198,18 @@ impl<'a> Evaluator<'a> {
             Atom::Link(name) => Ok(self.facts.link == name),
             Atom::Pool(name) => Ok(self.facts.pools.contains(&name.as_str())),
             Atom::Exists(path) => self.find(path, &mut |_, _| Ok(true)),
-            Atom::Compare { value, with, each: None } => self.compare(value, with, &[]),
-            Atom::Compare { value, with, each: Some(path) } => {
-                self.find(path, &mut |evaluator, instance| evaluator.compare(value, with, instance))
-            }
+            Atom::Compare {
+                value,
+                with,
+                each: None,
+            } => self.compare(value, with, &[]),
+            Atom::Compare {
+                value,
+                with,
+                each: Some(path),
+            } => self.find(path, &mut |evaluator, instance| {
+                evaluator.compare(value, with, instance)
+            }),
         }
     }
 
@@ -194,17 +228,23 @@ impl<'a> Evaluator<'a> {
         };
         self.spend((left.len() + right.len()) / BYTES_PER_STEP)?;
         if self.trace.is_some() {
-            self.last_value =
-                Some(format_value(if matches!(value, Value::Constant(_)) { &right } else { &left }));
+            self.last_value = Some(format_value(if matches!(value, Value::Constant(_)) {
+                &right
+            } else {
+                &left
+            }));
         }
         Ok(match with {
             Comparison::Equal(_) => *left == *right,
             Comparison::Unequal(_) => *left != *right,
             Comparison::Order(orders, _) => {
-                !left.is_empty() && !right.is_empty() && orders.contains(&number(&left).cmp(&number(&right)))
+                !left.is_empty()
+                    && !right.is_empty()
+                    && orders.contains(&number(&left).cmp(&number(&right)))
             }
-            Comparison::Within(prefix) => <[u8; 16]>::try_from(&*left)
-                .is_ok_and(|address| prefix.contains(Prefix::address(u128::from_be_bytes(address)))),
+            Comparison::Within(prefix) => <[u8; 16]>::try_from(&*left).is_ok_and(|address| {
+                prefix.contains(Prefix::address(u128::from_be_bytes(address)))
+            }),
             Comparison::Matches(pattern) => {
                 self.spend(left.len() * pattern.states / BYTES_PER_STEP)?;
                 pattern.matches(&left)
@@ -227,7 +267,11 @@ impl<'a> Evaluator<'a> {
             }
             Value::Packet(field) => self.packet(*field),
             Value::IfElse(parts) => {
-                let chosen = if self.test(&parts.0)? { &parts.1 } else { &parts.2 };
+                let chosen = if self.test(&parts.0)? {
+                    &parts.1
+                } else {
+                    &parts.2
+                };
                 self.value(chosen, instance)?
             }
             Value::Concat(values) => {
@@ -240,9 +284,14 @@ impl<'a> Evaluator<'a> {
                 Bytes::Owned(all)
             }
             Value::Call(function, values) => {
-                let (first, second) = (self.value(&values[0], instance)?, self.value(&values[1], instance)?);
+                let (first, second) = (
+                    self.value(&values[0], instance)?,
+                    self.value(&values[1], instance)?,
+                );
                 self.spend(function.cost(first.len(), second.len()) / BYTES_PER_STEP)?;
-                function.apply(first, &second).ok_or(EvalError::InvalidArgument)?
+                function
+                    .apply(first, &second)
+                    .ok_or(EvalError::InvalidArgument)?
             }
         })
     }
@@ -255,7 +304,9 @@ impl<'a> Evaluator<'a> {
             PacketField::Mac => Bytes::Borrowed(facts.mac.as_slice().as_flattened()),
             PacketField::Source => Bytes::Borrowed(&facts.source),
             PacketField::Destination => Bytes::Borrowed(&facts.destination),
-            PacketField::Length => Bytes::copy(&u32::try_from(facts.len).unwrap_or(u32::MAX).to_be_bytes()),
+            PacketField::Length => {
+                Bytes::copy(&u32::try_from(facts.len).unwrap_or(u32::MAX).to_be_bytes())
+            }
             PacketField::MessageType => Bytes::copy(&[0, 0, 0, facts.message_type]),
             PacketField::TransactionId => Bytes::copy(&[0, high, middle, low]),
         }
@@ -265,11 +316,17 @@ impl<'a> Evaluator<'a> {
     fn find(&mut self, path: &Path, visit: Visit<'_, 'a>) -> Result<bool, EvalError> {
         let relays = self.facts.relays;
         let levels = match path.root {
-            Root::Message => return self.descend(self.facts.options, &path.steps, path.part, visit),
+            Root::Message => {
+                return self.descend(self.facts.options, &path.steps, path.part, visit);
+            }
             Root::EachRelay => relays,
             Root::Relay(level) => {
                 let depth = usize::from(level.unsigned_abs());
-                let at = if level < 0 { relays.len().checked_sub(depth) } else { Some(depth) };
+                let at = if level < 0 {
+                    relays.len().checked_sub(depth)
+                } else {
+                    Some(depth)
+                };
                 at.and_then(|at| relays.get(at..=at)).unwrap_or_default()
             }
         };
@@ -294,12 +351,16 @@ impl<'a> Evaluator<'a> {
         part: Part,
         visit: Visit<'_, 'a>,
     ) -> Result<bool, EvalError> {
-        let Some((step, deeper)) = steps.split_first() else { return self.part(data, part, visit) };
+        let Some((step, deeper)) = steps.split_first() else {
+            return self.part(data, part, visit);
+        };
         let mut rest = data.get(step.skip..).unwrap_or_default();
         while let Some((code, data)) = take_option(&mut rest) {
             self.spend(1)?;
             if code == step.code
-                && step.enterprise.is_none_or(|number| data.starts_with(&number.to_be_bytes()))
+                && step
+                    .enterprise
+                    .is_none_or(|number| data.starts_with(&number.to_be_bytes()))
             {
                 let is_found = self.descend(data, deeper, part, visit)?;
                 if is_found || !step.is_wildcard {
@@ -310,7 +371,12 @@ impl<'a> Evaluator<'a> {
         Ok(false)
     }
 
-    fn part(&mut self, data: &'a [u8], part: Part, visit: Visit<'_, 'a>) -> Result<bool, EvalError> {
+    fn part(
+        &mut self,
+        data: &'a [u8],
+        part: Part,
+        visit: Visit<'_, 'a>,
+    ) -> Result<bool, EvalError> {
         let found = match part {
             Part::Data | Part::LinkAddress | Part::PeerAddress => Some(data),
             Part::Enterprise => data.get(..4),
@@ -319,7 +385,10 @@ impl<'a> Evaluator<'a> {
             Part::Item { skip, index } => {
                 let mut rest = data.get(skip..).unwrap_or_default();
                 let items = std::iter::from_fn(|| take_item(&mut rest));
-                for (at, item) in items.take(index.map_or(usize::MAX, |at| usize::from(at) + 1)).enumerate() {
+                for (at, item) in items
+                    .take(index.map_or(usize::MAX, |at| usize::from(at) + 1))
+                    .enumerate()
+                {
                     self.spend(1)?;
                     if index.is_none_or(|index| usize::from(index) == at) && visit(self, item)? {
                         return Ok(true);
@@ -340,6 +409,14 @@ fn number(bytes: &[u8]) -> (usize, &[u8]) {
 
 fn format_value(value: &[u8]) -> String {
     let text = format_bytes(&value[..value.len().min(DISPLAY_LEN_MAX)]);
-    let more = if value.len() > DISPLAY_LEN_MAX { "..." } else { "" };
-    if text.starts_with("0x") { text + more } else { format!("'{text}{more}'") }
+    let more = if value.len() > DISPLAY_LEN_MAX {
+        "..."
+    } else {
+        ""
+    };
+    if text.starts_with("0x") {
+        text + more
+    } else {
+        format!("'{text}{more}'")
+    }
 }

@@ -41,7 +41,9 @@ impl<'a> RelayFacts<'a> {
     /// The data of the first option with this code.
     pub(crate) fn option(&self, code: u16) -> Option<&'a [u8]> {
         let mut rest = self.options;
-        std::iter::from_fn(|| take_option(&mut rest)).find(|(found, _)| *found == code).map(|(_, data)| data)
+        std::iter::from_fn(|| take_option(&mut rest))
+            .find(|(found, _)| *found == code)
+            .map(|(_, data)| data)
     }
 }
 

@@ -74,11 +74,19 @@ impl Function {
             }),
             Self::NumberText { bytes, is_signed } if bytes == value.len() => {
                 let sign = -i64::from(is_signed && value[0] >= 0x80);
-                text(value.iter().fold(sign, |number, byte| number << 8 | i64::from(*byte)).to_string())
+                text(
+                    value
+                        .iter()
+                        .fold(sign, |number, byte| number << 8 | i64::from(*byte))
+                        .to_string(),
+                )
             }
             Self::Hexstring => {
-                let digits = |byte: u8| [byte >> 4, byte & 15].map(|d| b"0123456789abcdef"[usize::from(d)]);
-                let each = value.iter().flat_map(|byte| separator.iter().copied().chain(digits(*byte)));
+                let digits =
+                    |byte: u8| [byte >> 4, byte & 15].map(|d| b"0123456789abcdef"[usize::from(d)]);
+                let each = value
+                    .iter()
+                    .flat_map(|byte| separator.iter().copied().chain(digits(*byte)));
                 each.skip(separator.len()).collect()
             }
             Self::NameText => {
@@ -103,8 +111,11 @@ impl Function {
 /// A negative start counts from the end. A negative length selects the bytes before the start.
 pub(super) fn substring(len: usize, start: i32, length: Option<i32>) -> Option<Range<usize>> {
     let abs = |number: i32| number.unsigned_abs() as usize;
-    let start =
-        if start < 0 { len.checked_sub(abs(start))? } else { Some(abs(start)).filter(|at| *at < len)? };
+    let start = if start < 0 {
+        len.checked_sub(abs(start))?
+    } else {
+        Some(abs(start)).filter(|at| *at < len)?
+    };
     Some(match length {
         None => start..len,
         Some(length @ 0..) => start..len.min(start + abs(length)),

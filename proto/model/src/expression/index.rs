@@ -52,10 +52,15 @@ impl ExpressionIndex {
     /// A position without an expression is always a candidate.
     pub fn new<'e>(expressions: impl ExactSizeIterator<Item = Option<&'e Expression>>) -> Self {
         let unindexed = Candidates(smallvec![0; expressions.len().div_ceil(64)]);
-        let mut index = Self { fields: Vec::new(), unindexed };
+        let mut index = Self {
+            fields: Vec::new(),
+            unindexed,
+        };
         for (at, expression) in expressions.enumerate() {
             let required = expression.and_then(|expression| required(&expression.test));
-            if !required.is_some_and(|required| required.iter().all(|equality| index.insert(equality, at))) {
+            if !required
+                .is_some_and(|required| required.iter().all(|equality| index.insert(equality, at)))
+            {
                 index.unindexed.insert(at);
             }
         }
@@ -63,16 +68,35 @@ impl ExpressionIndex {
     }
 
     /// Returns whether there was room for the field.
-    fn insert(&mut self, &Equality { value, each, constant }: &Equality<'_>, at: usize) -> bool {
-        let known = self.fields.iter().position(|field| field.value == *value && field.each.as_ref() == each);
+    fn insert(
+        &mut self,
+        &Equality {
+            value,
+            each,
+            constant,
+        }: &Equality<'_>,
+        at: usize,
+    ) -> bool {
+        let known = self
+            .fields
+            .iter()
+            .position(|field| field.value == *value && field.each.as_ref() == each);
         let field = known.unwrap_or(self.fields.len());
         if field == FIELDS_MAX {
             return false;
         }
         if known.is_none() {
-            self.fields.push(Field { value: value.clone(), each: each.cloned(), positions: HashMap::new() });
+            self.fields.push(Field {
+                value: value.clone(),
+                each: each.cloned(),
+                positions: HashMap::new(),
+            });
         }
-        self.fields[field].positions.entry(constant.to_vec()).or_default().push(at);
+        self.fields[field]
+            .positions
+            .entry(constant.to_vec())
+            .or_default()
+            .push(at);
         true
     }
 
@@ -109,18 +133,33 @@ impl<'e> Equality<'e> {
         static EMPTY: Value = Value::Constant(Vec::new());
         match atom {
             // True for anything that the path finds.
-            Atom::Exists(path) => Some(Self { value: &EMPTY, each: Some(path), constant: &[] }),
-            Atom::Compare { value, with: Comparison::Equal(Value::Constant(constant)), each }
-            | Atom::Compare { value: Value::Constant(constant), with: Comparison::Equal(value), each } => {
-                (!has_test(value)).then_some(Self { value, each: each.as_ref(), constant })
+            Atom::Exists(path) => Some(Self {
+                value: &EMPTY,
+                each: Some(path),
+                constant: &[],
+            }),
+            Atom::Compare {
+                value,
+                with: Comparison::Equal(Value::Constant(constant)),
+                each,
             }
+            | Atom::Compare {
+                value: Value::Constant(constant),
+                with: Comparison::Equal(value),
+                each,
+            } => (!has_test(value)).then_some(Self {
+                value,
+                each: each.as_ref(),
+                constant,
+            }),
             _ => None,
         }
     }
 
     /// Whether it probably holds for many messages.
     fn is_common(&self) -> bool {
-        self.constant.is_empty() || matches!(self.value, Value::Packet(field) if *field != PacketField::Mac)
+        self.constant.is_empty()
+            || matches!(self.value, Value::Packet(field) if *field != PacketField::Mac)
     }
 }
 
@@ -133,9 +172,11 @@ fn required(test: &Test) -> Option<Vec<Equality<'_>>> {
             Some(all)
         }),
         // Any operand would be correct. The last tends to be the most specific.
-        Test::And(tests) => {
-            tests.iter().rev().filter_map(required).min_by_key(|any| any.iter().any(Equality::is_common))
-        }
+        Test::And(tests) => tests
+            .iter()
+            .rev()
+            .filter_map(required)
+            .min_by_key(|any| any.iter().any(Equality::is_common)),
         Test::Not(_) => None,
     }
 }

@@ -77,8 +77,9 @@ fn add_test(test: &Test, inputs: &mut BTreeSet<Input>) {
             Atom::Compare { value, with, each } => {
                 add_value(value, inputs);
                 inputs.extend(each.iter().map(input_of));
-                if let Comparison::Equal(other) | Comparison::Unequal(other) | Comparison::Order(_, other) =
-                    with
+                if let Comparison::Equal(other)
+                | Comparison::Unequal(other)
+                | Comparison::Order(_, other) = with
                 {
                     add_value(other, inputs);
                 }

@@ -32,7 +32,9 @@ pub fn kea_names() -> impl Iterator<Item = (&'static str, u16)> {
 
 /// Looks up an option code by its Kea or network file name.
 pub(super) fn code(name: &str) -> Option<u16> {
-    let known = kea_names().find(|(known, _)| *known == name).map(|(_, code)| code);
+    let known = kea_names()
+        .find(|(known, _)| *known == name)
+        .map(|(_, code)| code);
     known.or_else(|| Some(catalogue::by_name(name)?.code))
 }
 

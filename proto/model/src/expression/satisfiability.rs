@@ -3,7 +3,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::ast::{Atom, Comparison, DuidPart, Expression, Function, PacketField, Part, Test, Value};
+use super::ast::{
+    Atom, Comparison, DuidPart, Expression, Function, PacketField, Part, Test, Value,
+};
 use super::eval::Evaluator;
 use super::facts::Facts;
 use super::functions::substring;
@@ -28,7 +30,12 @@ impl Expression {
         excluded: &[&Self],
     ) -> Option<String> {
         let excluded = excluded.iter().map(|other| (&other.test, false, *other));
-        find_contradiction(std::iter::once((&self.test, true, self)).chain(excluded).collect(), earlier)
+        find_contradiction(
+            std::iter::once((&self.test, true, self))
+                .chain(excluded)
+                .collect(),
+            earlier,
+        )
     }
 }
 
@@ -57,14 +64,19 @@ fn find_contradiction<'e>(
             (Test::Atom(atom, _), _) => {
                 if let (Atom::Member(class), true) = (&**atom, outcome && at <= CONSTRAINTS_MAX) {
                     constraints.extend(
-                        earlier.get(*class).copied().flatten().map(|other| (&other.test, true, other)),
+                        earlier
+                            .get(*class)
+                            .copied()
+                            .flatten()
+                            .map(|other| (&other.test, true, other)),
                     );
                 }
                 if let Some(reason) = check_atom(test, atom, outcome) {
                     return Some(format!("{} {reason}", describe(constraint)));
                 }
-                if let Some(other) =
-                    constraints[..at.min(CONSTRAINTS_MAX)].iter().find(|other| excludes(**other, constraint))
+                if let Some(other) = constraints[..at.min(CONSTRAINTS_MAX)]
+                    .iter()
+                    .find(|other| excludes(**other, constraint))
                 {
                     return Some(format!(
                         "{} and {} are mutually exclusive",
@@ -79,19 +91,32 @@ fn find_contradiction<'e>(
 }
 
 fn describe((test, outcome, expression): Constraint<'_>) -> String {
-    let text = if let Test::Atom(_, place) = test { expression.text.get(place.clone()) } else { None };
-    let text = text.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
+    let text = if let Test::Atom(_, place) = test {
+        expression.text.get(place.clone())
+    } else {
+        None
+    };
+    let text = text
+        .unwrap_or_default()
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     format!("`{}{text}`", if outcome { "" } else { "not " })
 }
 
 /// The value and constant that must be equal for `atom` to have this outcome.
 fn equation(atom: &Atom, outcome: bool) -> Option<(&Value, &[u8])> {
-    let Atom::Compare { value, with, .. } = atom else { return None };
-    let ((Comparison::Equal(other), true) | (Comparison::Unequal(other), false)) = (with, outcome) else {
+    let Atom::Compare { value, with, .. } = atom else {
+        return None;
+    };
+    let ((Comparison::Equal(other), true) | (Comparison::Unequal(other), false)) = (with, outcome)
+    else {
         return None;
     };
     match (value, other) {
-        (Value::Constant(constant), value) | (value, Value::Constant(constant)) => Some((value, constant)),
+        (Value::Constant(constant), value) | (value, Value::Constant(constant)) => {
+            Some((value, constant))
+        }
         _ => None,
     }
 }
@@ -101,7 +126,9 @@ const fn has_wildcard(atom: &Atom) -> bool {
 }
 
 fn excludes(one: Constraint<'_>, other: Constraint<'_>) -> bool {
-    let (Test::Atom(first, _), Test::Atom(second, _)) = (one.0, other.0) else { return false };
+    let (Test::Atom(first, _), Test::Atom(second, _)) = (one.0, other.0) else {
+        return false;
+    };
     match (&**first, &**second) {
         _ if first == second => one.1 != other.1,
         (Atom::Known(_), Atom::Known(_)) => one.1 == other.1,
@@ -135,13 +162,22 @@ fn check_atom(test: &Test, atom: &Atom, outcome: bool) -> Option<String> {
     }
     let (value, constant) = equation(atom, outcome)?;
     let lengths = match (value, atom) {
-        (Value::Instance, Atom::Compare { each: Some(path), .. }) => lengths_of(path.part),
+        (
+            Value::Instance,
+            Atom::Compare {
+                each: Some(path), ..
+            },
+        ) => lengths_of(path.part),
         _ => lengths(value),
     };
     let may_be_empty = !matches!(value, Value::Packet(_));
     if !(lengths.contains(&constant.len()) || constant.is_empty() && may_be_empty) {
         let (min, max) = lengths.into_inner();
-        let has = if min == max { min.to_string() } else { format!("at most {max}") };
+        let has = if min == max {
+            min.to_string()
+        } else {
+            format!("at most {max}")
+        };
         let hint = match (min, max) {
             (4, 4) => "; write numbers in decimal, without quotes",
             (16, 16) => "; write addresses without quotes",

@@ -19,13 +19,41 @@ fn ip(text: &str) -> [u8; 16] {
 
 /// A cable modem's Solicit, received through two relays.
 fn with_modem<T>(f: impl FnOnce(&Facts<'_>) -> T) -> T {
-    let hint = |bits: u8| [&[0; 12][..], &option(26, &[&[0; 8][..], &[bits], &[0; 16]].concat())].concat();
+    let hint = |bits: u8| {
+        [
+            &[0; 12][..],
+            &option(26, &[&[0; 8][..], &[bits], &[0; 16]].concat()),
+        ]
+        .concat()
+    };
     let options = [
-        option(1, &[0, 1, 0, 1, 0, 0, 0, 9, 0x52, 0x54, 0, 0x12, 0x34, 0x56]),
+        option(
+            1,
+            &[0, 1, 0, 1, 0, 0, 0, 9, 0x52, 0x54, 0, 0x12, 0x34, 0x56],
+        ),
         option(15, &[item(b"staff"), item(b"wifi")].concat()),
-        option(16, &[&4491u32.to_be_bytes()[..], &item(b"docsis3.0"), &item(b"more")].concat()),
-        option(17, &[&9u32.to_be_bytes()[..], &option(2, b"other")].concat()),
-        option(17, &[&4491u32.to_be_bytes()[..], &option(2, b"ECM"), &option(7, &option(1, b"in"))].concat()),
+        option(
+            16,
+            &[
+                &4491u32.to_be_bytes()[..],
+                &item(b"docsis3.0"),
+                &item(b"more"),
+            ]
+            .concat(),
+        ),
+        option(
+            17,
+            &[&9u32.to_be_bytes()[..], &option(2, b"other")].concat(),
+        ),
+        option(
+            17,
+            &[
+                &4491u32.to_be_bytes()[..],
+                &option(2, b"ECM"),
+                &option(7, &option(1, b"in")),
+            ]
+            .concat(),
+        ),
         option(25, &hint(64)),
         option(25, &hint(56)),
         option(39, b"\x01\x03Box\x07example\0"),
@@ -34,8 +62,16 @@ fn with_modem<T>(f: impl FnOnce(&Facts<'_>) -> T) -> T {
     .concat();
     let (outer, inner) = (option(18, b"trunk"), option(18, b"olt7:3/1/12"));
     let relays = [
-        RelayFacts { link_address: [0; 16], peer_address: ip("2001:db8:7::1"), options: &outer },
-        RelayFacts { link_address: ip("2001:db8:1::1"), peer_address: ip("fe80::9"), options: &inner },
+        RelayFacts {
+            link_address: [0; 16],
+            peer_address: ip("2001:db8:7::1"),
+            options: &outer,
+        },
+        RelayFacts {
+            link_address: ip("2001:db8:1::1"),
+            peer_address: ip("fe80::9"),
+            options: &inner,
+        },
     ];
     f(&Facts {
         message_type: 1,
@@ -102,7 +138,10 @@ const TRUE: &str = r"
 #[test]
 fn sv_157_semantics_match_kea() {
     for text in TRUE.trim().lines() {
-        assert!(matches(text) && !matches(&format!("not ({text})")), "{text}");
+        assert!(
+            matches(text) && !matches(&format!("not ({text})")),
+            "{text}"
+        );
         assert_eq!(compile(text).unsatisfiable_reason(&[], &[]), None, "{text}");
     }
     assert!(!matches("addrtotext('abc') == ''") && !matches("not addrtotext('abc') == ''"));
@@ -111,12 +150,24 @@ fn sv_157_semantics_match_kea() {
 #[test]
 fn parse_errors_include_position_and_hint() {
     for (text, expected) in [
-        ("", "at the end of the expression: expected a test or a value"),
-        ("option[1].hex", "at the end of the expression: expected `==` or another"),
-        ("option[1].hex = 'a'", "at character 15, `= 'a'`: expected `==`"),
+        (
+            "",
+            "at the end of the expression: expected a test or a value",
+        ),
+        (
+            "option[1].hex",
+            "at the end of the expression: expected `==` or another",
+        ),
+        (
+            "option[1].hex = 'a'",
+            "at character 15, `= 'a'`: expected `==`",
+        ),
         ("option[1].hex == \"a\"", "single quotes"),
         ("option[1].hex == 'a", "unterminated string"),
-        ("option[1].hex == 52:54:00:12:34:56", "hardware address as 0x"),
+        (
+            "option[1].hex == 52:54:00:12:34:56",
+            "hardware address as 0x",
+        ),
         ("option[1].hex == 0xfg", "hexadecimal"),
         ("option[1].exists == 'true'", "does not need `== 'true'`"),
         ("option[70000].exists", "from 0 to 65535"),
@@ -128,10 +179,19 @@ fn parse_errors_include_position_and_hint() {
         ("pkt4.mac == 0x01", "DHCPv4"),
         ("member('later')", "no class `later` is defined before"),
         ("match('a)|(b', duid)", "invalid regular expression"),
-        ("match('(a{1000}){1000}', duid)", "invalid regular expression"),
+        (
+            "match('(a{1000}){1000}', duid)",
+            "invalid regular expression",
+        ),
         ("match('(?iu:a)', duid)", "the `u` flag"),
-        (&format!("match('{}', duid)", "a{0}".repeat(2000)), "longer than 4096"),
-        ("user-class.data[*] == relay6[*].linkaddr", "two different `[*]` values"),
+        (
+            &format!("match('{}', duid)", "a{0}".repeat(2000)),
+            "longer than 4096",
+        ),
+        (
+            "user-class.data[*] == relay6[*].linkaddr",
+            "two different `[*]` values",
+        ),
         ("known unknown", "`and`, `or` or the end"),
         (&"(".repeat(100_000), "more than 32"),
         (&"not ".repeat(50_000), "more than 32"),
@@ -146,36 +206,80 @@ fn parse_errors_include_position_and_hint() {
 fn unsatisfiable_expressions_are_detected() {
     let solicits = compile("pkt6.msgtype == 1");
     for (text, expected) in [
-        ("pkt6.msgtype == 0x01", "different lengths (4 and 1 bytes); write numbers"),
+        (
+            "pkt6.msgtype == 0x01",
+            "different lengths (4 and 1 bytes); write numbers",
+        ),
         ("pkt6.msgtype == 7", "does not match any message type"),
-        ("relay6[*].linkaddr == '2001:db8::1'", "addresses without quotes"),
-        ("'docsis' == substring(option[16].hex, 6, 4)", "at most 4 and 6 bytes"),
-        ("hexstring(duid.mac, ':') == '52:54:00:AB:CD:EF'", "lowercase output"),
-        ("known and ('a' == 'b' or lcase(fqdn) == 'A')", "false for every message"),
+        (
+            "relay6[*].linkaddr == '2001:db8::1'",
+            "addresses without quotes",
+        ),
+        (
+            "'docsis' == substring(option[16].hex, 6, 4)",
+            "at most 4 and 6 bytes",
+        ),
+        (
+            "hexstring(duid.mac, ':') == '52:54:00:AB:CD:EF'",
+            "lowercase output",
+        ),
+        (
+            "known and ('a' == 'b' or lcase(fqdn) == 'A')",
+            "false for every message",
+        ),
         ("known and unknown", "mutually exclusive"),
-        ("duid == 0x01 and not (known or duid != 0x02)", "mutually exclusive"),
-        ("option[1].exists and not option[clientid].exists", "mutually exclusive"),
-        ("member('in') and pkt6.msgtype == 3", "`pkt6.msgtype == 3` and `pkt6.msgtype == 1`"),
+        (
+            "duid == 0x01 and not (known or duid != 0x02)",
+            "mutually exclusive",
+        ),
+        (
+            "option[1].exists and not option[clientid].exists",
+            "mutually exclusive",
+        ),
+        (
+            "member('in') and pkt6.msgtype == 3",
+            "`pkt6.msgtype == 3` and `pkt6.msgtype == 1`",
+        ),
     ] {
-        let reason = compile(text).unsatisfiable_reason(&[Some(&solicits)], &[]).unwrap_or_default();
+        let reason = compile(text)
+            .unsatisfiable_reason(&[Some(&solicits)], &[])
+            .unwrap_or_default();
         assert!(reason.contains(expected), "{text}: {reason}");
     }
-    for text in
-        ["user-class.data[*] == 'a' and user-class.data[*] == 'b'", "not member('in') and pkt6.msgtype == 3"]
-    {
-        assert_eq!(compile(text).unsatisfiable_reason(&[Some(&solicits)], &[]), None, "{text}");
+    for text in [
+        "user-class.data[*] == 'a' and user-class.data[*] == 'b'",
+        "not member('in') and pkt6.msgtype == 3",
+    ] {
+        assert_eq!(
+            compile(text).unsatisfiable_reason(&[Some(&solicits)], &[]),
+            None,
+            "{text}"
+        );
     }
 }
 
 #[test]
 fn sec_06_evaluation_cost_is_bounded() {
     let options = option(15, &item(b"").repeat(30_000));
-    let facts = Facts { options: &options, ..Facts::default() };
-    let expanding = format!("{}option[15].hex{} == ''", "hexstring(".repeat(20), ", '::::')".repeat(20));
-    for text in
-        [&expanding, &["user-class.data[*] == 'a'"; 9].join(" or "), "match('(.*a){40}', option[15].hex)"]
-    {
-        assert_eq!(Evaluator::new(&facts).matches(&compile(text)), Err(TooCostly), "{text}");
+    let facts = Facts {
+        options: &options,
+        ..Facts::default()
+    };
+    let expanding = format!(
+        "{}option[15].hex{} == ''",
+        "hexstring(".repeat(20),
+        ", '::::')".repeat(20)
+    );
+    for text in [
+        &expanding,
+        &["user-class.data[*] == 'a'"; 9].join(" or "),
+        "match('(.*a){40}', option[15].hex)",
+    ] {
+        assert_eq!(
+            Evaluator::new(&facts).matches(&compile(text)),
+            Err(TooCostly),
+            "{text}"
+        );
     }
     assert!(
         !matches(&["option[14].hex == 'a'"; SIZE_MAX / 2].join(" or ")),
@@ -198,7 +302,9 @@ fn explain_lists_evaluated_atoms_and_values() {
 
 fn candidates(expressions: &[Expression], facts: &Facts<'_>) -> Vec<usize> {
     let candidates = ExpressionIndex::new(expressions.iter().map(Some)).candidates(facts);
-    (0..expressions.len()).filter(|at| candidates.contains(*at)).collect()
+    (0..expressions.len())
+        .filter(|at| candidates.contains(*at))
+        .collect()
 }
 
 #[test]
@@ -210,16 +316,30 @@ fn index_rules_out_comparisons_with_other_constants() {
         "not member('in') and duid.type == 3 and pkt6.msgtype == 1 and option[1].exists",
         "duid.type == 3 or known",
     ];
-    assert_eq!(with_modem(|facts| candidates(&expressions.map(compile), facts)), [0, 4]);
+    assert_eq!(
+        with_modem(|facts| candidates(&expressions.map(compile), facts)),
+        [0, 4]
+    );
 }
 
 #[test]
 fn index_rules_out_nothing_beyond_its_limits() {
-    let expressions: Vec<_> = (200..266).map(|code| compile(&format!("option[{code}].exists"))).collect();
+    let expressions: Vec<_> = (200..266)
+        .map(|code| compile(&format!("option[{code}].exists")))
+        .collect();
     assert_eq!(candidates(&expressions, &Facts::default()), [64, 65]);
     let options = option(15, &item(b"").repeat(30_000));
     let expressions = ["user-class.data[*] == 'a'", "option[20].exists"].map(compile);
-    assert_eq!(candidates(&expressions, &Facts { options: &options, ..Facts::default() }), [0, 1]);
+    assert_eq!(
+        candidates(
+            &expressions,
+            &Facts {
+                options: &options,
+                ..Facts::default()
+            }
+        ),
+        [0, 1]
+    );
 }
 
 fn any_test() -> impl Strategy<Value = String> {
@@ -230,12 +350,27 @@ fn any_test() -> impl Strategy<Value = String> {
         "uint8totext(user-class.data[*])",
         "lcase('' + ifelse(member('in'), 'a', 'ab'))",
     ];
-    let forms = vec!["V == C", "C == V", "V != C", "option[15].exists", "option[16].exists", "member('in')"];
+    let forms = vec![
+        "V == C",
+        "C == V",
+        "V != C",
+        "option[15].exists",
+        "option[16].exists",
+        "member('in')",
+    ];
     let select = |texts: Vec<&'static str>| prop::sample::select(texts);
-    let atom = (select(forms), select(values), select(vec!["''", "'a'", "'ab'", "'97'"]))
+    let atom = (
+        select(forms),
+        select(values),
+        select(vec!["''", "'a'", "'ab'", "'97'"]),
+    )
         .prop_map(|(form, value, constant)| form.replace('V', value).replace('C', constant));
     atom.prop_recursive(3, 8, 2, move |test| {
-        (test.clone(), select(vec!["and", "or", "and not", "or not"]), test)
+        (
+            test.clone(),
+            select(vec!["and", "or", "and not", "or not"]),
+            test,
+        )
             .prop_map(|(left, operator, right)| format!("({left} {operator} {right})"))
     })
 }

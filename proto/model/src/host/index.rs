@@ -35,14 +35,20 @@ fn widen(hash: u32) -> u64 {
 }
 
 impl<V: Copy> HostIndex<V> {
-    #[expect(clippy::cast_possible_truncation, reason = "32 bits keep entries small")]
+    #[expect(
+        clippy::cast_possible_truncation,
+        reason = "32 bits keep entries small"
+    )]
     fn hash(&self, key: &[u8]) -> u32 {
         self.hasher.hash_one(key) as u32
     }
 
     #[must_use]
     pub fn with_capacity(capacity: usize) -> Self {
-        Self { entries: ShardedTable::with_capacity(capacity), hasher: DefaultHashBuilder::default() }
+        Self {
+            entries: ShardedTable::with_capacity(capacity),
+            hasher: DefaultHashBuilder::default(),
+        }
     }
 
     /// The number of variants.
@@ -63,7 +69,9 @@ impl<V: Copy> HostIndex<V> {
 
     pub fn get_with_value(&self, key: &[u8]) -> Option<(&Arc<Host>, V)> {
         let hash = self.hash(key);
-        let entry = self.entries.find(widen(hash), |entry| entry.has(hash, key))?;
+        let entry = self
+            .entries
+            .find(widen(hash), |entry| entry.has(hash, key))?;
         Some((&entry.host, entry.value))
     }
 
@@ -71,7 +79,11 @@ impl<V: Copy> HostIndex<V> {
     pub fn insert(&mut self, host: &Arc<Host>, value: V) {
         for key in host.key.variants() {
             let hash = self.hash(key.as_bytes());
-            let new = Entry { hash, host: Arc::clone(host), value };
+            let new = Entry {
+                hash,
+                host: Arc::clone(host),
+                value,
+            };
             self.entries.update(
                 widen(hash),
                 |entry| entry.has(hash, key.as_bytes()),
@@ -85,7 +97,8 @@ impl<V: Copy> HostIndex<V> {
     pub fn remove(&mut self, key: &HostKey) {
         for key in key.variants() {
             let hash = self.hash(key.as_bytes());
-            self.entries.remove(widen(hash), |entry| entry.has(hash, key.as_bytes()));
+            self.entries
+                .remove(widen(hash), |entry| entry.has(hash, key.as_bytes()));
         }
     }
 
@@ -96,9 +109,14 @@ impl<V: Copy> HostIndex<V> {
     /// One host for each name, ordered by name.
     #[must_use]
     pub fn by_name(&self) -> Vec<Arc<Host>> {
-        let mut entries = self.entries.sorted_by_key(|entry| (&entry.host.name, &entry.host.key));
+        let mut entries = self
+            .entries
+            .sorted_by_key(|entry| (&entry.host.name, &entry.host.key));
         entries.dedup_by(|one, other| one.host.name == other.host.name);
-        entries.into_iter().map(|entry| Arc::clone(&entry.host)).collect()
+        entries
+            .into_iter()
+            .map(|entry| Arc::clone(&entry.host))
+            .collect()
     }
 }
 
@@ -115,7 +133,11 @@ mod tests {
         let raw = v1::Host {
             name: random.to_string(),
             link_layer: address(first),
-            other_link_layers: others.into_iter().take(usize::from(count % 3)).map(address).collect(),
+            other_link_layers: others
+                .into_iter()
+                .take(usize::from(count % 3))
+                .map(address)
+                .collect(),
             ..Default::default()
         };
         Arc::new(Host::try_from(&raw).unwrap())
@@ -123,11 +145,17 @@ mod tests {
 
     #[test]
     fn agrees_with_a_map_of_variants() {
-        let (mut index, mut model) = (HostIndex::default(), BTreeMap::<HostKey, (Arc<Host>, u32)>::new());
+        let (mut index, mut model) = (
+            HostIndex::default(),
+            BTreeMap::<HostKey, (Arc<Host>, u32)>::new(),
+        );
         for step in 0..3000_u32 {
             let host = host(step.wrapping_mul(0x9e37_79b9));
             for key in host.key.variants() {
-                assert_eq!(index.get(key.as_bytes()), model.get(&key).map(|(host, _)| host));
+                assert_eq!(
+                    index.get(key.as_bytes()),
+                    model.get(&key).map(|(host, _)| host)
+                );
             }
             if step % 3 == 0 {
                 index.remove(&host.key);
@@ -136,7 +164,11 @@ mod tests {
                 }
             } else {
                 index.insert(&host, step);
-                model.extend(host.key.variants().map(|key| (key, (Arc::clone(&host), step))));
+                model.extend(
+                    host.key
+                        .variants()
+                        .map(|key| (key, (Arc::clone(&host), step))),
+                );
             }
             if step % 700 == 0 {
                 index.retain(|value| value % 2 == 0);

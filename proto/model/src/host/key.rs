@@ -61,17 +61,19 @@ impl HostKey {
     #[must_use]
     pub fn matches(&self, client: &leasehold_proto::types::Duid, hardware: &[u8]) -> Option<bool> {
         let [_, port @ .., link_layer, duid, _, _] = self.fields();
-        let (client, addresses) =
-            (client.as_bytes(), || self.link_layers().filter_map(|typed| typed.get(2..)));
-        let is_in_duid =
-            matches!(client, [0, 1 | 3, ..]) && addresses().any(|address| client.ends_with(address));
+        let (client, addresses) = (client.as_bytes(), || {
+            self.link_layers().filter_map(|typed| typed.get(2..))
+        });
+        let is_in_duid = matches!(client, [0, 1 | 3, ..])
+            && addresses().any(|address| client.ends_with(address));
         let is_machine = if !duid.is_empty() {
             duid == client
         } else if hardware.is_empty() || link_layer.is_empty() {
             is_in_duid.then_some(true)?
         } else {
             // A cloned machine shares its DUID with the original. Only relay data can distinguish them.
-            Some(addresses().any(|address| address == hardware)).filter(|is_same| *is_same || !is_in_duid)?
+            Some(addresses().any(|address| address == hardware))
+                .filter(|is_same| *is_same || !is_in_duid)?
         };
         (!is_machine || port.iter().all(|field| field.is_empty())).then_some(is_machine)
     }
@@ -79,7 +81,9 @@ impl HostKey {
     /// The host's link-layer addresses, each with its hardware type.
     pub fn link_layers(&self) -> impl Iterator<Item = &[u8]> {
         let [.., first, _, _, others] = self.fields();
-        [first, others].into_iter().flat_map(move |field| field.chunks(first.len().max(1)))
+        [first, others]
+            .into_iter()
+            .flat_map(move |field| field.chunks(first.len().max(1)))
     }
 
     #[must_use]
@@ -95,7 +99,8 @@ impl HostKey {
 
     /// Whether `key` is the variant for one of several link-layer addresses.
     pub(super) fn has_variant(&self, key: &[u8]) -> bool {
-        self.alternatives().any(|fields| Self::encode(&fields).as_slice() == key)
+        self.alternatives()
+            .any(|fields| Self::encode(&fields).as_slice() == key)
     }
 
     fn alternatives(&self) -> impl Iterator<Item = KeyFields<'_>> {
@@ -111,7 +116,9 @@ impl HostKey {
     #[must_use]
     #[inline]
     pub fn iaid(&self) -> Option<u32> {
-        let field = KeyField::Iaid.is_in(self.shape()).then(|| self.fields()[KeyField::Iaid as usize])?;
+        let field = KeyField::Iaid
+            .is_in(self.shape())
+            .then(|| self.fields()[KeyField::Iaid as usize])?;
         field.try_into().ok().map(u32::from_be_bytes)
     }
 
@@ -141,7 +148,9 @@ impl HostKey {
 
     fn encode(fields: &KeyFields<'_>) -> KeyBuffer {
         let mut bytes = KeyBuffer::new();
-        Self::write(Self::shape_of(fields), fields, |part| bytes.extend_from_slice(part));
+        Self::write(Self::shape_of(fields), fields, |part| {
+            bytes.extend_from_slice(part)
+        });
         bytes
     }
 
@@ -149,13 +158,20 @@ impl HostKey {
     #[must_use]
     pub fn shape_of(fields: &KeyFields<'_>) -> u8 {
         let is_present = |value: &[u8]| (1..=Self::FIELD_LEN_MAX).contains(&value.len());
-        fields.iter().rev().fold(0, |shape, value| shape << 1 | u8::from(is_present(value)))
+        fields
+            .iter()
+            .rev()
+            .fold(0, |shape, value| shape << 1 | u8::from(is_present(value)))
     }
 
     /// Encodes a key. `shape` must be a subset of [`HostKey::shape_of`] for these fields.
     pub fn write(shape: u8, fields: &KeyFields<'_>, mut out: impl FnMut(&[u8])) {
         out(&[shape]);
-        for (_, value) in fields.iter().enumerate().filter(|(at, _)| shape >> at & 1 == 1) {
+        for (_, value) in fields
+            .iter()
+            .enumerate()
+            .filter(|(at, _)| shape >> at & 1 == 1)
+        {
             out(&[u8::try_from(value.len()).unwrap_or(u8::MAX)]);
             out(value);
         }
@@ -260,6 +276,9 @@ mod tests {
         let fields: KeyFields<'_> = [b"lan", b"p1", b"", b"s", b"", b"", b"", b""];
         let key = HostKey::new(&fields);
         assert_eq!(key.as_bytes(), b"\x0b\x03lan\x02p1\x01s");
-        assert_eq!((key.fields(), key.link(), key.is_port()), (fields, "lan", true));
+        assert_eq!(
+            (key.fields(), key.link(), key.is_port()),
+            (fields, "lan", true)
+        );
     }
 }

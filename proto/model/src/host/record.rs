@@ -55,14 +55,22 @@ impl HostSettings {
     pub(super) fn lifetimes_from_wire(preferred_secs: u32, valid_secs: u32) -> LifetimeHint {
         let [preferred, valid] =
             [preferred_secs, valid_secs].map(|secs| (secs != 0).then(|| Lifetime::from_wire(secs)));
-        LifetimeHint { preferred, valid, is_limit: false }
+        LifetimeHint {
+            preferred,
+            valid,
+            is_limit: false,
+        }
     }
 }
 
 static NO_SETTINGS: HostSettings = HostSettings {
     options: Options::NONE,
     hostname: String::new(),
-    lifetimes: LifetimeHint { preferred: None, valid: None, is_limit: false },
+    lifetimes: LifetimeHint {
+        preferred: None,
+        valid: None,
+        is_limit: false,
+    },
     classes: Vec::new(),
     suffixes: Vec::new(),
     identify_by: String::new(),
@@ -76,8 +84,16 @@ impl Host {
     /// The oldest frontends that read this host correctly when the store sends it.
     #[must_use]
     pub fn frontend_level(&self) -> FrontendLevel {
-        let HostSettings { identify_by, answer, options, .. } = self.settings();
-        if !identify_by.is_empty() || answer.is_some() || options.needs_fourth_release() || self.is_roaming()
+        let HostSettings {
+            identify_by,
+            answer,
+            options,
+            ..
+        } = self.settings();
+        if !identify_by.is_empty()
+            || answer.is_some()
+            || options.needs_fourth_release()
+            || self.is_roaming()
         {
             return FrontendLevel::FOURTH;
         }
@@ -107,18 +123,28 @@ impl Host {
     /// What identifies the host's line, if any client on that line may take over its fixed leases. `inherited` is the
     /// setting of the client's link.
     #[must_use]
-    pub fn identified_by<'l>(&self, inherited: Option<&'l IdentifyBy>) -> Option<Cow<'l, IdentifyBy>> {
+    pub fn identified_by<'l>(
+        &self,
+        inherited: Option<&'l IdentifyBy>,
+    ) -> Option<Cow<'l, IdentifyBy>> {
         if let Some(own) = IdentifyBy::named(&self.settings().identify_by) {
             return Some(Cow::Owned(own));
         }
-        inherited.filter(|setting| setting.covers(&self.key)).map(Cow::Borrowed)
+        inherited
+            .filter(|setting| setting.covers(&self.key))
+            .map(Cow::Borrowed)
     }
 
     /// Its `hostname` in lower case and without the trailing dot, if it has one.
     #[must_use]
     pub fn hostname(&self) -> Option<String> {
-        Some(self.settings().hostname.trim_end_matches('.').to_ascii_lowercase())
-            .filter(|name| !name.is_empty())
+        Some(
+            self.settings()
+                .hostname
+                .trim_end_matches('.')
+                .to_ascii_lowercase(),
+        )
+        .filter(|name| !name.is_empty())
     }
 
     #[must_use]
@@ -149,7 +175,10 @@ impl Host {
             answer: raw.answer.clone(),
             resolved: resolved.len(),
         };
-        let (iaid, other_link_layers) = (raw.iaid.map(u32::to_be_bytes), raw.other_link_layers.concat());
+        let (iaid, other_link_layers) = (
+            raw.iaid.map(u32::to_be_bytes),
+            raw.other_link_layers.concat(),
+        );
         let fields: KeyFields<'_> = [
             link.as_bytes(),
             &raw.interface_id,
@@ -164,9 +193,19 @@ impl Host {
     }
 
     #[inline]
-    pub(super) fn new(name: &str, fields: &KeyFields<'_>, fixed: &[Prefix], settings: HostSettings) -> Self {
+    pub(super) fn new(
+        name: &str,
+        fields: &KeyFields<'_>,
+        fixed: &[Prefix],
+        settings: HostSettings,
+    ) -> Self {
         let settings = (settings != NO_SETTINGS).then(|| Box::new(settings));
-        Self { name: name.into(), key: HostKey::new(fields), fixed: SmallVec::from_slice(fixed), settings }
+        Self {
+            name: name.into(),
+            key: HostKey::new(fields),
+            fixed: SmallVec::from_slice(fixed),
+            settings,
+        }
     }
 }
 
@@ -175,7 +214,11 @@ impl TryFrom<&v1::Host> for Host {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::Host) -> Result<Self, ConvertError> {
-        let prefixes = |list: &[v1::Prefix]| list.iter().map(convert::prefix).collect::<Result<Vec<_>, _>>();
+        let prefixes = |list: &[v1::Prefix]| {
+            list.iter()
+                .map(convert::prefix)
+                .collect::<Result<Vec<_>, _>>()
+        };
         Ok(Self::on_link(
             raw,
             &raw.link,
@@ -201,9 +244,17 @@ impl From<&Host> for v1::Host {
             resolved,
         } = host.settings();
         let (fixed, resolved) = host.fixed.split_at(host.fixed.len() - resolved);
-        let to_wire = |prefixes: &[Prefix]| prefixes.iter().map(|prefix| (*prefix).into()).collect();
-        let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] =
-            host.key.fields().map(<[u8]>::to_vec);
+        let to_wire =
+            |prefixes: &[Prefix]| prefixes.iter().map(|prefix| (*prefix).into()).collect();
+        let [
+            _,
+            interface_id,
+            remote_id,
+            subscriber_id,
+            link_layer,
+            duid,
+            ..,
+        ] = host.key.fields().map(<[u8]>::to_vec);
         Self {
             name: host.name.to_string(),
             link: host.key.link().to_owned(),

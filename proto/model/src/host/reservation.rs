@@ -31,7 +31,9 @@ impl Reservation {
     /// which a port's reservation is open.
     #[must_use]
     pub fn is_same_router(&self, interface: u64) -> bool {
-        let (Access::Only(duid), Some(lease)) = (&self.access, &self.lease) else { return false };
+        let (Access::Only(duid), Some(lease)) = (&self.access, &self.lease) else {
+            return false;
+        };
         matches!(interface.to_be_bytes(), [_, _, _, 0xff, 0xfe, ..])
             && self.host.as_ref().is_some_and(HostKey::is_port)
             && lease.binding.duid == *duid
@@ -41,9 +43,10 @@ impl Reservation {
     /// R11: the unconfirmed fixed lease about which a claim by the client with this DUID starts a dispute.
     #[must_use]
     pub fn lease_disputed_by(&self, duid: &[u8]) -> Option<&Lease> {
-        self.lease
-            .as_deref()
-            .filter(|lease| self.confirmation.is_disputed_by(duid, (&lease.binding, lease.state)))
+        self.lease.as_deref().filter(|lease| {
+            self.confirmation
+                .is_disputed_by(duid, (&lease.binding, lease.state))
+        })
     }
 }
 
@@ -71,12 +74,18 @@ pub struct FixedBounds {
 
 impl FixedBounds {
     /// Nothing may be promised.
-    pub const ZERO: Self = Self { autonomy: Duration::ZERO, valid: Lifetime::ZERO };
+    pub const ZERO: Self = Self {
+        autonomy: Duration::ZERO,
+        valid: Lifetime::ZERO,
+    };
 
     /// The field-wise maximum.
     #[must_use]
     pub fn at_least(self, other: Self) -> Self {
-        Self { autonomy: self.autonomy.max(other.autonomy), valid: self.valid.max(other.valid) }
+        Self {
+            autonomy: self.autonomy.max(other.autonomy),
+            valid: self.valid.max(other.valid),
+        }
     }
 
     /// The longest valid lifetime that a session may promise when `elapsed` has passed since its last extension.
@@ -93,15 +102,24 @@ impl FixedBounds {
     /// Autonomy in milliseconds, and the lifetime in seconds.
     #[must_use]
     pub fn to_wire(self) -> (u64, u32) {
-        (u64::try_from(self.autonomy.as_millis()).unwrap_or(u64::MAX), self.valid.to_wire())
+        (
+            u64::try_from(self.autonomy.as_millis()).unwrap_or(u64::MAX),
+            self.valid.to_wire(),
+        )
     }
 
     /// The inverse of [`Self::to_wire`].
     #[must_use]
     pub fn from_wire(autonomy_ms: u64, valid_secs: u32) -> Self {
-        let autonomy =
-            if autonomy_ms == u64::MAX { Duration::MAX } else { Duration::from_millis(autonomy_ms) };
-        Self { autonomy, valid: Lifetime::from_wire(valid_secs) }
+        let autonomy = if autonomy_ms == u64::MAX {
+            Duration::MAX
+        } else {
+            Duration::from_millis(autonomy_ms)
+        };
+        Self {
+            autonomy,
+            valid: Lifetime::from_wire(valid_secs),
+        }
     }
 }
 
@@ -122,12 +140,18 @@ impl From<&Reservation> for v1::Reservation {
         let (autonomy_ms, valid_secs_max) = reservation.bounds.to_wire();
         Self {
             prefix: Some(reservation.prefix.into()),
-            host_key: reservation.host.as_ref().map(|key| key.as_bytes().to_vec()).unwrap_or_default(),
+            host_key: reservation
+                .host
+                .as_ref()
+                .map(|key| key.as_bytes().to_vec())
+                .unwrap_or_default(),
             access: match &reservation.access {
                 Access::Nobody => None,
                 Access::Open => Some(reservation::Access::Open(true)),
                 Access::Only(duid) => Some(reservation::Access::OnlyDuid(duid.as_bytes().to_vec())),
-                Access::Paused(duid) => Some(reservation::Access::PausedDuid(duid.as_bytes().to_vec())),
+                Access::Paused(duid) => {
+                    Some(reservation::Access::PausedDuid(duid.as_bytes().to_vec()))
+                }
             },
             confirmation: v1::Confirmation::from(reservation.confirmation).into(),
             since: reservation.since.0,
@@ -154,7 +178,12 @@ impl TryFrom<&v1::Reservation> for Reservation {
             confirmation: raw.confirmation.try_into()?,
             since: LogIndex(raw.since),
             bounds: FixedBounds::from_wire(raw.autonomy_ms, raw.valid_secs_max),
-            lease: raw.lease.as_ref().map(Lease::try_from).transpose()?.map(Arc::new),
+            lease: raw
+                .lease
+                .as_ref()
+                .map(Lease::try_from)
+                .transpose()?
+                .map(Arc::new),
         })
     }
 }
@@ -171,7 +200,9 @@ impl TryFrom<&v1::HostEvent> for HostEvent {
             host_event::Body::Reservation(reservation) => {
                 Self::Reservation(Arc::new(reservation.try_into()?))
             }
-            host_event::Body::ReservationEnded(prefix) => Self::ReservationEnded(convert::prefix(prefix)?),
+            host_event::Body::ReservationEnded(prefix) => {
+                Self::ReservationEnded(convert::prefix(prefix)?)
+            }
         })
     }
 }

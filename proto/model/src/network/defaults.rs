@@ -50,7 +50,9 @@ pub fn fill_defaults(wire: &mut v1::Network) {
     }
     let mut link_lifetimes = BTreeMap::new();
     for link in &wire.links {
-        link_lifetimes.entry(link.name.as_str()).or_insert(link.lifetimes);
+        link_lifetimes
+            .entry(link.name.as_str())
+            .or_insert(link.lifetimes);
     }
     for pool in &mut wire.pools {
         let link = link_lifetimes.get(pool.link.as_str()).copied().flatten();
@@ -58,7 +60,10 @@ pub fn fill_defaults(wire: &mut v1::Network) {
         fill_pool(pool);
     }
     if let Some(auto) = &mut wire.auto {
-        set_if_unset(&mut auto.shards, super::auto::default_shards(auto.frontends.len()));
+        set_if_unset(
+            &mut auto.shards,
+            super::auto::default_shards(auto.frontends.len()),
+        );
         fill(keys::AUTO, auto);
     }
     for relationship in &mut wire.relationships {
@@ -75,18 +80,31 @@ pub(super) fn keep_range_sizes(wire: &mut v1::Network, active: Option<&v1::Netwo
     for old in active.iter().flat_map(|network| &network.pools) {
         by_link.entry(&old.link).or_default().push(old);
     }
-    for pool in wire.pools.iter_mut().filter(|pool| pool.range_bits.is_none()) {
-        let Some(on_link) = by_link.get(pool.link.as_str()) else { continue };
+    for pool in wire
+        .pools
+        .iter_mut()
+        .filter(|pool| pool.range_bits.is_none())
+    {
+        let Some(on_link) = by_link.get(pool.link.as_str()) else {
+            continue;
+        };
         let is_compatible = |old: &&v1::Pool| {
             (old.kind, old.length_bits) == (pool.kind, pool.length_bits)
                 && old.first <= pool.last
                 && pool.first <= old.last
         };
         // A renamed or merged pool inherits from an old pool that it overlaps.
-        let same_name = on_link.iter().copied().filter(is_compatible).find(|old| old.name == pool.name);
-        let Some(old) = same_name.or_else(|| on_link.iter().copied().find(is_compatible)) else { continue };
+        let same_name = on_link
+            .iter()
+            .copied()
+            .filter(is_compatible)
+            .find(|old| old.name == pool.name);
+        let Some(old) = same_name.or_else(|| on_link.iter().copied().find(is_compatible)) else {
+            continue;
+        };
         let is_in_order = pool.allocator == i32::from(v1::Allocator::InOrder);
-        let last_range = |pool, bits| last_slot(pool).map_or(0, |last| last.checked_shr(bits).unwrap_or(0));
+        let last_range =
+            |pool, bits| last_slot(pool).map_or(0, |last| last.checked_shr(bits).unwrap_or(0));
         pool.range_bits = old.range_bits.filter(|bits| {
             let min = last_range(old, *bits).min(KEPT_RANGES.start);
             (min..KEPT_RANGES.end).contains(&last_range(pool, *bits))
@@ -112,22 +130,38 @@ pub fn check_complete(wire: &v1::Network) -> Result<(), Vec<NetworkError>> {
     let mut report = |item, fields: Vec<&'static str>| {
         errors.extend(fields.into_iter().map(|field| {
             let message =
-                "has no value; set it explicitly, because the store does not apply defaults".to_owned();
-            NetworkError { item, field, option: None, message }
+                "has no value; set it explicitly, because the store does not apply defaults"
+                    .to_owned();
+            NetworkError {
+                item,
+                field,
+                option: None,
+                message,
+            }
         }));
     };
-    report(Item::Global, missing(keys::TIMING, wire.timing.get_or_insert_default()));
+    report(
+        Item::Global,
+        missing(keys::TIMING, wire.timing.get_or_insert_default()),
+    );
     report(Item::Global, missing(keys::SERVER, &mut wire));
     for (i, pool) in wire.pools.iter_mut().enumerate() {
         report(Item::Pool(i), missing(keys::POOL, pool));
     }
     for (i, relationship) in wire.relationships.iter_mut().enumerate() {
-        report(Item::Relationship(i), missing(keys::RELATIONSHIP, relationship));
+        report(
+            Item::Relationship(i),
+            missing(keys::RELATIONSHIP, relationship),
+        );
     }
     if let Some(auto) = &mut wire.auto {
         report(Item::Auto, missing(keys::AUTO, auto));
     }
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(errors)
+    }
 }
 
 /// Inherits each unset lifetime and bound individually, first from the link and then from the network.
@@ -149,7 +183,10 @@ fn inherit_lifetimes(pool: &mut v1::Pool, from: [Option<v1::Lifetimes>; 2]) {
 /// A pool with only inherited and default values, for fixed leases on a link without pools. The store uses it when
 /// applying entries, so changing the default lifetimes or autonomy requires a new log format.
 pub(super) fn default_pool(kind: IaKind, inherited: [Option<v1::Lifetimes>; 2]) -> v1::Pool {
-    let mut pool = v1::Pool { kind: v1::IaKind::from(kind).into(), ..Default::default() };
+    let mut pool = v1::Pool {
+        kind: v1::IaKind::from(kind).into(),
+        ..Default::default()
+    };
     inherit_lifetimes(&mut pool, inherited);
     fill_pool(&mut pool);
     pool
@@ -158,16 +195,25 @@ pub(super) fn default_pool(kind: IaKind, inherited: [Option<v1::Lifetimes>; 2]) 
 fn fill_pool(pool: &mut v1::Pool) {
     let is_prefix = pool.kind == i32::from(v1::IaKind::Pd);
     let bounds = pool.lifetimes.unwrap_or_default();
-    let clamp = |secs: u32, min: u32, max: u32| secs.max(min).min(if max == 0 { u32::MAX } else { max });
+    let clamp =
+        |secs: u32, min: u32, max: u32| secs.max(min).min(if max == 0 { u32::MAX } else { max });
     if pool.valid_lifetime_secs == 0 {
         let wanted = VALID_SECS.max(pool.preferred_lifetime_secs);
         pool.valid_lifetime_secs = clamp(wanted, bounds.valid_min_secs, bounds.valid_max_secs);
     }
     if pool.preferred_lifetime_secs == 0 {
         let wanted = PREFERRED_SECS.min(pool.valid_lifetime_secs / 2).max(1);
-        pool.preferred_lifetime_secs = clamp(wanted, bounds.preferred_min_secs, bounds.preferred_max_secs);
+        pool.preferred_lifetime_secs =
+            clamp(wanted, bounds.preferred_min_secs, bounds.preferred_max_secs);
     }
-    set_if_unset(&mut pool.autonomy_ms, if is_prefix { AUTONOMY_PREFIX_MS } else { AUTONOMY_ADDRESS_MS });
+    set_if_unset(
+        &mut pool.autonomy_ms,
+        if is_prefix {
+            AUTONOMY_PREFIX_MS
+        } else {
+            AUTONOMY_ADDRESS_MS
+        },
+    );
     fill(keys::POOL, pool);
     if pool.mclt_secs == 0 {
         let is_large = !is_prefix && last_slot(pool).is_some_and(|last| last >= LARGE_SLOTS - 1);
@@ -182,13 +228,21 @@ fn fill_pool(pool: &mut v1::Pool) {
     {
         let bits = Geometry::default_range_bits(kind, last);
         let in_order = pool.allocator == i32::from(v1::Allocator::InOrder);
-        pool.range_bits = Some(if in_order { bits.min(IN_ORDER_RANGE_BITS_MAX) } else { bits });
+        pool.range_bits = Some(if in_order {
+            bits.min(IN_ORDER_RANGE_BITS_MAX)
+        } else {
+            bits
+        });
     }
 }
 
 fn last_slot(pool: &v1::Pool) -> Option<u64> {
     let (first, last) = convert::pool_bounds(pool).ok()?;
-    Some(Geometry::new(first, last, pool.length_bits, 0).ok()?.last_slot())
+    Some(
+        Geometry::new(first, last, pool.length_bits, 0)
+            .ok()?
+            .last_slot(),
+    )
 }
 
 fn set_if_unset<T: Default + PartialEq>(field: &mut T, value: T) {
@@ -198,7 +252,11 @@ fn set_if_unset<T: Default + PartialEq>(field: &mut T, value: T) {
 }
 
 /// The minimum and maximum lifetime that a class may request. An unset bound equals the default lifetime.
-pub(super) fn lifetime_bounds(default_secs: u32, min_secs: u32, max_secs: u32) -> (Lifetime, Lifetime) {
+pub(super) fn lifetime_bounds(
+    default_secs: u32,
+    min_secs: u32,
+    max_secs: u32,
+) -> (Lifetime, Lifetime) {
     let or_default = |secs: u32| Lifetime::from_wire(if secs == 0 { default_secs } else { secs });
     (or_default(min_secs), or_default(max_secs))
 }

@@ -3,8 +3,15 @@
 use leasehold_proto::v1;
 
 fn is_listed(network: &v1::Network, name: &str) -> bool {
-    network.relationships.iter().any(|r| r.primary == name || r.secondary == name)
-        || network.auto.iter().flat_map(|auto| &auto.frontends).any(|other| other == name)
+    network
+        .relationships
+        .iter()
+        .any(|r| r.primary == name || r.secondary == name)
+        || network
+            .auto
+            .iter()
+            .flat_map(|auto| &auto.frontends)
+            .any(|other| other == name)
 }
 
 /// Adds an unlisted frontend to `[auto]`, or else to every relationship without a secondary. Returns false if there
@@ -17,7 +24,11 @@ pub fn add_frontend(network: &mut v1::Network, name: &str) -> bool {
         auto.frontends.push(name.to_owned());
         return true;
     }
-    for unpaired in network.relationships.iter_mut().filter(|r| r.secondary.is_empty()) {
+    for unpaired in network
+        .relationships
+        .iter_mut()
+        .filter(|r| r.secondary.is_empty())
+    {
         name.clone_into(&mut unpaired.secondary);
     }
     is_listed(network, name)
@@ -30,17 +41,35 @@ pub fn keep_frontends(
     active: Option<&v1::Network>,
     joined: &[String],
 ) -> Vec<String> {
-    let mut omitted: Vec<String> = joined.iter().filter(|name| !is_listed(network, name)).cloned().collect();
+    let mut omitted: Vec<String> = joined
+        .iter()
+        .filter(|name| !is_listed(network, name))
+        .cloned()
+        .collect();
     let Some(active) = active else {
         omitted.retain(|name| add_frontend(network, name));
         return omitted;
     };
     if let (Some(new), Some(old)) = (&mut network.auto, &active.auto) {
-        new.frontends.extend(old.frontends.iter().filter(|name| omitted.contains(name)).cloned());
+        new.frontends.extend(
+            old.frontends
+                .iter()
+                .filter(|name| omitted.contains(name))
+                .cloned(),
+        );
     }
-    for new in network.relationships.iter_mut().filter(|r| r.secondary.is_empty()) {
-        let old = active.relationships.iter().filter(|old| old.name == new.name);
-        let kept = old.flat_map(|old| [&old.primary, &old.secondary]).find(|name| omitted.contains(name));
+    for new in network
+        .relationships
+        .iter_mut()
+        .filter(|r| r.secondary.is_empty())
+    {
+        let old = active
+            .relationships
+            .iter()
+            .filter(|old| old.name == new.name);
+        let kept = old
+            .flat_map(|old| [&old.primary, &old.secondary])
+            .find(|name| omitted.contains(name));
         new.secondary = kept.cloned().unwrap_or_default();
     }
     omitted.retain(|name| is_listed(network, name));
@@ -53,13 +82,19 @@ mod tests {
 
     fn network(secondaries: [&str; 2]) -> v1::Network {
         let relationships =
-            ["east", "west"].into_iter().zip(secondaries).map(|(name, secondary)| v1::Relationship {
-                name: name.into(),
-                primary: "a".into(),
-                secondary: secondary.into(),
-                ..Default::default()
-            });
-        v1::Network { relationships: relationships.collect(), ..Default::default() }
+            ["east", "west"]
+                .into_iter()
+                .zip(secondaries)
+                .map(|(name, secondary)| v1::Relationship {
+                    name: name.into(),
+                    primary: "a".into(),
+                    secondary: secondary.into(),
+                    ..Default::default()
+                });
+        v1::Network {
+            relationships: relationships.collect(),
+            ..Default::default()
+        }
     }
 
     #[test]
@@ -72,7 +107,11 @@ mod tests {
             (None, ["", ""], ["b", "b"]),
         ] {
             let mut file = network(file);
-            keep_frontends(&mut file, active.map(network).as_ref(), &["b".into(), "c".into()]);
+            keep_frontends(
+                &mut file,
+                active.map(network).as_ref(),
+                &["b".into(), "c".into()],
+            );
             assert_eq!(file, network(expected));
         }
     }

@@ -34,7 +34,11 @@ pub struct FixedTerms {
 pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
     let has_suffixes = wire.hosts.iter().any(|host| !host.suffixes.is_empty());
     match has_suffixes.then(|| Network::from_wire(wire)) {
-        Some(Ok(network)) => network.hosts.iter().map(|host| v1::Host::from(host.as_ref())).collect(),
+        Some(Ok(network)) => network
+            .hosts
+            .iter()
+            .map(|host| v1::Host::from(host.as_ref()))
+            .collect(),
         _ => Cow::Borrowed(&wire.hosts),
     }
 }
@@ -43,7 +47,10 @@ impl Network {
     /// The hosts in the network file with this [`Host::hostname`].
     #[must_use]
     pub fn hosts_with_hostname(&self, hostname: &str) -> &[Arc<Host>] {
-        self.indexes.by_hostname.get(hostname).map_or(&[], Vec::as_slice)
+        self.indexes
+            .by_hostname
+            .get(hostname)
+            .map_or(&[], Vec::as_slice)
     }
 
     /// Looks up a host in the network file by name.
@@ -61,9 +68,15 @@ impl Network {
     /// The oldest frontends that read this network correctly.
     #[must_use]
     pub fn frontend_level(&self) -> FrontendLevel {
-        if self.links.iter().any(|link| link.identify_by.is_some() || link.lookup.is_some())
+        if self
+            .links
+            .iter()
+            .any(|link| link.identify_by.is_some() || link.lookup.is_some())
             || self.option_scopes().any(Options::needs_fourth_release)
-            || self.hosts.iter().any(|host| host.frontend_level() == FrontendLevel::FOURTH)
+            || self
+                .hosts
+                .iter()
+                .any(|host| host.frontend_level() == FrontendLevel::FOURTH)
         {
             FrontendLevel::FOURTH
         } else if self.needs_third_release() {
@@ -76,7 +89,9 @@ impl Network {
     }
 
     fn needs_third_release(&self) -> bool {
-        self.hosts.iter().any(|host| host.frontend_level() >= FrontendLevel::THIRD)
+        self.hosts
+            .iter()
+            .any(|host| host.frontend_level() >= FrontendLevel::THIRD)
             || self.wire.merge_vendor_options == Some(true)
             || self.has_unset_or_signed_options()
     }
@@ -92,19 +107,35 @@ impl Network {
     /// Whether any scope other than a host has a computed option.
     #[must_use]
     pub fn has_computed_options(&self) -> bool {
-        self.option_scopes().any(|options| !options.computed.is_empty())
+        self.option_scopes()
+            .any(|options| !options.computed.is_empty())
     }
 
     fn has_unset_or_signed_options(&self) -> bool {
-        let mut types = self.wire.definitions.iter().flat_map(|definition| Type::parse(&definition.r#type));
-        self.option_scopes().any(|options| !options.unset.is_empty())
+        let mut types = self
+            .wire
+            .definitions
+            .iter()
+            .flat_map(|definition| Type::parse(&definition.r#type));
+        self.option_scopes()
+            .any(|options| !options.unset.is_empty())
             || types.any(|ty| ty.has_signed_integer())
     }
 
     fn needs_second_release(&self) -> bool {
         let plain = |host: &v1::Host| {
-            let v1::Host { name, duid, options, .. } = host.clone();
-            v1::Host { name, duid, options, ..Default::default() }
+            let v1::Host {
+                name,
+                duid,
+                options,
+                ..
+            } = host.clone();
+            v1::Host {
+                name,
+                duid,
+                options,
+                ..Default::default()
+            }
         };
         self.wire.hosts.iter().any(|host| *host != plain(host))
             || self.classes.iter().any(|class| {
@@ -123,19 +154,34 @@ impl Network {
     /// A link whose on-link prefixes overlap with an address or prefix.
     #[must_use]
     pub fn link_at(&self, prefix: Prefix) -> Option<&Link> {
-        let (on_link, at) = self.indexes.on_link.range(..=Prefix::address(prefix.last_bits())).next_back()?;
-        if on_link.overlaps(prefix) { self.links.get(*at) } else { None }
+        let (on_link, at) = self
+            .indexes
+            .on_link
+            .range(..=Prefix::address(prefix.last_bits()))
+            .next_back()?;
+        if on_link.overlaps(prefix) {
+            self.links.get(*at)
+        } else {
+            None
+        }
     }
 
     /// The on-link prefixes that lie in a prefix, each with its link.
     pub(super) fn on_link_in(&self, prefix: Prefix) -> impl Iterator<Item = (Prefix, &Link)> {
-        let inside = self.indexes.on_link.range(prefix..=Prefix::address(prefix.last_bits()));
+        let inside = self
+            .indexes
+            .on_link
+            .range(prefix..=Prefix::address(prefix.last_bits()));
         inside.filter_map(|(on_link, at)| Some((*on_link, self.links.get(*at)?)))
     }
 
     /// The pools that overlap with an address or prefix.
     pub fn pools_at(&self, prefix: Prefix) -> impl Iterator<Item = &Pool> {
-        let before_end = self.indexes.pools_starting_up_to(prefix.last_bits()).iter().rev();
+        let before_end = self
+            .indexes
+            .pools_starting_up_to(prefix.last_bits())
+            .iter()
+            .rev();
         before_end
             .filter_map(|(_, at)| self.pools.get(*at))
             .take_while(move |pool| pool.geometry.last_bits() >= prefix.bits())
@@ -144,19 +190,35 @@ impl Network {
     /// The link's pool with this name in the network file, or its first shard.
     #[must_use]
     pub fn pool_named(&self, link: LinkId, name: &str) -> Option<&Pool> {
-        self.pools_on(link).find(|pool| configured_name(&pool.name) == name)
+        self.pools_on(link)
+            .find(|pool| configured_name(&pool.name) == name)
     }
 
     fn pools_on(&self, link: LinkId) -> impl Iterator<Item = &Pool> {
-        self.indexes.pools_by_link.get(&link).into_iter().flatten().filter_map(|at| self.pools.get(*at))
+        self.indexes
+            .pools_by_link
+            .get(&link)
+            .into_iter()
+            .flatten()
+            .filter_map(|at| self.pools.get(*at))
     }
 
     /// The addresses or the prefix that a suffix stands for on a link. Empty if it fits nowhere.
     #[must_use]
     pub fn resolve_suffix(&self, link: &Link, suffix: Prefix) -> Vec<Prefix> {
-        let block = if suffix.is_address() { None } else { self.delegated_block(link.id, suffix.len_bits()) };
-        let bases = if suffix.is_address() { &link.prefixes } else { block.as_slice() };
-        let fitting = bases.iter().filter(|base| suffix.last_bits() <= base.last_bits() - base.bits());
+        let block = if suffix.is_address() {
+            None
+        } else {
+            self.delegated_block(link.id, suffix.len_bits())
+        };
+        let bases = if suffix.is_address() {
+            &link.prefixes
+        } else {
+            block.as_slice()
+        };
+        let fitting = bases
+            .iter()
+            .filter(|base| suffix.last_bits() <= base.last_bits() - base.bits());
         let mut resolved: Vec<_> = fitting
             .flat_map(|base| Prefix::new(base.bits() | suffix.bits(), suffix.len_bits().into()))
             .collect();
@@ -170,9 +232,14 @@ impl Network {
     fn delegated_block(&self, link: LinkId, length_bits: u8) -> Option<Prefix> {
         let pools = || self.pools_on(link).filter(|pool| pool.kind == IaKind::Pd);
         let pool = pools().min_by_key(|pool| {
-            (pool.geometry.length_bits() != length_bits, pool.renew_only, !pool.classes.is_empty())
+            (
+                pool.geometry.length_bits() != length_bits,
+                pool.renew_only,
+                !pool.classes.is_empty(),
+            )
         })?;
-        let shards = || pools().filter(|shard| configured_name(&shard.name) == configured_name(&pool.name));
+        let shards =
+            || pools().filter(|shard| configured_name(&shard.name) == configured_name(&pool.name));
         let first = shards().map(|shard| shard.geometry.first_bits()).min()?;
         let last = shards().map(|shard| shard.geometry.last_bits()).max()?;
         Prefix::containing(first, (first ^ last).leading_zeros()).ok()
@@ -200,15 +267,23 @@ impl Network {
 
     /// The relationships that serve a link, possibly with repetitions.
     pub fn relationships_on(&self, link: LinkId) -> impl Iterator<Item = RelationshipId> {
-        let all = if self.is_without_pool(link) { &self.relationships[..] } else { &[] };
-        self.pools_on(link).map(|pool| pool.relationship).chain(all.iter().map(|r| r.id))
+        let all = if self.is_without_pool(link) {
+            &self.relationships[..]
+        } else {
+            &[]
+        };
+        self.pools_on(link)
+            .map(|pool| pool.relationship)
+            .chain(all.iter().map(|r| r.id))
     }
 
     /// Whether a frontend answers clients of a link. All relationships serve a link without pools.
     #[must_use]
     pub fn serves(&self, frontend: &FrontendId, link: LinkId) -> bool {
-        let is_served =
-            |pool: &Pool| self.relationship(pool.relationship).is_some_and(|r| r.has_partner(frontend));
+        let is_served = |pool: &Pool| {
+            self.relationship(pool.relationship)
+                .is_some_and(|r| r.has_partner(frontend))
+        };
         self.pools_on(link).next().is_none() || self.pools_on(link).any(is_served)
     }
 
@@ -226,9 +301,16 @@ impl Network {
         let mut terms = match pools.find(|pool| pool.link == link && pool.kind == prefix.kind()) {
             Some(pool) => {
                 let (preferred, valid) = pool.desired(class_hint);
-                let bounds =
-                    FixedBounds { autonomy: pool.autonomy, valid: pool.valid.max(pool.valid_bounds.1) };
-                FixedTerms { preferred, valid, timers: pool.timers, bounds }
+                let bounds = FixedBounds {
+                    autonomy: pool.autonomy,
+                    valid: pool.valid.max(pool.valid_bounds.1),
+                };
+                FixedTerms {
+                    preferred,
+                    valid,
+                    timers: pool.timers,
+                    bounds,
+                }
             }
             None => self.terms_without_pool(link, prefix, class_hint),
         };
@@ -237,14 +319,20 @@ impl Network {
         if host.answer().is_some_and(|answer| answer.radius.is_some()) {
             own.valid.take_if(|valid| *valid >= terms.valid);
         }
-        terms.valid = own.valid.unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
+        terms.valid = own
+            .valid
+            .unwrap_or(terms.valid.max(own.preferred.unwrap_or(Lifetime::ZERO)));
         terms.preferred = own.preferred.unwrap_or(terms.preferred).min(terms.valid);
         terms.bounds.valid = own.valid.unwrap_or(terms.bounds.valid.max(terms.valid));
         terms
     }
 
     fn terms_without_pool(&self, link: LinkId, prefix: Prefix, hint: LifetimeHint) -> FixedTerms {
-        let link_lifetimes = self.indexes.links.get(&link).and_then(|at| self.wire.links.get(*at)?.lifetimes);
+        let link_lifetimes = self
+            .indexes
+            .links
+            .get(&link)
+            .and_then(|at| self.wire.links.get(*at)?.lifetimes);
         let pool = defaults::default_pool(prefix.kind(), [link_lifetimes, self.wire.lifetimes]);
         let lifetimes = pool.lifetimes.unwrap_or_default();
         let clamp = |hint: Option<Lifetime>, secs, min, max| {

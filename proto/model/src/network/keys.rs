@@ -84,7 +84,12 @@ const fn key<T>(
     accessor: Accessor<T>,
     default: KeyDefault,
 ) -> Key<T> {
-    Key { name, notation, default, accessor }
+    Key {
+        name,
+        notation,
+        default,
+        accessor,
+    }
 }
 
 const fn flag<T>(name: &'static str, field: fn(&mut T) -> &mut bool) -> Key<T> {
@@ -104,20 +109,40 @@ const fn limit(
 }
 
 const fn buckets<T>(field: fn(&mut T) -> &mut i32) -> Key<T> {
-    key("buckets", Notation::Keyword(["hot-standby", "load-balancing"]), Choice(field), Filled(1))
+    key(
+        "buckets",
+        Notation::Keyword(["hot-standby", "load-balancing"]),
+        Choice(field),
+        Filled(1),
+    )
 }
 
 const fn answering<T>(field: fn(&mut T) -> &mut i32) -> Key<T> {
-    key("answering", Notation::Keyword(["buckets", "any"]), Choice(field), Filled(1))
+    key(
+        "answering",
+        Notation::Keyword(["buckets", "any"]),
+        Choice(field),
+        Filled(1),
+    )
 }
 
 const fn takeover_after<T>(field: fn(&mut T) -> &mut u32) -> Key<T> {
-    key("takeover_after", Notation::Millis(1), Number(field), Filled(TAKEOVER_AFTER_MS))
+    key(
+        "takeover_after",
+        Notation::Millis(1),
+        Number(field),
+        Filled(TAKEOVER_AFTER_MS),
+    )
 }
 
 /// The value of the Preference option (SV-306).
 const fn preference<T>(field: fn(&mut T) -> &mut u32) -> Key<T> {
-    key("preference", Notation::Number(0, 255), Number(field), Nothing)
+    key(
+        "preference",
+        Notation::Number(0, 255),
+        Number(field),
+        Nothing,
+    )
 }
 
 /// `[timing]`
@@ -134,7 +159,12 @@ pub const TIMING: &[Key<v1::Timing>] = &[
         Number(|t| &mut t.flight_ms),
         Filled(Timing::STANDARD.packet_delay_ms),
     ),
-    key("send", Notation::Millis(1), Number(|t| &mut t.send_ms), Filled(Timing::STANDARD.send_ms)),
+    key(
+        "send",
+        Notation::Millis(1),
+        Number(|t| &mut t.send_ms),
+        Filled(Timing::STANDARD.send_ms),
+    ),
 ];
 
 /// `[server]`
@@ -150,14 +180,34 @@ pub const SERVER: &[Key<v1::Network>] = &[
 
 /// `[limits]` and `[link.limits]`
 pub const LIMITS: &[Key<v1::Limits>] = &[
-    limit("leases_per_client", |l| &mut l.leases_per_client, LEASES_PER_CLIENT),
+    limit(
+        "leases_per_client",
+        |l| &mut l.leases_per_client,
+        LEASES_PER_CLIENT,
+    ),
     limit("leases_per_link_layer", |l| &mut l.leases_per_link_layer, 0),
-    limit("leases_per_interface_id", |l| &mut l.leases_per_interface_id, 0),
+    limit(
+        "leases_per_interface_id",
+        |l| &mut l.leases_per_interface_id,
+        0,
+    ),
     limit("leases_per_remote_id", |l| &mut l.leases_per_remote_id, 0),
-    limit("declines_per_client", |l| &mut l.declines_per_client, DECLINES_PER_CLIENT),
-    limit("messages_per_client", |l| &mut l.messages_per_client, MESSAGES_PER_CLIENT),
+    limit(
+        "declines_per_client",
+        |l| &mut l.declines_per_client,
+        DECLINES_PER_CLIENT,
+    ),
+    limit(
+        "messages_per_client",
+        |l| &mut l.messages_per_client,
+        MESSAGES_PER_CLIENT,
+    ),
     limit("messages_per_port", |l| &mut l.messages_per_port, 0),
-    limit("leases_per_link", |l| &mut l.leases_per_link, LEASES_PER_LINK),
+    limit(
+        "leases_per_link",
+        |l| &mut l.leases_per_link,
+        LEASES_PER_LINK,
+    ),
 ];
 
 /// `[lifetimes]` and `[link.lifetimes]`
@@ -168,14 +218,28 @@ pub const LIFETIMES: &[Key<v1::Lifetimes>] = &[
     lifetime("valid", |l| &mut l.valid_secs),
     lifetime("valid_min", |l| &mut l.valid_min_secs),
     lifetime("valid_max", |l| &mut l.valid_max_secs),
-    key("t1", Notation::Fraction, Number(|l| &mut l.t1_permille), Nothing),
-    key("t2", Notation::Fraction, Number(|l| &mut l.t2_permille), Nothing),
+    key(
+        "t1",
+        Notation::Fraction,
+        Number(|l| &mut l.t1_permille),
+        Nothing,
+    ),
+    key(
+        "t2",
+        Notation::Fraction,
+        Number(|l| &mut l.t2_permille),
+        Nothing,
+    ),
 ];
 
 /// `[[class]]`
 pub const CLASS: &[Key<v1::Class>] = &[
-    lifetime("preferred_lifetime", |c| &mut c.lifetimes.get_or_insert_default().preferred_secs),
-    lifetime("valid_lifetime", |c| &mut c.lifetimes.get_or_insert_default().valid_secs),
+    lifetime("preferred_lifetime", |c| {
+        &mut c.lifetimes.get_or_insert_default().preferred_secs
+    }),
+    lifetime("valid_lifetime", |c| {
+        &mut c.lifetimes.get_or_insert_default().valid_secs
+    }),
     flag("drop", |c| &mut c.drop),
 ];
 
@@ -183,7 +247,9 @@ pub const CLASS: &[Key<v1::Class>] = &[
 pub const LINK: &[Key<v1::Link>] = &[
     flag("rapid_commit", |l| &mut l.rapid_commit),
     flag("reconfigure", |l| &mut l.reconfigure),
-    flag("require_reconfigure_accept", |l| &mut l.require_reconfigure_accept),
+    flag("require_reconfigure_accept", |l| {
+        &mut l.require_reconfigure_accept
+    }),
     flag("register_addresses", |l| &mut l.register_addresses),
     flag("other_servers", |l| &mut l.other_servers),
 ];
@@ -194,10 +260,24 @@ fn bounds(pool: &mut v1::Pool) -> &mut v1::Lifetimes {
 
 /// `[[pool]]`
 pub const POOL: &[Key<v1::Pool>] = &[
-    key("preferred_lifetime", Notation::Lifetime, Number(|p| &mut p.preferred_lifetime_secs), Derived),
-    key("valid_lifetime", Notation::Lifetime, Number(|p| &mut p.valid_lifetime_secs), Derived),
-    lifetime("preferred_lifetime_min", |p| &mut bounds(p).preferred_min_secs),
-    lifetime("preferred_lifetime_max", |p| &mut bounds(p).preferred_max_secs),
+    key(
+        "preferred_lifetime",
+        Notation::Lifetime,
+        Number(|p| &mut p.preferred_lifetime_secs),
+        Derived,
+    ),
+    key(
+        "valid_lifetime",
+        Notation::Lifetime,
+        Number(|p| &mut p.valid_lifetime_secs),
+        Derived,
+    ),
+    lifetime("preferred_lifetime_min", |p| {
+        &mut bounds(p).preferred_min_secs
+    }),
+    lifetime("preferred_lifetime_max", |p| {
+        &mut bounds(p).preferred_max_secs
+    }),
     lifetime("valid_lifetime_min", |p| &mut bounds(p).valid_min_secs),
     lifetime("valid_lifetime_max", |p| &mut bounds(p).valid_max_secs),
     key(
@@ -212,25 +292,60 @@ pub const POOL: &[Key<v1::Pool>] = &[
         Number(|p| &mut bounds(p).t2_permille),
         Implicit(Timers::STANDARD.t2_permille as u32),
     ),
-    key("mclt", Notation::Lifetime, Number(|p| &mut p.mclt_secs), Derived),
-    key("autonomy", Notation::Autonomy, Long(|p| &mut p.autonomy_ms), Derived),
-    key("commit_wait", Notation::Millis(0), Number(|p| &mut p.commit_wait_ms), Nothing),
+    key(
+        "mclt",
+        Notation::Lifetime,
+        Number(|p| &mut p.mclt_secs),
+        Derived,
+    ),
+    key(
+        "autonomy",
+        Notation::Autonomy,
+        Long(|p| &mut p.autonomy_ms),
+        Derived,
+    ),
+    key(
+        "commit_wait",
+        Notation::Millis(0),
+        Number(|p| &mut p.commit_wait_ms),
+        Nothing,
+    ),
     key(
         "decline_quarantine",
         Notation::Seconds(1),
         Number(|p| &mut p.decline_quarantine_secs),
         Filled(DECLINE_QUARANTINE_SECS),
     ),
-    key("affinity", Notation::Seconds(0), Optional(|p| &mut p.affinity_secs), Filled(AFFINITY_SECS)),
+    key(
+        "affinity",
+        Notation::Seconds(0),
+        Optional(|p| &mut p.affinity_secs),
+        Filled(AFFINITY_SECS),
+    ),
     key(
         "free_leases_kept",
         Notation::Number(1000, u32::MAX as u64),
         Optional(|p| &mut p.free_leases_kept),
         Nothing,
     ),
-    key("range_size", Notation::PowerOfTwo, Optional(|p| &mut p.range_bits), Derived),
-    key("allocator", Notation::Keyword(["hashed", "in-order"]), Choice(|p| &mut p.allocator), Filled(1)),
-    key("reserve", Notation::Share("the pool, such as 0.3"), Optional(|p| &mut p.reserve_permille), Nothing),
+    key(
+        "range_size",
+        Notation::PowerOfTwo,
+        Optional(|p| &mut p.range_bits),
+        Derived,
+    ),
+    key(
+        "allocator",
+        Notation::Keyword(["hashed", "in-order"]),
+        Choice(|p| &mut p.allocator),
+        Filled(1),
+    ),
+    key(
+        "reserve",
+        Notation::Share("the pool, such as 0.3"),
+        Optional(|p| &mut p.reserve_permille),
+        Nothing,
+    ),
     key(
         "cache_threshold",
         Notation::Share("the valid lifetime, such as 0.25"),
@@ -250,7 +365,12 @@ pub const RELATIONSHIP: &[Key<v1::Relationship>] = &[
 
 /// `[auto]`
 pub const AUTO: &[Key<v1::Auto>] = &[
-    key("shards", Notation::Number(2, 16), Number(|a| &mut a.shards), Derived),
+    key(
+        "shards",
+        Notation::Number(2, 16),
+        Number(|a| &mut a.shards),
+        Derived,
+    ),
     buckets(|a| &mut a.buckets),
     answering(|a| &mut a.answering),
     takeover_after(|a| &mut a.takeover_after_ms),
@@ -284,12 +404,24 @@ impl<T> Key<T> {
 
 /// Fills in the constant defaults that must be stored. Skips derived ones.
 pub(super) fn fill<T>(keys: &[Key<T>], item: &mut T) {
-    write_where_absent(keys, item, |absent| if let Filled(value) = absent { Some(value) } else { None });
+    write_where_absent(keys, item, |absent| {
+        if let Filled(value) = absent {
+            Some(value)
+        } else {
+            None
+        }
+    });
 }
 
 /// Fills in the defaults that the stored form may omit.
 pub(super) fn fill_implicit<T>(keys: &[Key<T>], item: &mut T) {
-    write_where_absent(keys, item, |absent| if let Implicit(value) = absent { Some(value) } else { None });
+    write_where_absent(keys, item, |absent| {
+        if let Implicit(value) = absent {
+            Some(value)
+        } else {
+            None
+        }
+    });
 }
 
 fn write_where_absent<T>(keys: &[Key<T>], item: &mut T, default: fn(KeyDefault) -> Option<u32>) {
@@ -304,6 +436,7 @@ fn write_where_absent<T>(keys: &[Key<T>], item: &mut T, default: fn(KeyDefault) 
 
 /// The required keys that have no value.
 pub(super) fn missing<T>(keys: &[Key<T>], item: &mut T) -> Vec<&'static str> {
-    let is_missing = |key: &&Key<T>| matches!(key.default, Filled(_) | Derived) && key.get(item).is_none();
+    let is_missing =
+        |key: &&Key<T>| matches!(key.default, Filled(_) | Derived) && key.get(item).is_none();
     keys.iter().filter(is_missing).map(|key| key.name).collect()
 }

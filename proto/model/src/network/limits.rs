@@ -52,14 +52,20 @@ impl Limits {
     /// Whether any lease limit depends on relay data.
     #[must_use]
     pub fn has_port_limits(&self) -> bool {
-        let bounds = [self.leases_per_link_layer, self.leases_per_interface_id, self.leases_per_remote_id];
+        let bounds = [
+            self.leases_per_link_layer,
+            self.leases_per_interface_id,
+            self.leases_per_remote_id,
+        ];
         bounds.iter().any(|bound| *bound < u32::MAX)
     }
 
     /// Applies `overrides`, in which 0 means unlimited.
     #[must_use]
     pub fn with(self, overrides: Option<&v1::Limits>) -> Self {
-        let Some(overrides) = overrides else { return self };
+        let Some(overrides) = overrides else {
+            return self;
+        };
         let or = |value: Option<u32>, before: u32| match value {
             None => before,
             Some(0) => u32::MAX,
@@ -68,7 +74,10 @@ impl Limits {
         Self {
             leases_per_client: or(overrides.leases_per_client, self.leases_per_client),
             leases_per_link_layer: or(overrides.leases_per_link_layer, self.leases_per_link_layer),
-            leases_per_interface_id: or(overrides.leases_per_interface_id, self.leases_per_interface_id),
+            leases_per_interface_id: or(
+                overrides.leases_per_interface_id,
+                self.leases_per_interface_id,
+            ),
             leases_per_remote_id: or(overrides.leases_per_remote_id, self.leases_per_remote_id),
             declines_per_client: or(overrides.declines_per_client, self.declines_per_client),
             leases_per_link: or(overrides.leases_per_link, self.leases_per_link),

@@ -157,8 +157,16 @@ impl Network {
     #[must_use]
     pub fn to_unexpanded_wire(&self) -> v1::Network {
         let mut wire = self.wire.clone();
-        if let Some(v1::Unexpanded { auto: Some(auto), pools }) = self.unexpanded.clone() {
-            wire.relationships.truncate(wire.relationships.len().saturating_sub(auto.shards as usize));
+        if let Some(v1::Unexpanded {
+            auto: Some(auto),
+            pools,
+        }) = self.unexpanded.clone()
+        {
+            wire.relationships.truncate(
+                wire.relationships
+                    .len()
+                    .saturating_sub(auto.shards as usize),
+            );
             (wire.auto, wire.pools) = (Some(auto), pools);
         }
         wire
@@ -167,10 +175,19 @@ impl Network {
     /// The frontends of an expanded network: its partners and the candidates of `[auto]`.
     #[must_use]
     pub fn listed_frontends(&self) -> BTreeSet<FrontendId> {
-        let partners =
-            self.relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
-        let candidates = self.unexpanded.iter().flat_map(|u| &u.auto).flat_map(|auto| &auto.frontends);
-        partners.cloned().chain(candidates.filter_map(|name| FrontendId::new(name).ok())).collect()
+        let partners = self
+            .relationships
+            .iter()
+            .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+        let candidates = self
+            .unexpanded
+            .iter()
+            .flat_map(|u| &u.auto)
+            .flat_map(|auto| &auto.frontends);
+        partners
+            .cloned()
+            .chain(candidates.filter_map(|name| FrontendId::new(name).ok()))
+            .collect()
     }
 
     /// Whether a scope that sets vendor options also inherits the enterprise's other sub-options.
@@ -208,7 +225,9 @@ impl Network {
     #[must_use]
     pub fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
         let (_, position) = self.indexes.pools_starting_up_to(prefix.bits()).last()?;
-        self.pools.get(*position).filter(|pool| pool.geometry.slot_of(prefix).is_some())
+        self.pools
+            .get(*position)
+            .filter(|pool| pool.geometry.slot_of(prefix).is_some())
     }
 
     /// The positions in `pools`, in the order of the pools' ids.
@@ -224,7 +243,8 @@ impl Network {
 
     #[must_use]
     pub fn relationship(&self, id: RelationshipId) -> Option<&Relationship> {
-        self.relationships.get(*self.indexes.relationships.get(&id)?)
+        self.relationships
+            .get(*self.indexes.relationships.get(&id)?)
     }
 
     #[must_use]
@@ -235,7 +255,11 @@ impl Network {
     /// The zone that has the AAAA record of a name.
     #[must_use]
     pub fn forward_zone(&self, fqdn: &str) -> Option<&v1::Zone> {
-        if is_within(fqdn, REVERSE_TREE) { None } else { self.enclosing_zone(fqdn) }
+        if is_within(fqdn, REVERSE_TREE) {
+            None
+        } else {
+            self.enclosing_zone(fqdn)
+        }
     }
 
     /// The zone that has the PTR record of an address.
@@ -269,13 +293,19 @@ pub(super) struct Indexes {
 }
 
 fn index_by<T, K: Ord>(items: &[T], key: impl Fn(&T) -> K) -> BTreeMap<K, usize> {
-    items.iter().enumerate().map(|(at, item)| (key(item), at)).collect()
+    items
+        .iter()
+        .enumerate()
+        .map(|(at, item)| (key(item), at))
+        .collect()
 }
 
 impl Indexes {
     pub(super) fn new(links: &[Link], pools: &[Pool], relationships: &[Relationship]) -> Self {
-        let on_link =
-            links.iter().enumerate().flat_map(|(at, link)| link.prefixes.iter().map(move |p| (*p, at)));
+        let on_link = links
+            .iter()
+            .enumerate()
+            .flat_map(|(at, link)| link.prefixes.iter().map(move |p| (*p, at)));
         let mut on_link: Vec<_> = on_link.collect();
         on_link.sort_unstable();
         on_link.dedup_by(|(inner, _), (outer, _)| outer.contains(*inner));
@@ -297,12 +327,20 @@ impl Indexes {
 
     /// The first address and position of each pool that starts at or before an address, in order.
     pub(super) fn pools_starting_up_to(&self, address: u128) -> &[(u128, usize)] {
-        &self.pool_starts[..self.pool_starts.partition_point(|(start, _)| *start <= address)]
+        &self.pool_starts[..self
+            .pool_starts
+            .partition_point(|(start, _)| *start <= address)]
     }
 
     pub(super) fn add_hosts(&mut self, hosts: &[Arc<Host>]) {
-        for (hostname, host) in hosts.iter().filter_map(|host| Some((host.hostname()?, host))) {
-            self.by_hostname.entry(hostname).or_default().push(Arc::clone(host));
+        for (hostname, host) in hosts
+            .iter()
+            .filter_map(|host| Some((host.hostname()?, host)))
+        {
+            self.by_hostname
+                .entry(hostname)
+                .or_default()
+                .push(Arc::clone(host));
         }
         self.host_names = index_by(hosts, |host| host.name.clone());
         self.host_keys = hosts

@@ -39,15 +39,24 @@ impl Names {
     /// The domain of partial names, in lower case and without the trailing dot.
     #[must_use]
     pub fn domain(&self) -> Option<String> {
-        Some(self.config.domain.trim_end_matches('.').to_ascii_lowercase())
-            .filter(|domain| !domain.is_empty())
+        Some(
+            self.config
+                .domain
+                .trim_end_matches('.')
+                .to_ascii_lowercase(),
+        )
+        .filter(|domain| !domain.is_empty())
     }
 
     /// Whether clients are barred from names that start with this label.
     #[must_use]
     pub fn forbids(&self, label: &str) -> bool {
         FORBIDDEN.contains(&label)
-            || self.config.forbidden.iter().any(|other| other.eq_ignore_ascii_case(label))
+            || self
+                .config
+                .forbidden
+                .iter()
+                .any(|other| other.eq_ignore_ascii_case(label))
     }
 
     /// The TTL bounds. A default is adjusted if it conflicts with a configured bound.
@@ -75,11 +84,17 @@ impl Names {
 pub fn correct_hostname(name: &str) -> Option<String> {
     let correct = |label: &str| {
         let parts = label.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-        let joined = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-");
+        let joined = parts
+            .filter(|part| !part.is_empty())
+            .collect::<Vec<_>>()
+            .join("-");
         Some(joined.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
     };
-    let labels: Vec<_> =
-        (name.len() <= NAME_LEN_MAX).then_some(name)?.split('.').filter_map(correct).collect();
+    let labels: Vec<_> = (name.len() <= NAME_LEN_MAX)
+        .then_some(name)?
+        .split('.')
+        .filter_map(correct)
+        .collect();
     let corrected = labels.join(".") + if name.ends_with('.') { "." } else { "" };
     encode_name(&corrected).is_ok().then_some(corrected)
 }
@@ -110,7 +125,10 @@ pub fn check_hostname(name: &str) -> Result<(), HostnameError> {
     if encode_name(name).is_err() || corrected.as_deref() == Some(name) {
         return Ok(());
     }
-    Err(HostnameError { name: name.to_owned(), corrected })
+    Err(HostnameError {
+        name: name.to_owned(),
+        corrected,
+    })
 }
 
 /// The name under `ip6.arpa` of the first `nibbles` of an address.
@@ -127,7 +145,8 @@ pub fn reverse_name(address: u128, nibbles: u8) -> String {
 /// Whether `name` is `domain` or one of its subdomains.
 #[must_use]
 pub fn is_within(name: &str, domain: &str) -> bool {
-    name.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
+    name.strip_suffix(domain)
+        .is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
 }
 
 #[cfg(test)]

@@ -40,11 +40,23 @@ pub struct Reserved {
 }
 
 const fn once(code: u16, name: &'static str, ty: &'static str, source: &'static str) -> Entry {
-    Entry { code, name, ty, multiplicity: Multiplicity::Once, source }
+    Entry {
+        code,
+        name,
+        ty,
+        multiplicity: Multiplicity::Once,
+        source,
+    }
 }
 
 const fn repeated(code: u16, name: &'static str, ty: &'static str, source: &'static str) -> Entry {
-    Entry { code, name, ty, multiplicity: Multiplicity::Repeated, source }
+    Entry {
+        code,
+        name,
+        ty,
+        multiplicity: Multiplicity::Repeated,
+        source,
+    }
 }
 
 /// RFC 7598 allows this option only inside softwire containers. RFC 8539 also allows it at the top level.
@@ -84,7 +96,12 @@ pub const CATALOGUE: &[Entry] = &[
     once(29, "nis_domain", "name", "RFC 3898 §5"),
     once(30, "nisp_domain", "name", "RFC 3898 §6"),
     once(31, "sntp_servers", "address+", "RFC 4075"),
-    once(32, "information_refresh_time", "u32(600..)", "RFC 9915 §21.23"),
+    once(
+        32,
+        "information_refresh_time",
+        "u32(600..)",
+        "RFC 9915 §21.23",
+    ),
     once(33, "bcmcs_server_names", "name+", "RFC 4280"),
     once(34, "bcmcs_server_addresses", "address+", "RFC 4280"),
     once(36, "civic_address", "opaque", "RFC 4776"),
@@ -93,13 +110,28 @@ pub const CATALOGUE: &[Entry] = &[
     once(42, "tzdb_timezone", "string", "RFC 4833"),
     once(51, "lost_server", "name", "RFC 5223"),
     once(52, "capwap_controllers", "address+", "RFC 5417"),
-    repeated(56, "ntp_servers", "one{1 address: address, 2 multicast: address, 3 name: name}", "RFC 5908 §4"),
+    repeated(
+        56,
+        "ntp_servers",
+        "one{1 address: address, 2 multicast: address, 3 name: name}",
+        "RFC 5908 §4",
+    ),
     once(57, "access_domain", "name", "RFC 5986"),
     once(58, "sip_ua_configuration", "name+", "RFC 6011"),
     once(59, "boot_file_url", "string", "RFC 5970 §3.1"),
-    once(60, "boot_file_parameters", "len16(string)+", "RFC 5970 §3.2"),
+    once(
+        60,
+        "boot_file_parameters",
+        "len16(string)+",
+        "RFC 5970 §3.2",
+    ),
     once(ARCHITECTURES, "architectures", "u16+", "RFC 5970 §3.3"),
-    once(62, "network_interface", "type: u8, major: u8, minor: u8", "RFC 5970 §3.4"),
+    once(
+        62,
+        "network_interface",
+        "type: u8, major: u8, minor: u8",
+        "RFC 5970 §3.4",
+    ),
     once(63, "geolocation", "opaque", "RFC 6225"),
     once(64, "aftr_name", "name", "RFC 6334 §3"),
     once(65, "erp_local_domain", "name", "RFC 6440"),
@@ -113,13 +145,23 @@ pub const CATALOGUE: &[Entry] = &[
     ),
     repeated(86, "pcp_servers", "address+", "RFC 7291"),
     once(88, "dhcp4o6_servers", "address*", "RFC 7341"),
-    repeated(SOFTWIRE_BORDER_RELAYS, "softwire_border_relays", "address", "RFC 8539"),
+    repeated(
+        SOFTWIRE_BORDER_RELAYS,
+        "softwire_border_relays",
+        "address",
+        "RFC 8539",
+    ),
     repeated(94, "map_e", MAP_E, "RFC 7598 §5.1"),
     once(95, "map_t", MAP_T, "RFC 7598 §5.2"),
     once(96, "lightweight_4over6", LIGHTWEIGHT, "RFC 7598 §5.3"),
     once(103, "captive_portal", "string", "RFC 8910 §2.2"),
     once(111, "softwire_priority", "u16+", "RFC 8026"),
-    repeated(113, "v6_prefix64", "asm: prefix, ssm: prefix, unicast: prefix", "RFC 8115"),
+    repeated(
+        113,
+        "v6_prefix64",
+        "asm: prefix, ssm: prefix, unicast: prefix",
+        "RFC 8115",
+    ),
     once(136, "sztp_redirect", "len16(string)+", "RFC 8572 §8.2"),
     once(137, "softwire_source_binding", "prefix", "RFC 8539"),
     once(141, "dots_name", "name", "RFC 8973"),
@@ -127,12 +169,27 @@ pub const CATALOGUE: &[Entry] = &[
     once(143, "andsf_addresses", "address+", "RFC 6153"),
     repeated(144, "encrypted_dns", ENCRYPTED_DNS, "RFC 9463 §4"),
     repeated(145, "registered_domain", "name", "RFC 9527 §4.1"),
-    once(146, "forward_distribution_manager", "transport: u16, name: name", "RFC 9527 §4.2"),
-    once(147, "reverse_distribution_manager", "transport: u16, name: name", "RFC 9527 §4.3"),
+    once(
+        146,
+        "forward_distribution_manager",
+        "transport: u16, name: name",
+        "RFC 9527 §4.2",
+    ),
+    once(
+        147,
+        "reverse_distribution_manager",
+        "transport: u16, name: name",
+        "RFC 9527 §4.3",
+    ),
 ];
 
 const fn unrequestable(first: u16, last: u16, description: &'static str) -> Reserved {
-    Reserved { first, last, requestable: false, description }
+    Reserved {
+        first,
+        last,
+        requestable: false,
+        description,
+    }
 }
 
 const fn requestable(code: u16, description: &'static str) -> Reserved {
@@ -140,7 +197,12 @@ const fn requestable(code: u16, description: &'static str) -> Reserved {
 }
 
 const fn requestable_range(first: u16, last: u16, description: &'static str) -> Reserved {
-    Reserved { first, last, requestable: true, description }
+    Reserved {
+        first,
+        last,
+        requestable: true,
+        description,
+    }
 }
 
 /// All codes that cannot be configured, in order.
@@ -159,7 +221,10 @@ pub const RESERVED: &[Reserved] = &[
     unrequestable(19, 20, "Reconfigure: see `reconfigure`"),
     unrequestable(25, 26, "leases"),
     unrequestable(37, 38, "Remote-Id and Subscriber-Id, which relays send"),
-    requestable(39, "Client FQDN, which is derived from the client's request"),
+    requestable(
+        39,
+        "Client FQDN, which is derived from the client's request",
+    ),
     unrequestable(43, 43, "Echo Request, which relays send"),
     unrequestable(44, 48, "leasequery"),
     unrequestable(53, 53, "Relay-Id, which relays send"),
@@ -207,7 +272,8 @@ pub fn newly_reserved(code: u16) -> Option<&'static Reserved> {
 }
 
 fn row_of(rows: &'static [Reserved], code: u16) -> Option<&'static Reserved> {
-    rows.iter().find(|row| (row.first..=row.last).contains(&code))
+    rows.iter()
+        .find(|row| (row.first..=row.last).contains(&code))
 }
 
 /// Whether a custom option may use this name. List here every option added to the catalogue since the first
@@ -222,7 +288,8 @@ pub fn may_be_defined(name: &str) -> bool {
 /// A configured option is sent on request regardless: UEFI firmware requests Vendor Class for HTTP boot.
 #[must_use]
 pub fn is_requestable(code: u16) -> bool {
-    !matches!(code, VENDOR_CLASS | ARCHITECTURES) && reserved(code).is_none_or(|row| row.requestable)
+    !matches!(code, VENDOR_CLASS | ARCHITECTURES)
+        && reserved(code).is_none_or(|row| row.requestable)
 }
 
 const ARCHITECTURES: u16 = 61;

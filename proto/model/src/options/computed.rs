@@ -19,7 +19,9 @@ impl Dictionary {
         is_valid: &dyn Fn(Value) -> bool,
         computed: &mut Vec<ComputedOption>,
     ) -> Option<Value> {
-        let (Value::Table(entries), Ok(parsed)) = (&value, self.parse_path(path)) else { return Some(value) };
+        let (Value::Table(entries), Ok(parsed)) = (&value, self.parse_path(path)) else {
+            return Some(value);
+        };
         if entries.is_empty() || is_valid(value.clone()) {
             return Some(value);
         }
@@ -27,7 +29,11 @@ impl Dictionary {
             && key == "expression"
         {
             let (path, expression) = (Some(parsed), expression.clone());
-            computed.push(ComputedOption { path, expression, ..ComputedOption::default() });
+            computed.push(ComputedOption {
+                path,
+                expression,
+                ..ComputedOption::default()
+            });
             return None;
         }
         let mut rest = Vec::new();
@@ -45,26 +51,40 @@ impl Dictionary {
     /// The option's name in `force`.
     #[must_use]
     pub fn name_of_computed(&self, option: &ComputedOption) -> String {
-        self.path_text(&OptionPath { sub_option: None, ..option.path.unwrap_or_default() })
+        self.path_text(&OptionPath {
+            sub_option: None,
+            ..option.path.unwrap_or_default()
+        })
     }
 
     /// The option that an expression's result stands for. `None` if it is not a valid value.
     #[must_use]
     pub fn encode_computed(&self, option: &ComputedOption, result: &[u8]) -> Option<OptionValue> {
         let path = option.path?;
-        let ty = if option.raw { None } else { self.type_at(&path) };
+        let ty = if option.raw {
+            None
+        } else {
+            self.type_at(&path)
+        };
         let payload = match ty.as_deref() {
             None | Some(Type::Record { .. } | Type::SubOptions { .. }) => result.to_vec(),
             Some(ty) => encode(ty, &value_of(ty, result)?).ok()?,
         };
-        let mut data = path.enterprise.map(|number| number.to_be_bytes().to_vec()).unwrap_or_default();
+        let mut data = path
+            .enterprise
+            .map(|number| number.to_be_bytes().to_vec())
+            .unwrap_or_default();
         if let Some(code) = path.sub_option {
             data.extend(u16::try_from(code).ok()?.to_be_bytes());
             data.extend(u16::try_from(payload.len()).ok()?.to_be_bytes());
         }
         data.extend(payload);
         self.check(path.code, &data).ok()?;
-        Some(OptionValue { code: path.code.try_into().ok()?, data, forced: option.forced })
+        Some(OptionValue {
+            code: path.code.try_into().ok()?,
+            data,
+            forced: option.forced,
+        })
     }
 }
 
@@ -73,30 +93,46 @@ fn value_of(ty: &Type, result: &[u8]) -> Option<Value> {
     let text = str::from_utf8(result).ok();
     Some(match ty {
         Type::Integer { signed, .. } => {
-            let mut bytes = [if *signed && *result.first()? >= 0x80 { 0xff } else { 0 }; 8];
+            let mut bytes = [if *signed && *result.first()? >= 0x80 {
+                0xff
+            } else {
+                0
+            }; 8];
             bytes[8_usize.checked_sub(result.len())?..].copy_from_slice(result);
             Value::Integer(i64::from_be_bytes(bytes))
         }
         Type::Bool | Type::Empty => Value::Bool(result.iter().any(|byte| *byte != 0)),
         Type::Address => {
             let parsed = text.and_then(|text| text.parse().ok());
-            Value::Text(parsed.or_else(|| <[u8; 16]>::try_from(result).ok().map(Ipv6Addr::from))?.to_string())
+            Value::Text(
+                parsed
+                    .or_else(|| <[u8; 16]>::try_from(result).ok().map(Ipv6Addr::from))?
+                    .to_string(),
+            )
         }
         Type::Ipv4 => {
             let parsed = text.and_then(|text| text.parse().ok());
-            Value::Text(parsed.or_else(|| <[u8; 4]>::try_from(result).ok().map(Ipv4Addr::from))?.to_string())
+            Value::Text(
+                parsed
+                    .or_else(|| <[u8; 4]>::try_from(result).ok().map(Ipv4Addr::from))?
+                    .to_string(),
+            )
         }
         Type::Prefix | Type::Prefix4 | Type::Name | Type::String => Value::Text(text?.to_owned()),
         // Always in hex, so that a client's `0x` stays text.
-        Type::Opaque => {
-            Value::Text(result.iter().fold("0x".to_owned(), |hex, byte| hex + &format!("{byte:02x}")))
-        }
+        Type::Opaque => Value::Text(
+            result
+                .iter()
+                .fold("0x".to_owned(), |hex, byte| hex + &format!("{byte:02x}")),
+        ),
         Type::Sized { inner, .. } => value_of(inner, result)?,
         Type::List { item, .. } => {
             // These types contain no comma when written as text.
             if let (Type::Address | Type::Ipv4 | Type::Name, Some(text)) = (&**item, text)
-                && let Some(items) =
-                    text.split(',').map(|part| value_of(item, part.trim().as_bytes())).collect()
+                && let Some(items) = text
+                    .split(',')
+                    .map(|part| value_of(item, part.trim().as_bytes()))
+                    .collect()
             {
                 return Some(Value::List(items));
             }

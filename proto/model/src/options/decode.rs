@@ -54,7 +54,10 @@ pub enum DecodeError {
 
 impl DecodeError {
     fn inside(self, step: Step) -> Self {
-        Self::Inside { step, error: Box::new(self) }
+        Self::Inside {
+            step,
+            error: Box::new(self),
+        }
     }
 }
 
@@ -70,12 +73,23 @@ pub fn decode(ty: &Type, data: &[u8]) -> Result<Value, DecodeError> {
 
 fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, DecodeError> {
     Ok(match ty {
-        Type::Integer { width, signed, min, max } => {
+        Type::Integer {
+            width,
+            signed,
+            min,
+            max,
+        } => {
             let bytes = take(data, *width)?;
             let sign = if *signed && bytes[0] >= 0x80 { -1 } else { 0 };
-            let number = bytes.iter().fold(sign, |n, byte| (n << 8) | i64::from(*byte));
+            let number = bytes
+                .iter()
+                .fold(sign, |n, byte| (n << 8) | i64::from(*byte));
             if !(*min..=*max).contains(&number) {
-                return Err(DecodeError::OutOfRange { number, min: *min, max: *max });
+                return Err(DecodeError::OutOfRange {
+                    number,
+                    min: *min,
+                    max: *max,
+                });
             }
             Value::Integer(number)
         }
@@ -91,7 +105,8 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, DecodeError> {
         Type::Prefix4 => read_prefix4(data)?,
         Type::Name => Value::Text(read_name(data)?),
         Type::String => {
-            let text = std::str::from_utf8(std::mem::take(data)).map_err(|_| DecodeError::NotUtf8)?;
+            let text =
+                std::str::from_utf8(std::mem::take(data)).map_err(|_| DecodeError::NotUtf8)?;
             if text.is_empty() || text.contains('\0') {
                 return Err(DecodeError::InvalidString);
             }
@@ -110,7 +125,9 @@ fn read(ty: &Type, data: &mut &[u8]) -> Result<Value, DecodeError> {
             Value::List(values)
         }
         Type::Sized { width, inner } => {
-            let len = take(data, *width)?.iter().fold(0, |n, byte| (n << 8) | usize::from(*byte));
+            let len = take(data, *width)?
+                .iter()
+                .fold(0, |n, byte| (n << 8) | usize::from(*byte));
             decode(inner, take(data, len)?)?
         }
         Type::Record { fields, required } => read_record(fields, *required, data)?,
@@ -161,15 +178,21 @@ fn read_name(data: &mut &[u8]) -> Result<String, DecodeError> {
         if len == 0 {
             break;
         }
-        let label = std::str::from_utf8(take(data, len.into())?).map_err(|_| DecodeError::UnreadableName)?;
+        let label = std::str::from_utf8(take(data, len.into())?)
+            .map_err(|_| DecodeError::UnreadableName)?;
         labels.push(label);
     }
     let name = labels.join(".");
     // `encode_name` validates the characters. A label containing a dot would re-encode as several labels.
     let encoded = encode_name(&name).map_err(DecodeError::InvalidName)?;
     let wire_len: usize = labels.iter().map(|label| label.len() + 1).sum();
-    let round_trips = encoded.len() == wire_len + 1 && labels.iter().all(|label| !label.contains('.'));
-    if round_trips { Ok(name) } else { Err(DecodeError::UnreadableName) }
+    let round_trips =
+        encoded.len() == wire_len + 1 && labels.iter().all(|label| !label.contains('.'));
+    if round_trips {
+        Ok(name)
+    } else {
+        Err(DecodeError::UnreadableName)
+    }
 }
 
 fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Value, DecodeError> {
@@ -183,22 +206,40 @@ fn read_record(fields: &[Field], required: usize, data: &mut &[u8]) -> Result<Va
         values.push((field.name.clone(), value));
     }
     if fields.iter().all(|field| field.name.is_none()) {
-        return Ok(Value::List(values.into_iter().map(|(_, value)| value).collect()));
+        return Ok(Value::List(
+            values.into_iter().map(|(_, value)| value).collect(),
+        ));
     }
-    let shown = fields.iter().zip(values).filter(|(field, (_, value))| !can_omit(&field.ty, value));
-    Ok(Value::Table(shown.filter_map(|(_, (name, value))| Some((name?, value))).collect()))
+    let shown = fields
+        .iter()
+        .zip(values)
+        .filter(|(field, (_, value))| !can_omit(&field.ty, value));
+    Ok(Value::Table(
+        shown
+            .filter_map(|(_, (name, value))| Some((name?, value)))
+            .collect(),
+    ))
 }
 
 /// Whether omitting the field would make [`super::encode`] produce the same bytes.
 fn can_omit(ty: &Type, value: &Value) -> bool {
     match (ty, value) {
-        (Type::List { non_empty: false, .. }, Value::List(values)) => values.is_empty(),
+        (
+            Type::List {
+                non_empty: false, ..
+            },
+            Value::List(values),
+        ) => values.is_empty(),
         (Type::SubOptions { .. }, Value::Table(entries)) => entries.is_empty(),
         _ => false,
     }
 }
 
-fn read_sub_options(known: &[SubOption], exactly_one: bool, data: &mut &[u8]) -> Result<Value, DecodeError> {
+fn read_sub_options(
+    known: &[SubOption],
+    exactly_one: bool,
+    data: &mut &[u8],
+) -> Result<Value, DecodeError> {
     let mut instances: Vec<(u16, &[u8])> = Vec::new();
     while !data.is_empty() {
         let code = u16::from_be_bytes(fixed(data)?);
@@ -221,15 +262,23 @@ fn read_sub_options(known: &[SubOption], exactly_one: bool, data: &mut &[u8]) ->
         let mut values = Vec::new();
         for (_, content) in same {
             values.push(match sub {
-                Some(sub) => {
-                    decode(&sub.ty, content).map_err(|error| error.inside(Step::Key(sub.name.clone())))?
-                }
+                Some(sub) => decode(&sub.ty, content)
+                    .map_err(|error| error.inside(Step::Key(sub.name.clone())))?,
                 None => Value::Text(format_bytes(content)),
             });
         }
-        let is_list = sub.map_or(values.len() > 1, |sub| matches!(sub.count, Count::Any | Count::AtLeastOne));
-        let value = if is_list { Value::List(values) } else { values.swap_remove(0) };
-        entries.push((sub.map_or_else(|| code.to_string(), |sub| sub.name.clone()), value));
+        let is_list = sub.map_or(values.len() > 1, |sub| {
+            matches!(sub.count, Count::Any | Count::AtLeastOne)
+        });
+        let value = if is_list {
+            Value::List(values)
+        } else {
+            values.swap_remove(0)
+        };
+        entries.push((
+            sub.map_or_else(|| code.to_string(), |sub| sub.name.clone()),
+            value,
+        ));
     }
     Ok(Value::Table(entries))
 }

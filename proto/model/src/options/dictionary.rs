@@ -87,8 +87,15 @@ const FOREIGN_NAMES: [(&str, &str); 15] = [
 ];
 
 fn translate_foreign_name(name: &str) -> Option<&'static str> {
-    let name = name.strip_prefix("dhcp6.").unwrap_or(name).to_lowercase().replace('-', "_");
-    FOREIGN_NAMES.iter().find(|(theirs, _)| *theirs == name).map(|(_, ours)| *ours)
+    let name = name
+        .strip_prefix("dhcp6.")
+        .unwrap_or(name)
+        .to_lowercase()
+        .replace('-', "_");
+    FOREIGN_NAMES
+        .iter()
+        .find(|(theirs, _)| *theirs == name)
+        .map(|(_, ours)| *ours)
 }
 
 enum Definition<'d> {
@@ -104,7 +111,11 @@ impl Dictionary {
         for (index, definition) in definitions.iter().enumerate().take(DEFINITIONS_MAX) {
             match dictionary.define(definition) {
                 Ok(custom) => dictionary.custom.push(custom),
-                Err((field, message)) => errors.push(DefinitionError { index, field, message }),
+                Err((field, message)) => errors.push(DefinitionError {
+                    index,
+                    field,
+                    message,
+                }),
             }
         }
         if definitions.len() > DEFINITIONS_MAX {
@@ -112,16 +123,26 @@ impl Dictionary {
                 "too many option definitions: {} (the limit is {DEFINITIONS_MAX})",
                 definitions.len()
             );
-            errors.push(DefinitionError { index: DEFINITIONS_MAX, field: "name", message });
+            errors.push(DefinitionError {
+                index: DEFINITIONS_MAX,
+                field: "name",
+                message,
+            });
         }
         dictionary.vendor = vendor_types(&dictionary.custom);
-        if errors.is_empty() { Ok(dictionary) } else { Err(errors) }
+        if errors.is_empty() {
+            Ok(dictionary)
+        } else {
+            Err(errors)
+        }
     }
 
     fn define(&self, raw: &v1::OptionDefinition) -> Result<Custom, (&'static str, String)> {
         let name = &raw.name;
         let is_valid_name = name.starts_with(|c: char| c.is_ascii_lowercase())
-            && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
+            && name
+                .bytes()
+                .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
             && name.len() <= 63;
         if !is_valid_name {
             let message = format!(
@@ -129,11 +150,21 @@ impl Dictionary {
             );
             return Err(("name", message));
         }
-        let code = u16::try_from(raw.code).map_err(|_| ("code", "must be at most 65535".to_owned()))?;
-        let mut same_space = self.custom.iter().filter(|other| other.enterprise == raw.enterprise);
+        let code =
+            u16::try_from(raw.code).map_err(|_| ("code", "must be at most 65535".to_owned()))?;
+        let mut same_space = self
+            .custom
+            .iter()
+            .filter(|other| other.enterprise == raw.enterprise);
         if let Some(other) = same_space.find(|other| other.name == *name || other.code == code) {
             let field = if other.name == *name { "name" } else { "code" };
-            return Err((field, format!("`{}` with code {} is already defined", other.name, other.code)));
+            return Err((
+                field,
+                format!(
+                    "`{}` with code {} is already defined",
+                    other.name, other.code
+                ),
+            ));
         }
         if raw.enterprise.is_none() {
             if !catalogue::may_be_defined(name) || KEYWORDS.contains(&name.as_str()) {
@@ -142,25 +173,46 @@ impl Dictionary {
             if let Some(entry) = catalogue::by_code(code) {
                 return Err((
                     "code",
-                    format!("{code} is the built-in option `{}`, which needs no definition", entry.name),
+                    format!(
+                        "{code} is the built-in option `{}`, which needs no definition",
+                        entry.name
+                    ),
                 ));
             }
             if let Some(reserved) = catalogue::reserved(code) {
-                return Err(("code", format!("{code} cannot be configured: {}", reserved.description)));
+                return Err((
+                    "code",
+                    format!("{code} cannot be configured: {}", reserved.description),
+                ));
             }
         }
         let ty = Type::parse(&raw.r#type).map_err(|error| ("type", error.to_string()))?;
-        Ok(Custom { name: name.clone(), code, enterprise: raw.enterprise, ty })
+        Ok(Custom {
+            name: name.clone(),
+            code,
+            enterprise: raw.enterprise,
+            ty,
+        })
     }
 
     fn by_name(&self, name: &str) -> Option<Definition<'_>> {
-        let custom = self.custom.iter().find(|d| d.enterprise.is_none() && d.name == name);
-        catalogue::by_name(name).map(Definition::Standard).or_else(|| custom.map(Definition::Custom))
+        let custom = self
+            .custom
+            .iter()
+            .find(|d| d.enterprise.is_none() && d.name == name);
+        catalogue::by_name(name)
+            .map(Definition::Standard)
+            .or_else(|| custom.map(Definition::Custom))
     }
 
     fn by_code(&self, code: u16) -> Option<Definition<'_>> {
-        let custom = self.custom.iter().find(|d| d.enterprise.is_none() && d.code == code);
-        catalogue::by_code(code).map(Definition::Standard).or_else(|| custom.map(Definition::Custom))
+        let custom = self
+            .custom
+            .iter()
+            .find(|d| d.enterprise.is_none() && d.code == code);
+        catalogue::by_code(code)
+            .map(Definition::Standard)
+            .or_else(|| custom.map(Definition::Custom))
     }
 
     /// The type of one instance of an option in the catalogue. If the option has an enterprise number, the type
@@ -172,14 +224,21 @@ impl Dictionary {
         {
             return Ok(Cow::Borrowed(ty));
         }
-        Type::parse(entry.ty).map(Cow::Owned).map_err(|error| error.to_string())
+        Type::parse(entry.ty)
+            .map(Cow::Owned)
+            .map_err(|error| error.to_string())
     }
 
     /// The type of one instance of an option or vendor sub-option, after any enterprise number. `None` if it is unknown.
     pub(super) fn type_at(&self, path: &v1::OptionPath) -> Option<Cow<'_, Type>> {
         if let Some(code) = path.sub_option {
-            let is_sub_option = |d: &&Custom| d.enterprise == path.enterprise && u32::from(d.code) == code;
-            return self.custom.iter().find(is_sub_option).map(|custom| Cow::Borrowed(&custom.ty));
+            let is_sub_option =
+                |d: &&Custom| d.enterprise == path.enterprise && u32::from(d.code) == code;
+            return self
+                .custom
+                .iter()
+                .find(is_sub_option)
+                .map(|custom| Cow::Borrowed(&custom.ty));
         }
         match self.by_code(path.code.try_into().ok()?)? {
             Definition::Custom(custom) => Some(Cow::Borrowed(&custom.ty)),
@@ -194,9 +253,10 @@ impl Dictionary {
     pub fn encode(&self, name: &str, value: &Value) -> Result<Vec<Instance>, ValueError> {
         match self.by_name(name) {
             Some(Definition::Standard(entry)) => self.encode_standard(entry, value),
-            Some(Definition::Custom(custom)) => {
-                Ok(vec![Instance { code: custom.code, data: encode(&custom.ty, value)? }])
-            }
+            Some(Definition::Custom(custom)) => Ok(vec![Instance {
+                code: custom.code,
+                data: encode(&custom.ty, value)?,
+            }]),
             None => Err(ValueError::new(self.unknown_option(name))),
         }
     }
@@ -205,7 +265,9 @@ impl Dictionary {
         let known = self.names(None).map(|(_, name)| name).chain(KEYWORDS);
         let suggestion = translate_foreign_name(name).or_else(|| nearest(name, known));
         match suggestion {
-            Some(suggestion) => PathError::MisspeltOption { suggestion: suggestion.to_owned() },
+            Some(suggestion) => PathError::MisspeltOption {
+                suggestion: suggestion.to_owned(),
+            },
             None => PathError::UnknownOption,
         }
     }
@@ -213,22 +275,39 @@ impl Dictionary {
     /// The code of a named option, or of a named sub-option of `enterprise`.
     #[must_use]
     pub fn code_of(&self, enterprise: Option<u32>, name: &str) -> Option<u16> {
-        self.names(enterprise).find(|(_, known)| *known == name).map(|(code, _)| code)
+        self.names(enterprise)
+            .find(|(_, known)| *known == name)
+            .map(|(code, _)| code)
     }
 
     /// The codes and names of all options, or of the sub-options of `enterprise`.
     pub(super) fn names(&self, enterprise: Option<u32>) -> impl Iterator<Item = (u16, &str)> {
-        let standard = if enterprise.is_none() { catalogue::CATALOGUE } else { &[] };
-        let custom = self.custom.iter().filter(move |d| d.enterprise == enterprise);
-        standard.iter().map(|entry| (entry.code, entry.name)).chain(custom.map(|d| (d.code, d.name.as_str())))
+        let standard = if enterprise.is_none() {
+            catalogue::CATALOGUE
+        } else {
+            &[]
+        };
+        let custom = self
+            .custom
+            .iter()
+            .filter(move |d| d.enterprise == enterprise);
+        standard
+            .iter()
+            .map(|entry| (entry.code, entry.name))
+            .chain(custom.map(|d| (d.code, d.name.as_str())))
     }
 
     fn encode_standard(&self, entry: &Entry, value: &Value) -> Result<Vec<Instance>, ValueError> {
-        let instance = |data| Instance { code: entry.code, data };
+        let instance = |data| Instance {
+            code: entry.code,
+            data,
+        };
         match (entry.multiplicity, value) {
-            (Multiplicity::Once, value) => {
-                Ok(vec![instance(encode_one(entry, self.type_of(entry, None)?.as_ref(), value)?)])
-            }
+            (Multiplicity::Once, value) => Ok(vec![instance(encode_one(
+                entry,
+                self.type_of(entry, None)?.as_ref(),
+                value,
+            )?)]),
             (Multiplicity::Repeated, Value::List(values)) if values.is_empty() => {
                 Err(EMPTY.to_owned().into())
             }
@@ -245,19 +324,30 @@ impl Dictionary {
             (Multiplicity::ByEnterprise, Value::Table(entries)) => {
                 let one = |(key, value): &(String, Value)| {
                     let data = self.encode_enterprise(entry, key, value);
-                    data.map(instance).map_err(|error| error.inside(Step::Key(key.clone())))
+                    data.map(instance)
+                        .map_err(|error| error.inside(Step::Key(key.clone())))
                 };
                 entries.iter().map(one).collect()
             }
-            (Multiplicity::ByEnterprise, value) => {
-                Err(format!("must be a table keyed by enterprise number, not {}", value.kind()).into())
-            }
+            (Multiplicity::ByEnterprise, value) => Err(format!(
+                "must be a table keyed by enterprise number, not {}",
+                value.kind()
+            )
+            .into()),
         }
     }
 
-    fn encode_enterprise(&self, entry: &Entry, key: &str, value: &Value) -> Result<Vec<u8>, ValueError> {
+    fn encode_enterprise(
+        &self,
+        entry: &Entry,
+        key: &str,
+        value: &Value,
+    ) -> Result<Vec<u8>, ValueError> {
         // Accept only the canonical spelling, so that an enterprise cannot appear twice (OP-02).
-        let number = key.parse::<u32>().ok().filter(|number| number.to_string() == key);
+        let number = key
+            .parse::<u32>()
+            .ok()
+            .filter(|number| number.to_string() == key);
         let number = number.ok_or_else(|| "is not an enterprise number".to_owned())?;
         let mut data = number.to_be_bytes().to_vec();
         data.extend(encode(self.type_of(entry, Some(number))?.as_ref(), value)?);
@@ -266,9 +356,15 @@ impl Dictionary {
 
     /// Encodes an entry of the `raw` table.
     pub fn encode_raw(&self, code: &str, value: &Value) -> Result<Vec<Instance>, ValueError> {
-        let number = code.parse::<u16>().ok().filter(|number| number.to_string() == code);
+        let number = code
+            .parse::<u16>()
+            .ok()
+            .filter(|number| number.to_string() == code);
         let code = number.ok_or_else(|| format!("`{code}` is not an option code"))?;
-        Ok(encode_untyped(value)?.into_iter().map(|data| Instance { code, data }).collect())
+        Ok(encode_untyped(value)?
+            .into_iter()
+            .map(|data| Instance { code, data })
+            .collect())
     }
 
     /// Decodes a scope's instances, grouped by code in order of first appearance.
@@ -296,7 +392,9 @@ impl Dictionary {
     /// Returns `None` if the code has no name or the data does not match its type.
     fn decode_named(&self, code: u16, data: &[&[u8]]) -> Option<(String, Value)> {
         match (self.by_code(code)?, data) {
-            (Definition::Custom(custom), [one]) => Some((custom.name.clone(), decode(&custom.ty, one).ok()?)),
+            (Definition::Custom(custom), [one]) => {
+                Some((custom.name.clone(), decode(&custom.ty, one).ok()?))
+            }
             (Definition::Standard(entry), data) => {
                 let value = match (entry.multiplicity, data) {
                     (Multiplicity::Once, [one]) => {
@@ -305,7 +403,11 @@ impl Dictionary {
                     (Multiplicity::Once, _) => return None,
                     (Multiplicity::Repeated, data) => {
                         let ty = self.type_of(entry, None).ok()?;
-                        Value::List(data.iter().map(|one| decode(&ty, one).ok()).collect::<Option<_>>()?)
+                        Value::List(
+                            data.iter()
+                                .map(|one| decode(&ty, one).ok())
+                                .collect::<Option<_>>()?,
+                        )
                     }
                     (Multiplicity::ByEnterprise, data) => {
                         let each = data.iter().map(|one| self.decode_enterprise(entry, one));
@@ -328,7 +430,11 @@ impl Dictionary {
     #[must_use]
     pub fn name_of(&self, instance: &Instance) -> String {
         let enterprise = enterprise_of(instance.code, &instance.data);
-        self.path_text(&v1::OptionPath { code: instance.code.into(), enterprise, sub_option: None })
+        self.path_text(&v1::OptionPath {
+            code: instance.code.into(),
+            enterprise,
+            sub_option: None,
+        })
     }
 
     /// Whether a scope may repeat this code. Instances for different enterprises are not repetitions.
@@ -343,13 +449,16 @@ impl Dictionary {
 
     /// Checks that the code is configurable and the data matches its type.
     pub fn check(&self, code: u32, data: &[u8]) -> Result<(), OptionError> {
-        self.check_value(code, data).map_err(|message| OptionError { code, message })
+        self.check_value(code, data)
+            .map_err(|message| OptionError { code, message })
     }
 
     /// Additional checks for a proposed value that passes [`Dictionary::check`]. Active configurations are exempt,
     /// because an earlier release may have accepted them.
     pub fn check_new(&self, code: u32, data: &[u8]) -> Result<(), OptionError> {
-        let Ok(known) = u16::try_from(code) else { return Ok(()) };
+        let Ok(known) = u16::try_from(code) else {
+            return Ok(());
+        };
         let outcome = match (catalogue::newly_reserved(known), self.by_code(known)) {
             (Some(reserved), _) => Err(format!("cannot be configured: {}", reserved.description)),
             (None, Some(Definition::Standard(entry))) => check_strict(entry, data),
@@ -361,28 +470,36 @@ impl Dictionary {
     /// Explains why clients would ignore a valid value, if a reason is known.
     pub fn warning(&self, code: u32, data: &[u8]) -> Option<String> {
         let code = u16::try_from(code).ok()?;
-        matches!(self.by_code(code), Some(Definition::Standard(_))).then(|| rules::warning(code, data))?
+        matches!(self.by_code(code), Some(Definition::Standard(_)))
+            .then(|| rules::warning(code, data))?
     }
 
     fn check_value(&self, code: u32, data: &[u8]) -> Result<(), String> {
-        let code = u16::try_from(code).map_err(|_| "the code must be from 1 to 65535".to_owned())?;
+        let code =
+            u16::try_from(code).map_err(|_| "the code must be from 1 to 65535".to_owned())?;
         if let Some(reserved) = catalogue::reserved(code) {
             return Err(format!("cannot be configured: {}", reserved.description));
         }
         if data.len() > DATA_LEN_MAX {
             let len = data.len();
-            return Err(format!("is {len} bytes long; at most {DATA_LEN_MAX} fit in a response"));
+            return Err(format!(
+                "is {len} bytes long; at most {DATA_LEN_MAX} fit in a response"
+            ));
         }
         match self.by_code(code) {
             None => Ok(()),
             Some(Definition::Custom(custom)) => check_type(&custom.ty, data).map(drop),
-            Some(Definition::Standard(entry)) if entry.multiplicity == Multiplicity::ByEnterprise => {
+            Some(Definition::Standard(entry))
+                if entry.multiplicity == Multiplicity::ByEnterprise =>
+            {
                 let enterprise = enterprise_of(code, data).ok_or("has no enterprise number")?;
                 check_type(self.type_of(entry, Some(enterprise))?.as_ref(), &data[4..]).map(drop)
             }
             Some(Definition::Standard(entry)) => {
                 let value = check_type(self.type_of(entry, None)?.as_ref(), data)?;
-                rule_for(entry.code).map_or(Ok(()), |rule| rule(&value)).map_err(|error| error.to_string())
+                rule_for(entry.code)
+                    .map_or(Ok(()), |rule| rule(&value))
+                    .map_err(|error| error.to_string())
             }
         }
     }
@@ -391,15 +508,21 @@ impl Dictionary {
 /// Returns the field and reason if a proposed definition is refused. Active configurations are exempt.
 #[must_use]
 pub fn new_definition_error(definition: &v1::OptionDefinition) -> Option<(&'static str, String)> {
-    let reserved = u16::try_from(definition.code).ok().and_then(catalogue::newly_reserved);
+    let reserved = u16::try_from(definition.code)
+        .ok()
+        .and_then(catalogue::newly_reserved);
     match reserved {
         _ if definition.enterprise.is_some() => None,
         _ if catalogue::by_name(&definition.name).is_some() => {
             Some(("name", reserved_name_message(&definition.name)))
         }
-        Some(reserved) => {
-            Some(("code", format!("{} cannot be configured: {}", definition.code, reserved.description)))
-        }
+        Some(reserved) => Some((
+            "code",
+            format!(
+                "{} cannot be configured: {}",
+                definition.code, reserved.description
+            ),
+        )),
         None => None,
     }
 }
@@ -410,7 +533,9 @@ fn reserved_name_message(name: &str) -> String {
 
 /// Applies the rules for a standard option that earlier releases did not enforce.
 fn check_strict(entry: &Entry, data: &[u8]) -> Result<(), String> {
-    let Some(rule) = strict_rule_for(entry.code) else { return Ok(()) };
+    let Some(rule) = strict_rule_for(entry.code) else {
+        return Ok(());
+    };
     let ty = Type::parse(entry.ty).map_err(|error| error.to_string())?;
     let value = decode(&ty, data).map_err(|error| error.to_string())?;
     rule(&value).map_err(|error| error.to_string())
@@ -419,16 +544,33 @@ fn check_strict(entry: &Entry, data: &[u8]) -> Result<(), String> {
 /// The type of Vendor Opts for each enterprise. Computed once, since there may be many definitions and many values.
 fn vendor_types(custom: &[Custom]) -> BTreeMap<u32, Type> {
     let mut subs: BTreeMap<u32, Vec<SubOption>> = BTreeMap::new();
-    for Custom { name, code, enterprise, ty } in custom {
+    for Custom {
+        name,
+        code,
+        enterprise,
+        ty,
+    } in custom
+    {
         if let Some(enterprise) = enterprise {
             let (name, ty) = (name.clone(), ty.clone());
-            let sub = SubOption { code: *code, name, count: Count::AtMostOne, ty };
+            let sub = SubOption {
+                code: *code,
+                name,
+                count: Count::AtMostOne,
+                ty,
+            };
             subs.entry(*enterprise).or_default().push(sub);
         }
     }
     let sorted = |(enterprise, mut known): (u32, Vec<SubOption>)| {
         known.sort_by_key(|sub| sub.code);
-        (enterprise, Type::SubOptions { known, exactly_one: false })
+        (
+            enterprise,
+            Type::SubOptions {
+                known,
+                exactly_one: false,
+            },
+        )
     };
     subs.into_iter().map(sorted).collect()
 }
@@ -453,6 +595,13 @@ fn check_type(ty: &Type, data: &[u8]) -> Result<Value, String> {
 }
 
 fn raw_value(data: &[&[u8]]) -> Value {
-    let mut values: Vec<Value> = data.iter().map(|one| Value::Text(format_bytes(one))).collect();
-    if values.len() == 1 { values.swap_remove(0) } else { Value::List(values) }
+    let mut values: Vec<Value> = data
+        .iter()
+        .map(|one| Value::Text(format_bytes(one)))
+        .collect();
+    if values.len() == 1 {
+        values.swap_remove(0)
+    } else {
+        Value::List(values)
+    }
 }

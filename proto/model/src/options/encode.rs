@@ -39,8 +39,12 @@ pub fn encode(ty: &Type, value: &Value) -> Result<Vec<u8>, ValueError> {
 
 fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> {
     match ty {
-        Type::Integer { width, min, max, .. } => {
-            let Value::Integer(number) = value else { return Err(type_error("an integer", value).into()) };
+        Type::Integer {
+            width, min, max, ..
+        } => {
+            let Value::Integer(number) = value else {
+                return Err(type_error("an integer", value).into());
+            };
             if !(min..=max).contains(&number) {
                 return Err(format!("must be from {min} to {max}").into());
             }
@@ -52,20 +56,28 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
         },
         Type::Empty => match value {
             Value::Bool(true) => {}
-            _ => return Err("this option carries no data; set it to `true` or omit it".to_owned().into()),
+            _ => {
+                return Err("this option carries no data; set it to `true` or omit it"
+                    .to_owned()
+                    .into());
+            }
         },
         Type::Address => out.extend(parsed::<Ipv6Addr>(value, "an IPv6 address")?.octets()),
         Type::Ipv4 => out.extend(parsed::<Ipv4Addr>(value, "an IPv4 address")?.octets()),
         Type::Prefix => write_prefix(text(value, "an IPv6 prefix (such as 2001:db8::/32)")?, out)?,
         Type::Prefix4 => write_prefix4(text(value, "an IPv4 prefix (such as 192.0.2.0/24)")?, out)?,
-        Type::Name => out.extend(encode_name(text(value, "a domain name")?).map_err(ValueError::new)?),
+        Type::Name => {
+            out.extend(encode_name(text(value, "a domain name")?).map_err(ValueError::new)?)
+        }
         Type::String => out.extend(checked_text(text(value, "a string")?)?.bytes()),
         Type::Opaque => {
             let bytes = parse_bytes(text(value, "bytes (\"0x0102\" or plain text)")?);
             out.extend(bytes.map_err(ValueError::new)?);
         }
         Type::List { item, non_empty } => {
-            let Value::List(values) = value else { return Err(type_error("an array", value).into()) };
+            let Value::List(values) = value else {
+                return Err(type_error("an array", value).into());
+            };
             if *non_empty && values.is_empty() {
                 return Err(EMPTY.to_owned().into());
             }
@@ -75,7 +87,11 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
         }
         Type::Sized { width, inner } => {
             let data = encode(inner, value)?;
-            let max = if *width == 1 { usize::from(u8::MAX) } else { usize::from(u16::MAX) };
+            let max = if *width == 1 {
+                usize::from(u8::MAX)
+            } else {
+                usize::from(u16::MAX)
+            };
             if data.len() > max {
                 return Err(format!("is {} bytes long; the limit is {max}", data.len()).into());
             }
@@ -83,7 +99,9 @@ fn write(ty: &Type, value: &Value, out: &mut Vec<u8>) -> Result<(), ValueError> 
             out.extend(data);
         }
         Type::Record { fields, required } => write_record(fields, *required, value, out)?,
-        Type::SubOptions { known, exactly_one } => write_sub_options(known, *exactly_one, value, out)?,
+        Type::SubOptions { known, exactly_one } => {
+            write_sub_options(known, *exactly_one, value, out)?
+        }
     }
     Ok(())
 }
@@ -101,7 +119,8 @@ fn text<'v>(value: &'v Value, expected: &str) -> Result<&'v str, String> {
 
 fn parsed<T: std::str::FromStr>(value: &Value, expected: &str) -> Result<T, String> {
     let text = text(value, expected)?;
-    text.parse().map_err(|_| format!("`{text}` is not {expected}"))
+    text.parse()
+        .map_err(|_| format!("`{text}` is not {expected}"))
 }
 
 fn checked_text(text: &str) -> Result<&str, String> {
@@ -129,7 +148,9 @@ fn write_prefix4(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
     let address: Ipv4Addr = address.parse().map_err(|_| fail())?;
     let len: u8 = len.parse().ok().filter(|len| *len <= 32).ok_or_else(fail)?;
     if has_host_bits4(address, len) {
-        return Err(format!("{address}/{len} has host bits set; set them to zero"));
+        return Err(format!(
+            "{address}/{len} has host bits set; set them to zero"
+        ));
     }
     out.push(len);
     out.extend(address.octets());
@@ -145,7 +166,9 @@ pub(super) fn has_host_bits4(address: Ipv4Addr, len: u8) -> bool {
 pub fn encode_name(name: &str) -> Result<Vec<u8>, DomainNameError> {
     let mut out = Vec::new();
     for label in name.strip_suffix('.').unwrap_or(name).split('.') {
-        let fits = label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
+        let fits = label
+            .bytes()
+            .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
         match u8::try_from(label.len()) {
             Ok(len) if (1..=63).contains(&len) && fits => {
                 out.push(len);
@@ -155,7 +178,11 @@ pub fn encode_name(name: &str) -> Result<Vec<u8>, DomainNameError> {
         }
     }
     out.push(0);
-    if out.len() > 255 { Err(DomainNameError::TooLong(name.to_owned())) } else { Ok(out) }
+    if out.len() > 255 {
+        Err(DomainNameError::TooLong(name.to_owned()))
+    } else {
+        Ok(out)
+    }
 }
 
 /// Field values in declaration order, with `None` for omitted fields. Expects a table for named fields and an array
@@ -166,10 +193,20 @@ fn field_values<'v>(
     value: &'v Value,
 ) -> Result<Vec<Option<&'v Value>>, String> {
     if fields.iter().all(|field| field.name.is_none()) {
-        let Value::List(values) = value else { return Err(type_error("an array of fields", value)) };
+        let Value::List(values) = value else {
+            return Err(type_error("an array of fields", value));
+        };
         if values.len() != required && values.len() != fields.len() {
-            let or_all = if required == fields.len() { String::new() } else { format!(" or {required}") };
-            return Err(format!("has {} fields; expected {}{or_all}", values.len(), fields.len()));
+            let or_all = if required == fields.len() {
+                String::new()
+            } else {
+                format!(" or {required}")
+            };
+            return Err(format!(
+                "has {} fields; expected {}{or_all}",
+                values.len(),
+                fields.len()
+            ));
         }
         return Ok((0..fields.len()).map(|i| values.get(i)).collect());
     }
@@ -180,12 +217,23 @@ fn field_values<'v>(
     };
     for (key, _) in entries {
         if !names().any(|name| name == key) {
-            let list = names().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+            let list = names()
+                .map(|name| format!("`{name}`"))
+                .collect::<Vec<_>>()
+                .join(", ");
             return Err(format!("unknown field `{key}`; expected one of {list}"));
         }
     }
-    let find = |name: &str| entries.iter().find(|(key, _)| key == name).map(|(_, value)| value);
-    Ok(fields.iter().map(|field| field.name.as_deref().and_then(find)).collect())
+    let find = |name: &str| {
+        entries
+            .iter()
+            .find(|(key, _)| key == name)
+            .map(|(_, value)| value)
+    };
+    Ok(fields
+        .iter()
+        .map(|field| field.name.as_deref().and_then(find))
+        .collect())
 }
 
 fn write_record(
@@ -202,7 +250,12 @@ fn write_record(
         match (value, &field.ty) {
             (Some(value), ty) => write(ty, value, out).map_err(|error| error.inside(step))?,
             // A list that may be empty can be left out.
-            (None, Type::List { non_empty: false, .. }) => {}
+            (
+                None,
+                Type::List {
+                    non_empty: false, ..
+                },
+            ) => {}
             (None, Type::SubOptions { known, exactly_one }) => {
                 write_sub_options(known, *exactly_one, &Value::Table(Vec::new()), out)
                     .map_err(|error| error.inside(step))?;
@@ -227,12 +280,19 @@ fn write_sub_options(
     for (key, value) in entries {
         // Resume after the last match, because there may be many keys and they are usually in code order.
         let mut indexes = (from..known.len()).chain(0..from);
-        let at = if is_code(key) { None } else { indexes.find(|at| known[*at].name == *key) };
+        let at = if is_code(key) {
+            None
+        } else {
+            indexes.find(|at| known[*at].name == *key)
+        };
         from = at.map_or(from, |at| at + 1);
         let by_name = at.map(|at| &known[at]);
         let (code, data) = match by_name {
             Some(sub) => (sub.code, known_instances(sub, value)),
-            None => (unknown_code(known, exactly_one, key)?, encode_untyped(value)),
+            None => (
+                unknown_code(known, exactly_one, key)?,
+                encode_untyped(value),
+            ),
         };
         let data = data.map_err(|error| error.inside(Step::Key(key.clone())))?;
         instances.extend(data.into_iter().map(|data| (code, data)));
@@ -241,7 +301,8 @@ fn write_sub_options(
     let codes: Vec<u16> = instances.iter().map(|(code, _)| *code).collect();
     check_counts(known, exactly_one, &codes).map_err(ValueError::new)?;
     for (code, data) in instances {
-        let len = u16::try_from(data.len()).map_err(|_| format!("sub-option {code} is too long"))?;
+        let len =
+            u16::try_from(data.len()).map_err(|_| format!("sub-option {code} is too long"))?;
         out.extend(code.to_be_bytes());
         out.extend(len.to_be_bytes());
         out.extend(data);
@@ -255,34 +316,63 @@ fn is_code(key: &str) -> bool {
 }
 
 fn unknown_code(known: &[SubOption], exactly_one: bool, key: &str) -> Result<u16, String> {
-    let list = || known.iter().map(|sub| format!("`{}`", sub.name)).collect::<Vec<_>>().join(", ");
+    let list = || {
+        known
+            .iter()
+            .map(|sub| format!("`{}`", sub.name))
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     // Accept only the canonical spelling, so that a code cannot appear twice.
-    let code = key.parse::<u16>().ok().filter(|code| !exactly_one && code.to_string() == key);
+    let code = key
+        .parse::<u16>()
+        .ok()
+        .filter(|code| !exactly_one && code.to_string() == key);
     match code {
         Some(code) => match SubOption::by_code(known, code) {
-            Some(sub) => Err(format!("sub-option `{key}` must be set by its name, `{}`", sub.name)),
+            Some(sub) => Err(format!(
+                "sub-option `{key}` must be set by its name, `{}`",
+                sub.name
+            )),
             None => Ok(code),
         },
         None if known.is_empty() => Err(format!("`{key}` is not a sub-option code")),
-        None if exactly_one => Err(format!("unknown sub-option `{key}`; expected one of {}", list())),
-        None => Err(format!("unknown sub-option `{key}`; expected {} or a numeric code", list())),
+        None if exactly_one => Err(format!(
+            "unknown sub-option `{key}`; expected one of {}",
+            list()
+        )),
+        None => Err(format!(
+            "unknown sub-option `{key}`; expected {} or a numeric code",
+            list()
+        )),
     }
 }
 
 /// Checks how often each known sub-option occurs. `codes` must be sorted.
-pub(super) fn check_counts(known: &[SubOption], exactly_one: bool, codes: &[u16]) -> Result<(), CountError> {
+pub(super) fn check_counts(
+    known: &[SubOption],
+    exactly_one: bool,
+    codes: &[u16],
+) -> Result<(), CountError> {
     if exactly_one && codes.len() != 1 {
-        return Err(CountError::NotExactlyOne { names: known.iter().map(|sub| sub.name.clone()).collect() });
+        return Err(CountError::NotExactlyOne {
+            names: known.iter().map(|sub| sub.name.clone()).collect(),
+        });
     }
     let required = known.iter().filter(|sub| sub.count.is_required());
     for sub in required {
         if codes.binary_search(&sub.code).is_err() {
-            return Err(CountError::Missing { name: sub.name.clone() });
+            return Err(CountError::Missing {
+                name: sub.name.clone(),
+            });
         }
     }
     for same in codes.chunk_by(|a, b| a == b).filter(|same| same.len() > 1) {
         if let Some(sub) = SubOption::by_code(known, same[0]).filter(|sub| !sub.count.is_list()) {
-            return Err(CountError::Repeated { name: sub.name.clone(), count: same.len() });
+            return Err(CountError::Repeated {
+                name: sub.name.clone(),
+                count: same.len(),
+            });
         }
     }
     Ok(())
@@ -321,10 +411,14 @@ fn encode_untyped_one(value: &Value) -> Result<Vec<u8>, ValueError> {
     };
     match &entries[..] {
         [(a, ty), (b, value)] | [(b, value), (a, ty)] if a == "type" && b == "value" => {
-            let parsed = text(ty, "a type").and_then(|ty| Type::parse(ty).map_err(|error| error.to_string()));
-            let ty = parsed.map_err(|error| ValueError::from(error).inside(Step::Key(a.clone())))?;
+            let parsed = text(ty, "a type")
+                .and_then(|ty| Type::parse(ty).map_err(|error| error.to_string()));
+            let ty =
+                parsed.map_err(|error| ValueError::from(error).inside(Step::Key(a.clone())))?;
             encode(&ty, value).map_err(|error| error.inside(Step::Key(b.clone())))
         }
-        _ => Err("must be bytes or a table with `type` and `value`".to_owned().into()),
+        _ => Err("must be bytes or a table with `type` and `value`"
+            .to_owned()
+            .into()),
     }
 }

@@ -34,7 +34,10 @@ pub struct ValueError {
 impl ValueError {
     /// An error about the whole value.
     pub(super) fn new(error: impl fmt::Display) -> Self {
-        Self { steps: Vec::new(), message: error.to_string() }
+        Self {
+            steps: Vec::new(),
+            message: error.to_string(),
+        }
     }
 
     /// Prepends `step` to the path.
@@ -47,7 +50,10 @@ impl ValueError {
 
 impl From<String> for ValueError {
     fn from(message: String) -> Self {
-        Self { steps: Vec::new(), message }
+        Self {
+            steps: Vec::new(),
+            message,
+        }
     }
 }
 

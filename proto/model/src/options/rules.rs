@@ -21,8 +21,9 @@ pub(super) fn strict_rule_for(code: u16) -> Option<Rule> {
     match code {
         95 => Some(|value| {
             let len = prefix_len(value, "default_mapping").filter(|len| *len > 96);
-            let refused =
-                |len| format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address");
+            let refused = |len| {
+                format!("is /{len}, but must be /96 or shorter to leave room for an IPv4 address")
+            };
             len.map_or(Ok(()), |len| key_error("default_mapping", refused(len)))
         }),
         113 => Some(embedding),
@@ -36,11 +37,15 @@ pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
     let (min_len, what) = match code {
         // Addresses of servers: SIP, DNS, NIS, NIS+, SNTP, BCMCS.
         22 | 23 | 27 | 28 | 31 | 34 => {
-            let mut addresses = data.as_chunks().0.iter().map(|bytes| Ipv6Addr::from(*bytes));
+            let mut addresses = data
+                .as_chunks()
+                .0
+                .iter()
+                .map(|bytes| Ipv6Addr::from(*bytes));
             let unusable = |a: &Ipv6Addr| a.is_loopback() || a.is_unspecified() || a.is_multicast();
-            return addresses
-                .find(unusable)
-                .map(|address| format!("contains {address}, which clients cannot use as a server address"));
+            return addresses.find(unusable).map(|address| {
+                format!("contains {address}, which clients cannot use as a server address")
+            });
         }
         36 => (3, "the location type and country code (RFC 4776)"),
         63 => (16, "a complete location (RFC 6225)"),
@@ -48,7 +53,9 @@ pub(super) fn warning(code: u16, data: &[u8]) -> Option<String> {
     };
     let len = data.len();
     (len < min_len).then(|| {
-        format!("is {len} bytes long, but needs at least {min_len} for {what}; clients will ignore it")
+        format!(
+            "is {len} bytes long, but needs at least {min_len} for {what}; clients will ignore it"
+        )
     })
 }
 
@@ -57,7 +64,11 @@ fn embedding(value: &Value) -> Result<(), ValueError> {
     let lens: [(&str, &[u8], &str); 3] = [
         ("asm", &[0, 96], "/96"),
         ("ssm", &[0, 96], "/96"),
-        ("unicast", &[0, 32, 40, 48, 56, 64, 96], "/32, /40, /48, /56, /64 or /96"),
+        (
+            "unicast",
+            &[0, 32, 40, 48, 56, 64, 96],
+            "/32, /40, /48, /56, /64 or /96",
+        ),
     ];
     for (name, allowed, expected) in lens {
         if let Some(len) = prefix_len(value, name).filter(|len| !allowed.contains(len)) {
@@ -86,7 +97,11 @@ fn softwire(value: &Value) -> Result<(), ValueError> {
     match value {
         Value::List(values) => map_items(values, softwire).map(drop),
         Value::Table(entries) => entries.iter().try_for_each(|(key, value)| {
-            let result = if key == "ports" { port_parameters(value) } else { softwire(value) };
+            let result = if key == "ports" {
+                port_parameters(value)
+            } else {
+                softwire(value)
+            };
             result.map_err(|error| error.inside(Step::Key(key.clone())))
         }),
         _ => Ok(()),
@@ -96,7 +111,11 @@ fn softwire(value: &Value) -> Result<(), ValueError> {
 /// The PSID must be left-aligned, zero-padded, and fit in a port number after the offset (RFC 7598 §4.5).
 fn port_parameters(value: &Value) -> Result<(), ValueError> {
     const PORT_BITS: i64 = 16;
-    let (offset, len, psid) = (number(value, "offset"), number(value, "psid_length"), number(value, "psid"));
+    let (offset, len, psid) = (
+        number(value, "offset"),
+        number(value, "psid_length"),
+        number(value, "psid"),
+    );
     if offset + len > PORT_BITS {
         let message = format!(
             "{len} bits at offset {offset} do not fit in a {PORT_BITS}-bit port number (RFC 7598 §4.5)"
@@ -129,7 +148,10 @@ fn service_parameters(value: &Value) -> Result<(), ValueError> {
             ("4", _) => hint("ipv4hint"),
             ("6", _) => hint("ipv6hint"),
             (_, Value::List(values)) if !is_known => {
-                format!("appears {} times, but is allowed only once (RFC 9460 §2.2)", values.len())
+                format!(
+                    "appears {} times, but is allowed only once (RFC 9460 §2.2)",
+                    values.len()
+                )
             }
             _ => continue,
         };
@@ -151,7 +173,10 @@ fn entries(value: Option<&Value>) -> &[(String, Value)] {
 }
 
 fn field<'v>(table: &'v Value, name: &str) -> Option<&'v Value> {
-    entries(Some(table)).iter().find(|(key, _)| key == name).map(|(_, value)| value)
+    entries(Some(table))
+        .iter()
+        .find(|(key, _)| key == name)
+        .map(|(_, value)| value)
 }
 
 /// Reads an integer field whose presence the type guarantees.

@@ -17,7 +17,11 @@ pub struct OptionValue {
 impl OptionValue {
     /// `None` if the code is out of range.
     pub(crate) fn from_wire(raw: &v1::DhcpOption) -> Option<Self> {
-        Some(Self { code: u16::try_from(raw.code).ok()?, data: raw.data.clone(), forced: raw.forced })
+        Some(Self {
+            code: u16::try_from(raw.code).ok()?,
+            data: raw.data.clone(),
+            forced: raw.forced,
+        })
     }
 
     /// The code and, for Vendor Class and Vendor Opts, the enterprise number (OP-02). A value overrides those of
@@ -42,10 +46,17 @@ impl Options {
     /// Whether release 0.3.0 would drop one of these options, or refuse it for not being forced.
     pub(crate) fn needs_fourth_release(&self) -> bool {
         !self.computed.is_empty()
-            || self.values.iter().any(|value| !value.forced && !super::is_requestable(value.code))
+            || self
+                .values
+                .iter()
+                .any(|value| !value.forced && !super::is_requestable(value.code))
     }
 
-    pub const NONE: Self = Self { values: Vec::new(), unset: Vec::new(), computed: Vec::new() };
+    pub const NONE: Self = Self {
+        values: Vec::new(),
+        unset: Vec::new(),
+        computed: Vec::new(),
+    };
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -55,8 +66,11 @@ impl Options {
     /// `None` if the scope is empty.
     #[must_use]
     pub fn to_wire(&self) -> Option<v1::DhcpOptions> {
-        let wire =
-            |o: &OptionValue| v1::DhcpOption { code: o.code.into(), data: o.data.clone(), forced: o.forced };
+        let wire = |o: &OptionValue| v1::DhcpOption {
+            code: o.code.into(),
+            data: o.data.clone(),
+            forced: o.forced,
+        };
         let (options, unset) = (self.values.iter().map(wire).collect(), self.unset.clone());
         (!self.is_empty()).then(|| v1::DhcpOptions {
             options,
@@ -77,18 +91,38 @@ impl Options {
         let mut values = self.values.clone();
         for inherited in &below.values {
             let key = inherited.key();
-            let data = |own| inherit_data(key, own, &self.unset, Some(Cow::from(&inherited.data)), merge);
+            let data = |own| {
+                inherit_data(
+                    key,
+                    own,
+                    &self.unset,
+                    Some(Cow::from(&inherited.data)),
+                    merge,
+                )
+            };
             let mut is_overridden = false;
-            for (own, value) in self.values.iter().zip(&mut values).filter(|(own, _)| own.key() == key) {
+            for (own, value) in self
+                .values
+                .iter()
+                .zip(&mut values)
+                .filter(|(own, _)| own.key() == key)
+            {
                 value.data = data(Some(&own.data[..])).unwrap_or_default().into_owned();
                 value.forced |= inherited.forced;
                 is_overridden = true;
             }
             if !is_overridden && let Some(data) = data(None) {
-                values.push(OptionValue { data: data.into_owned(), ..*inherited });
+                values.push(OptionValue {
+                    data: data.into_owned(),
+                    ..*inherited
+                });
             }
         }
-        Self { values, unset: [&self.unset[..], &below.unset].concat(), computed: self.computed.clone() }
+        Self {
+            values,
+            unset: [&self.unset[..], &below.unset].concat(),
+            computed: self.computed.clone(),
+        }
     }
 }
 
@@ -145,7 +179,11 @@ pub(crate) fn sub_options(data: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
 #[must_use]
 pub fn stored_options(raw: Option<&v1::DhcpOptions>) -> Options {
     raw.map_or(Options::NONE, |raw| Options {
-        values: raw.options.iter().filter_map(OptionValue::from_wire).collect(),
+        values: raw
+            .options
+            .iter()
+            .filter_map(OptionValue::from_wire)
+            .collect(),
         unset: raw.unset.clone(),
         computed: raw.computed.clone(),
     })

@@ -13,7 +13,10 @@ pub enum PathError {
     #[error("code {0} exceeds the maximum of 65535")]
     CodeTooLarge(u32),
     #[error("option {code} cannot be configured: {description}")]
-    Reserved { code: u16, description: &'static str },
+    Reserved {
+        code: u16,
+        description: &'static str,
+    },
     #[error("unknown option; define it with [[option]], or set it by code under `raw`")]
     UnknownOption,
     #[error("unknown option: did you mean `{suggestion}`?")]
@@ -27,9 +30,16 @@ pub fn check_path(path: &OptionPath) -> Result<(), PathError> {
     let narrow = |code: u32| u16::try_from(code).map_err(|_| PathError::CodeTooLarge(code));
     let code = narrow(path.code)?;
     if let Some(reserved) = catalogue::reserved(code) {
-        return Err(PathError::Reserved { code, description: reserved.description });
+        return Err(PathError::Reserved {
+            code,
+            description: reserved.description,
+        });
     }
-    match (code, path.enterprise, path.sub_option.map(narrow).transpose()?) {
+    match (
+        code,
+        path.enterprise,
+        path.sub_option.map(narrow).transpose()?,
+    ) {
         (_, None, None) | (VENDOR_CLASS, Some(_), None) | (VENDOR_OPTS, Some(_), _) => Ok(()),
         _ => Err(PathError::Malformed),
     }
@@ -39,17 +49,27 @@ impl Dictionary {
     /// Parses `OPTION[.ENTERPRISE[.SUB_OPTION]]`. Options and sub-options are names or codes.
     pub fn parse_path(&self, text: &str) -> Result<OptionPath, PathError> {
         let code_of = |enterprise, name: &str| {
-            name.parse().ok().or_else(|| self.code_of(enterprise, name).map(u32::from))
+            name.parse()
+                .ok()
+                .or_else(|| self.code_of(enterprise, name).map(u32::from))
         };
         let mut parts = text.splitn(3, '.');
         let name = parts.next().unwrap_or_default();
         let code = code_of(None, name).ok_or_else(|| self.unknown_option(name))?;
-        let enterprise = parts.next().map(str::parse).transpose().map_err(|_| PathError::Malformed)?;
+        let enterprise = parts
+            .next()
+            .map(str::parse)
+            .transpose()
+            .map_err(|_| PathError::Malformed)?;
         let sub_option = parts
             .next()
             .map(|name| code_of(enterprise, name).ok_or(PathError::UnknownSubOption))
             .transpose()?;
-        let path = OptionPath { code, enterprise, sub_option };
+        let path = OptionPath {
+            code,
+            enterprise,
+            sub_option,
+        };
         check_path(&path)?;
         Ok(path)
     }
@@ -58,7 +78,9 @@ impl Dictionary {
     #[must_use]
     pub fn path_text(&self, path: &OptionPath) -> String {
         let name = |enterprise, code: u32| {
-            let known = self.names(enterprise).find(|(known, _)| u32::from(*known) == code);
+            let known = self
+                .names(enterprise)
+                .find(|(known, _)| u32::from(*known) == code);
             known.map_or_else(|| code.to_string(), |(_, name)| name.to_owned())
         };
         let mut parts = vec![name(None, path.code)];
@@ -87,7 +109,8 @@ impl Dictionary {
             Value::Table(entries) if !entries.is_empty() && self.parse_path(path).is_ok() => {
                 let rest = entries.into_iter().filter_map(|(key, value)| {
                     let is_valid = |value| is_valid(Value::Table(vec![(key.clone(), value)]));
-                    let rest = self.take_unset(&format!("{path}.{key}"), value, &is_valid, unset)?;
+                    let rest =
+                        self.take_unset(&format!("{path}.{key}"), value, &is_valid, unset)?;
                     Some((key, rest))
                 });
                 Some(Value::Table(rest.collect())).filter(|rest| !rest.is_blank())

@@ -45,20 +45,26 @@ pub struct HexError {
 
 /// Parses `0x` followed by pairs of hex digits. Any other string is taken literally.
 pub fn parse_bytes(text: &str) -> Result<Vec<u8>, HexError> {
-    let Some(digits) = text.strip_prefix("0x") else { return Ok(text.as_bytes().to_vec()) };
+    let Some(digits) = text.strip_prefix("0x") else {
+        return Ok(text.as_bytes().to_vec());
+    };
     let pair = |pair: &[u8]| {
         let [high, low] = pair else { return None };
         u8::try_from(char::from(*high).to_digit(16)? * 16 + char::from(*low).to_digit(16)?).ok()
     };
     let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(pair).collect();
-    bytes.ok_or_else(|| HexError { text: text.to_owned() })
+    bytes.ok_or_else(|| HexError {
+        text: text.to_owned(),
+    })
 }
 
 /// The inverse of [`parse_bytes`]. Printable ASCII is left as text.
 #[must_use]
 pub fn format_bytes(bytes: &[u8]) -> String {
-    let plain =
-        bytes.iter().all(|byte| byte.is_ascii_graphic() || *byte == b' ') && !bytes.starts_with(b"0x");
+    let plain = bytes
+        .iter()
+        .all(|byte| byte.is_ascii_graphic() || *byte == b' ')
+        && !bytes.starts_with(b"0x");
     if plain {
         bytes.iter().copied().map(char::from).collect()
     } else {

@@ -83,7 +83,13 @@ pub(super) fn network(
     unexpanded: Option<&v1::Unexpanded>,
 ) -> Result<Arc<Network>, ConvertError> {
     let mut network = Network::from_wire(raw).map_err(|errors| {
-        ConvertError::Network(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
+        ConvertError::Network(
+            errors
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>()
+                .join("; "),
+        )
     })?;
     network.unexpanded = unexpanded.cloned();
     Ok(Arc::new(network))
@@ -94,10 +100,16 @@ pub(super) fn millis(duration: Duration) -> u64 {
 }
 
 pub(super) fn duration(ms: u64) -> Duration {
-    if ms == u64::MAX { Duration::MAX } else { Duration::from_millis(ms) }
+    if ms == u64::MAX {
+        Duration::MAX
+    } else {
+        Duration::from_millis(ms)
+    }
 }
 
-fn each<'a, R, T: TryFrom<&'a R, Error = ConvertError>>(raw: &'a [R]) -> Result<Vec<T>, ConvertError> {
+fn each<'a, R, T: TryFrom<&'a R, Error = ConvertError>>(
+    raw: &'a [R],
+) -> Result<Vec<T>, ConvertError> {
     raw.iter().map(T::try_from).collect()
 }
 
@@ -142,8 +154,15 @@ impl TryFrom<&v1::HandoverHeader> for HandoverHeader {
 
     fn try_from(raw: &v1::HandoverHeader) -> Result<Self, ConvertError> {
         Ok(Self {
-            network: network(required(raw.network.as_ref(), "header.network")?, raw.unexpanded.as_ref())?,
-            secret: raw.secret.as_ref().map(ReconfigureSecret::try_from).transpose()?,
+            network: network(
+                required(raw.network.as_ref(), "header.network")?,
+                raw.unexpanded.as_ref(),
+            )?,
+            secret: raw
+                .secret
+                .as_ref()
+                .map(ReconfigureSecret::try_from)
+                .transpose()?,
             is_draining: raw.draining,
             is_whole: raw.whole,
             lead: duration(raw.lead_ms),
@@ -184,8 +203,15 @@ impl TryFrom<&v1::Handover> for Handover {
             index: LogIndex(raw.index),
             network_version: raw.network_version,
             time: ClusterTime::from_millis(raw.time_ms),
-            header: raw.header.as_ref().map(HandoverHeader::try_from).transpose()?,
-            hosts: each::<_, Host>(&raw.hosts)?.into_iter().map(Arc::new).collect(),
+            header: raw
+                .header
+                .as_ref()
+                .map(HandoverHeader::try_from)
+                .transpose()?,
+            hosts: each::<_, Host>(&raw.hosts)?
+                .into_iter()
+                .map(Arc::new)
+                .collect(),
             reservations: each(&raw.reservations)?,
             leases: each(&raw.leases)?,
             confirmation: raw.confirmation.try_into()?,

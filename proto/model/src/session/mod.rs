@@ -21,7 +21,8 @@ use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::trace::{TraceFilter, TraceReport};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId,
+    UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::sync::Arc;
@@ -47,7 +48,10 @@ pub enum ToStore {
     /// Requests the leases of a client that this frontend has not loaded yet.
     Lookup { link: LinkId, duid: Duid },
     /// Requests the hosts with these keys, and their reservations, ahead of the load.
-    HostRequest { tag: v1::QueryTag, keys: Vec<HostKey> },
+    HostRequest {
+        tag: v1::QueryTag,
+        keys: Vec<HostKey>,
+    },
     /// Asks for clients to be looked up in an outside system.
     HostQueries(Vec<v1::TaggedQuery>),
     /// Events for traced clients.
@@ -178,7 +182,12 @@ impl RangeRequest {
     /// Requests any ranges of a pool, for immediate use.
     #[must_use]
     pub fn new(pool: PoolId, ranges: u32) -> Self {
-        Self { pool, ranges, index: None, is_spare: false }
+        Self {
+            pool,
+            ranges,
+            index: None,
+            is_spare: false,
+        }
     }
 }
 

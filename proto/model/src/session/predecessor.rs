@@ -38,14 +38,23 @@ impl JournalSummary {
     /// A reboot loses unsynced writes, and a process that is still running keeps writing.
     #[must_use]
     pub fn is_final(&self, reader: &HostProof) -> bool {
-        self.is_sealed || reader.proves_termination_of(&self.author.host) || is_off(Mechanism::JournalBoot)
+        self.is_sealed
+            || reader.proves_termination_of(&self.author.host)
+            || is_off(Mechanism::JournalBoot)
     }
 
     /// Whether the journal continues from the store's last applied batch. A `nonce` of 0 is unknown.
     #[must_use]
     pub fn continues(&self, applied: UpdateSeq, nonce: u64) -> bool {
-        let Some(unapplied) = self.last_batch.0.checked_sub(applied.0) else { return false };
-        match self.nonces.iter().rev().nth(usize::try_from(unapplied).unwrap_or(usize::MAX)) {
+        let Some(unapplied) = self.last_batch.0.checked_sub(applied.0) else {
+            return false;
+        };
+        match self
+            .nonces
+            .iter()
+            .rev()
+            .nth(usize::try_from(unapplied).unwrap_or(usize::MAX))
+        {
             Some(own) => nonce == 0 || nonce == *own,
             None => unapplied == self.nonces.len() as u64,
         }
@@ -67,7 +76,11 @@ impl WorkingSet {
 
 impl From<&FileAuthor> for v1::FileAuthor {
     fn from(author: &FileAuthor) -> Self {
-        Self { cluster_id: author.cluster.0, epoch: author.epoch.0, host: Some((&author.host).into()) }
+        Self {
+            cluster_id: author.cluster.0,
+            epoch: author.epoch.0,
+            host: Some((&author.host).into()),
+        }
     }
 }
 
@@ -76,7 +89,11 @@ impl TryFrom<&v1::FileAuthor> for FileAuthor {
 
     fn try_from(raw: &v1::FileAuthor) -> Result<Self, ConvertError> {
         let host = required(raw.host.as_ref(), "author.host")?.try_into()?;
-        Ok(Self { cluster: ClusterId(raw.cluster_id), epoch: Epoch(raw.epoch), host })
+        Ok(Self {
+            cluster: ClusterId(raw.cluster_id),
+            epoch: Epoch(raw.epoch),
+            host,
+        })
     }
 }
 
@@ -110,7 +127,11 @@ impl TryFrom<&v1::JournalSummary> for JournalSummary {
 impl From<&WorkingSet> for v1::WorkingSet {
     fn from(set: &WorkingSet) -> Self {
         let ranges = set.ranges.iter().map(|range| (*range).into()).collect();
-        Self { author: Some((&set.author).into()), version: set.version, ranges }
+        Self {
+            author: Some((&set.author).into()),
+            version: set.version,
+            ranges,
+        }
     }
 }
 
@@ -128,5 +149,12 @@ impl TryFrom<&v1::WorkingSet> for WorkingSet {
 }
 
 fn check_len(what: &'static str, len: usize, max: usize) -> Result<(), ConvertError> {
-    if len > max { Err(ConvertError::Unknown(what, len.try_into().unwrap_or(i64::MAX))) } else { Ok(()) }
+    if len > max {
+        Err(ConvertError::Unknown(
+            what,
+            len.try_into().unwrap_or(i64::MAX),
+        ))
+    } else {
+        Ok(())
+    }
 }

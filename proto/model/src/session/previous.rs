@@ -81,8 +81,16 @@ impl TryFrom<&v1::PreviousSession> for PreviousSession {
             answered: UpdateSeq(raw.answered_batch),
             handover_from: ClusterId(raw.handover_from),
             network_version: raw.network_version,
-            frontends: raw.frontends.iter().map(|name| FrontendId::new(name)).collect::<Result<_, _>>()?,
-            spans: raw.spans.iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            frontends: raw
+                .frontends
+                .iter()
+                .map(|name| FrontendId::new(name))
+                .collect::<Result<_, _>>()?,
+            spans: raw
+                .spans
+                .iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
             leases: raw.leases,
             hosts: raw.hosts,
             time: ClusterTime::from_millis(raw.cluster_time_ms),

@@ -3,9 +3,10 @@
 use crate::host::{HostEvent, HostKey};
 use crate::session::handover::network;
 use crate::session::{
-    BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness, LoadChunk,
-    PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRecord, RangeRequest, RefusalReason, Refused,
-    SessionBatch, StoreEvent, StreamEntry, ToStore, UpdateOutcome, UpdateRefusal, Welcome,
+    BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness,
+    LoadChunk, PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRecord, RangeRequest,
+    RefusalReason, Refused, SessionBatch, StoreEvent, StreamEntry, ToStore, UpdateOutcome,
+    UpdateRefusal, Welcome,
 };
 use leasehold_proto::convert::{ConvertError, address, convert_enum, prefix, required};
 use leasehold_proto::frontend_level::FrontendLevel;
@@ -72,13 +73,22 @@ impl TryFrom<&v1::SessionBatch> for SessionBatch {
             returned: raw.returned.iter().map(RangeId::from).collect(),
             acked_index: LogIndex(raw.acked_index),
             closing: raw.closing,
-            fixed: raw.fixed.iter().map(LeaseUpdate::try_from).collect::<Result<_, _>>()?,
+            fixed: raw
+                .fixed
+                .iter()
+                .map(LeaseUpdate::try_from)
+                .collect::<Result<_, _>>()?,
             registrations: raw
                 .registrations
                 .iter()
                 .map(RegistrationUpdate::try_from)
                 .collect::<Result<_, _>>()?,
-            handover: raw.handover.as_deref().map(Handover::try_from).transpose()?.map(Box::new),
+            handover: raw
+                .handover
+                .as_deref()
+                .map(Handover::try_from)
+                .transpose()?
+                .map(Box::new),
             nonce: raw.nonce,
             working_set_version: raw.working_set_version,
         })
@@ -98,8 +108,16 @@ impl From<&ToStore> for v1::FrontendMessage {
                 level: h.level.0,
                 host: h.host.as_ref().map(Into::into),
                 previous: h.previous.as_deref().map(Into::into),
-                journal: h.predecessor.journal.as_deref().map(|journal| Box::new(journal.into())),
-                working_set: h.predecessor.working_set.as_deref().map(|set| Box::new(set.into())),
+                journal: h
+                    .predecessor
+                    .journal
+                    .as_deref()
+                    .map(|journal| Box::new(journal.into())),
+                working_set: h
+                    .predecessor
+                    .working_set
+                    .as_deref()
+                    .map(|set| Box::new(set.into())),
             }),
             ToStore::Batch(b) => frontend_message::Body::Batch(b.as_ref().into()),
             ToStore::JournalBatch(b) => frontend_message::Body::JournalBatch(b.as_ref().into()),
@@ -108,43 +126,77 @@ impl From<&ToStore> for v1::FrontendMessage {
                 network_version: h.network_version,
                 dirty_leases: h.dirty_leases,
                 interfaces: h.interfaces.clone(),
-                relays_heard: h.relays_seen.iter().map(|r| r.to_be_bytes().to_vec()).collect(),
+                relays_heard: h
+                    .relays_seen
+                    .iter()
+                    .map(|r| r.to_be_bytes().to_vec())
+                    .collect(),
                 serving: h.serving,
                 links: h
                     .links
                     .iter()
-                    .map(|l| v1::LinkReport { link: l.link.0, heard: l.received, unanswered: l.unanswered })
+                    .map(|l| v1::LinkReport {
+                        link: l.link.0,
+                        heard: l.received,
+                        unanswered: l.unanswered,
+                    })
                     .collect(),
                 process: None,
             }),
             ToStore::Lookup { link, duid } => {
                 let (link, duid) = (link.0, duid.as_bytes().to_vec());
-                frontend_message::Body::Lookup(v1::Lookup { link, duid, inquiry: None })
+                frontend_message::Body::Lookup(v1::Lookup {
+                    link,
+                    duid,
+                    inquiry: None,
+                })
             }
-            ToStore::HostRequest { tag, keys } => frontend_message::Body::HostRequest(v1::HostRequest {
-                tag: Some(*tag),
-                keys: keys.iter().map(|key| key.as_bytes().to_vec()).collect(),
+            ToStore::HostRequest { tag, keys } => {
+                frontend_message::Body::HostRequest(v1::HostRequest {
+                    tag: Some(*tag),
+                    keys: keys.iter().map(|key| key.as_bytes().to_vec()).collect(),
+                })
+            }
+            ToStore::HostQueries(queries) => frontend_message::Body::HostQueries(v1::HostQueries {
+                queries: queries.clone(),
             }),
-            ToStore::HostQueries(queries) => {
-                frontend_message::Body::HostQueries(v1::HostQueries { queries: queries.clone() })
-            }
             ToStore::Trace(report) => frontend_message::Body::Trace(report.clone()),
-            ToStore::Inquire(inquiry) => frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, false)),
-            ToStore::Denied(inquiry) => frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, true)),
+            ToStore::Inquire(inquiry) => {
+                frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, false))
+            }
+            ToStore::Denied(inquiry) => {
+                frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, true))
+            }
         };
         Self { body: Some(body) }
     }
 }
 
 fn inquiry_as_lookup(inquiry: &Inquiry, denied: bool) -> v1::Lookup {
-    let (link, duid) = (inquiry.binding.link.0, inquiry.binding.duid.as_bytes().to_vec());
-    v1::Lookup { link, duid, inquiry: Some(inquiry_to_wire(inquiry, denied)) }
+    let (link, duid) = (
+        inquiry.binding.link.0,
+        inquiry.binding.duid.as_bytes().to_vec(),
+    );
+    v1::Lookup {
+        link,
+        duid,
+        inquiry: Some(inquiry_to_wire(inquiry, denied)),
+    }
 }
 
 fn inquiry_as_lookup_answer(inquiry: &Inquiry, denied: bool) -> v1::LookupAnswer {
-    let (link, duid) = (inquiry.binding.link.0, inquiry.binding.duid.as_bytes().to_vec());
+    let (link, duid) = (
+        inquiry.binding.link.0,
+        inquiry.binding.duid.as_bytes().to_vec(),
+    );
     let inquiry = Some(inquiry_to_wire(inquiry, denied));
-    v1::LookupAnswer { link, duid, leases: Vec::new(), index: 0, inquiry }
+    v1::LookupAnswer {
+        link,
+        duid,
+        leases: Vec::new(),
+        index: 0,
+        inquiry,
+    }
 }
 
 fn inquiry_to_wire(inquiry: &Inquiry, denied: bool) -> v1::Inquiry {
@@ -176,7 +228,11 @@ impl TryFrom<&v1::Inquiry> for Inquiry {
 
 impl From<&HostProof> for v1::HostProof {
     fn from(proof: &HostProof) -> Self {
-        Self { boot_id: proof.boot_id.to_vec(), lock_id: proof.lock_id.to_vec(), holding: proof.generation }
+        Self {
+            boot_id: proof.boot_id.to_vec(),
+            lock_id: proof.lock_id.to_vec(),
+            holding: proof.generation,
+        }
     }
 }
 
@@ -209,7 +265,10 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
             frontend_message::Body::HostQueries(batch) => Self::HostQueries(batch.queries.clone()),
             frontend_message::Body::Hello(h) => {
                 if h.protocol_version != PROTOCOL_VERSION {
-                    return Err(ConvertError::Unknown("protocol_version", i64::from(h.protocol_version)));
+                    return Err(ConvertError::Unknown(
+                        "protocol_version",
+                        i64::from(h.protocol_version),
+                    ));
                 }
                 Self::Hello(Hello {
                     frontend: FrontendId::new(&h.frontend)?,
@@ -218,9 +277,19 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     loaded: h.loaded,
                     level: FrontendLevel(h.level.max(h.knows_hosts.into())),
                     host: h.host.as_ref().map(HostProof::try_from).transpose()?,
-                    previous: h.previous.as_ref().map(PreviousSession::try_from).transpose()?.map(Box::new),
+                    previous: h
+                        .previous
+                        .as_ref()
+                        .map(PreviousSession::try_from)
+                        .transpose()?
+                        .map(Box::new),
                     predecessor: Predecessor {
-                        journal: h.journal.as_deref().map(TryInto::try_into).transpose()?.map(Box::new),
+                        journal: h
+                            .journal
+                            .as_deref()
+                            .map(TryInto::try_into)
+                            .transpose()?
+                            .map(Box::new),
                         working_set: h
                             .working_set
                             .as_deref()
@@ -237,16 +306,27 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                 network_version: h.network_version,
                 dirty_leases: h.dirty_leases,
                 interfaces: h.interfaces.clone(),
-                relays_seen: h.relays_heard.iter().map(|r| address(r, "relay")).collect::<Result<_, _>>()?,
+                relays_seen: h
+                    .relays_heard
+                    .iter()
+                    .map(|r| address(r, "relay"))
+                    .collect::<Result<_, _>>()?,
                 serving: h.serving,
                 links: h
                     .links
                     .iter()
-                    .map(|l| LinkReport { link: LinkId(l.link), received: l.heard, unanswered: l.unanswered })
+                    .map(|l| LinkReport {
+                        link: LinkId(l.link),
+                        received: l.heard,
+                        unanswered: l.unanswered,
+                    })
                     .collect(),
             }),
             frontend_message::Body::Lookup(l) => match &l.inquiry {
-                None => Self::Lookup { link: LinkId(l.link), duid: Duid::new(&l.duid)? },
+                None => Self::Lookup {
+                    link: LinkId(l.link),
+                    duid: Duid::new(&l.duid)?,
+                },
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },
@@ -260,7 +340,11 @@ impl From<&RangeRecord> for v1::RangeRecord {
         Self {
             range: Some(r.range.into()),
             owner: r.owner.0,
-            frontend: r.frontend.as_ref().map(|f| f.as_str().to_owned()).unwrap_or_default(),
+            frontend: r
+                .frontend
+                .as_ref()
+                .map(|f| f.as_str().to_owned())
+                .unwrap_or_default(),
             closed: r.closed,
             fresh: r.fresh,
             replaced: r.replaced,
@@ -275,7 +359,11 @@ impl TryFrom<&v1::RangeRecord> for RangeRecord {
         Ok(Self {
             range: required(raw.range.as_ref(), "range")?.into(),
             owner: Epoch(raw.owner),
-            frontend: if raw.frontend.is_empty() { None } else { Some(FrontendId::new(&raw.frontend)?) },
+            frontend: if raw.frontend.is_empty() {
+                None
+            } else {
+                Some(FrontendId::new(&raw.frontend)?)
+            },
             closed: raw.closed,
             fresh: raw.fresh,
             replaced: raw.replaced,
@@ -305,26 +393,40 @@ impl From<&StoreEvent> for v1::StoreEvent {
             }
             StoreEvent::Range(r) => store_event::Body::Range(r.into()),
             StoreEvent::PoolExhausted { pool, exhausted } => {
-                store_event::Body::PoolDry(v1::PoolDry { pool: pool.0, dry: *exhausted })
+                store_event::Body::PoolDry(v1::PoolDry {
+                    pool: pool.0,
+                    dry: *exhausted,
+                })
             }
             StoreEvent::Network(n) => store_event::Body::Network(Box::new(n.to_wire().clone())),
             StoreEvent::Superseded { by, at } => {
                 store_event::Body::Superseded(v1::Superseded { by: by.0, at: at.0 })
             }
             StoreEvent::ReturnRanges { pool, ranges } => {
-                store_event::Body::GiveBack(v1::GiveBack { pool: pool.0, ranges: *ranges })
+                store_event::Body::GiveBack(v1::GiveBack {
+                    pool: pool.0,
+                    ranges: *ranges,
+                })
             }
             StoreEvent::Draining { on } => store_event::Body::Draining(v1::Draining { on: *on }),
             StoreEvent::ReconfigureSecret(s) => store_event::Body::ReconfigureSecret(s.into()),
-            StoreEvent::Reconfigure(command) => store_event::Body::Reconfigure(command.as_ref().into()),
+            StoreEvent::Reconfigure(command) => {
+                store_event::Body::Reconfigure(command.as_ref().into())
+            }
             StoreEvent::Host(event) => store_event::Body::Host(event.encode_to_vec().into()),
-            StoreEvent::Registration(r) => store_event::Body::Registration(Box::new(r.as_ref().into())),
+            StoreEvent::Registration(r) => {
+                store_event::Body::Registration(Box::new(r.as_ref().into()))
+            }
         };
         let unexpanded = match event {
             StoreEvent::Network(network) => network.unexpanded.clone().map(Box::new),
             _ => None,
         };
-        Self { body: Some(body), unexpanded, forgotten: matches!(event, StoreEvent::Forgotten(_)) }
+        Self {
+            body: Some(body),
+            unexpanded,
+            forgotten: matches!(event, StoreEvent::Forgotten(_)),
+        }
     }
 }
 
@@ -341,31 +443,53 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                     })
                 });
                 Self::Batch(BatchOutcome {
-                    unseen: b.unseen.as_deref().map(TryInto::try_into).transpose()?.unwrap_or_default(),
+                    unseen: b
+                        .unseen
+                        .as_deref()
+                        .map(TryInto::try_into)
+                        .transpose()?
+                        .unwrap_or_default(),
                     sequence: UpdateSeq(b.sequence),
                     stamp: ClusterTime::from_millis(b.stamp_ms),
                     extended: b.extended,
                     refused: refused.collect::<Result<_, _>>()?,
                 })
             }
-            store_event::Body::Lease(l) if raw.forgotten => Self::Forgotten(Arc::new(Lease::decode(l)?)),
+            store_event::Body::Lease(l) if raw.forgotten => {
+                Self::Forgotten(Arc::new(Lease::decode(l)?))
+            }
             store_event::Body::Lease(l) => Self::Lease(Arc::new(Lease::decode(l)?)),
             store_event::Body::Range(r) => Self::Range(r.try_into()?),
-            store_event::Body::PoolDry(p) => Self::PoolExhausted { pool: PoolId(p.pool), exhausted: p.dry },
+            store_event::Body::PoolDry(p) => Self::PoolExhausted {
+                pool: PoolId(p.pool),
+                exhausted: p.dry,
+            },
             store_event::Body::Network(n) => Self::Network(network(n, raw.unexpanded.as_deref())?),
-            store_event::Body::Superseded(s) => Self::Superseded { by: Epoch(s.by), at: LogIndex(s.at) },
-            store_event::Body::GiveBack(g) => Self::ReturnRanges { pool: PoolId(g.pool), ranges: g.ranges },
+            store_event::Body::Superseded(s) => Self::Superseded {
+                by: Epoch(s.by),
+                at: LogIndex(s.at),
+            },
+            store_event::Body::GiveBack(g) => Self::ReturnRanges {
+                pool: PoolId(g.pool),
+                ranges: g.ranges,
+            },
             store_event::Body::Draining(d) => Self::Draining { on: d.on },
             store_event::Body::ReconfigureSecret(s) => Self::ReconfigureSecret(s.try_into()?),
-            store_event::Body::Reconfigure(command) => Self::Reconfigure(Arc::new(command.try_into()?)),
+            store_event::Body::Reconfigure(command) => {
+                Self::Reconfigure(Arc::new(command.try_into()?))
+            }
             store_event::Body::Host(event) => Self::Host(HostEvent::decode(event)?),
-            store_event::Body::Registration(r) => Self::Registration(Arc::new(r.as_ref().try_into()?)),
+            store_event::Body::Registration(r) => {
+                Self::Registration(Arc::new(r.as_ref().try_into()?))
+            }
         })
     }
 }
 
 fn leases_from_wire(raw: &[v1::Lease]) -> Result<Vec<Arc<Lease>>, ConvertError> {
-    raw.iter().map(|l| Lease::try_from(l).map(Arc::new)).collect()
+    raw.iter()
+        .map(|l| Lease::try_from(l).map(Arc::new))
+        .collect()
 }
 
 impl From<&FromStore> for v1::StoreMessage {
@@ -392,7 +516,9 @@ impl From<&FromStore> for v1::StoreMessage {
                 leader_address: r.leader_address.clone().unwrap_or_default(),
             }),
             FromStore::QueryResults(results) => {
-                store_message::Body::QueryResults(v1::QueryResults { results: results.clone() })
+                store_message::Body::QueryResults(v1::QueryResults {
+                    results: results.clone(),
+                })
             }
             FromStore::JournalRequest(sequence) => store_message::Body::JournalRequest(sequence.0),
             FromStore::Load(c) => store_message::Body::Load(v1::LoadChunk {
@@ -410,12 +536,13 @@ impl From<&FromStore> for v1::StoreMessage {
                 index: e.index.0,
                 events: e.events.iter().map(Into::into).collect(),
             }),
-            FromStore::HeartbeatAck { log_index, successor_ended } => {
-                store_message::Body::Heartbeat(v1::HeartbeatAnswer {
-                    log_index: log_index.0,
-                    successor_ended: *successor_ended,
-                })
-            }
+            FromStore::HeartbeatAck {
+                log_index,
+                successor_ended,
+            } => store_message::Body::Heartbeat(v1::HeartbeatAnswer {
+                log_index: log_index.0,
+                successor_ended: *successor_ended,
+            }),
             FromStore::Liveness(l) => store_message::Body::Liveness(v1::PartnerLiveness {
                 frontend: l.frontend.as_str().to_owned(),
                 live: l.live,
@@ -428,26 +555,32 @@ impl From<&FromStore> for v1::StoreMessage {
                     .collect(),
                 relays_known: l.relays_seen.is_some(),
             }),
-            FromStore::Lookup { link, duid, leases, index } => {
-                store_message::Body::Lookup(v1::LookupAnswer {
-                    link: link.0,
-                    duid: duid.as_bytes().to_vec(),
-                    leases: leases.iter().map(|l| l.as_ref().into()).collect(),
-                    index: index.0,
-                    inquiry: None,
-                })
-            }
+            FromStore::Lookup {
+                link,
+                duid,
+                leases,
+                index,
+            } => store_message::Body::Lookup(v1::LookupAnswer {
+                link: link.0,
+                duid: duid.as_bytes().to_vec(),
+                leases: leases.iter().map(|l| l.as_ref().into()).collect(),
+                index: index.0,
+                inquiry: None,
+            }),
             FromStore::Inquire(inquiry) => {
                 store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, false))
             }
             FromStore::Denied(inquiry) => {
                 store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, true))
             }
-            FromStore::Traces(traces) => {
-                store_message::Body::Traces(v1::Traces { traces: traces.iter().map(Into::into).collect() })
-            }
+            FromStore::Traces(traces) => store_message::Body::Traces(v1::Traces {
+                traces: traces.iter().map(Into::into).collect(),
+            }),
         };
-        Self { body: Some(body), store_addresses: Vec::new() }
+        Self {
+            body: Some(body),
+            store_addresses: Vec::new(),
+        }
     }
 }
 
@@ -463,11 +596,19 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 resumed: w.resumed,
                 applied_sequence: UpdateSeq(w.applied_sequence),
                 applied_nonce: w.applied_nonce,
-                network: w.network.as_ref().map(|n| network(n, w.unexpanded.as_ref())).transpose()?,
+                network: w
+                    .network
+                    .as_ref()
+                    .map(|n| network(n, w.unexpanded.as_ref()))
+                    .transpose()?,
                 supersedes: Epoch(w.supersedes),
                 draining: w.draining,
                 hosts_follow: w.hosts_follow,
-                reconfigure_secret: w.reconfigure_secret.as_ref().map(TryInto::try_into).transpose()?,
+                reconfigure_secret: w
+                    .reconfigure_secret
+                    .as_ref()
+                    .map(TryInto::try_into)
+                    .transpose()?,
                 reconfigure_commands: w.reconfigure_orders,
             }),
             store_message::Body::Refused(r) => Self::Refused(Refused {
@@ -476,10 +617,16 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 leader_address: (!r.leader_address.is_empty()).then(|| r.leader_address.clone()),
             }),
             store_message::Body::QueryResults(batch) => Self::QueryResults(batch.results.clone()),
-            store_message::Body::JournalRequest(sequence) => Self::JournalRequest(UpdateSeq(*sequence)),
+            store_message::Body::JournalRequest(sequence) => {
+                Self::JournalRequest(UpdateSeq(*sequence))
+            }
             store_message::Body::Load(c) => Self::Load(LoadChunk {
                 leases: decode_each(&c.leases, |bytes| Lease::decode(bytes).map(Arc::new))?,
-                ranges: c.ranges.iter().map(RangeRecord::try_from).collect::<Result<_, _>>()?,
+                ranges: c
+                    .ranges
+                    .iter()
+                    .map(RangeRecord::try_from)
+                    .collect::<Result<_, _>>()?,
                 registrations: c
                     .registrations
                     .iter()
@@ -493,13 +640,22 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
             }),
             store_message::Body::Entry(e) => Self::Entry(StreamEntry {
                 index: LogIndex(e.index),
-                events: e.events.iter().map(StoreEvent::try_from).collect::<Result<_, _>>()?,
+                events: e
+                    .events
+                    .iter()
+                    .map(StoreEvent::try_from)
+                    .collect::<Result<_, _>>()?,
             }),
-            store_message::Body::Heartbeat(h) => {
-                Self::HeartbeatAck { log_index: LogIndex(h.log_index), successor_ended: h.successor_ended }
-            }
+            store_message::Body::Heartbeat(h) => Self::HeartbeatAck {
+                log_index: LogIndex(h.log_index),
+                successor_ended: h.successor_ended,
+            },
             store_message::Body::Liveness(l) => {
-                let relays = l.relays_heard.iter().map(|r| address(r, "relay")).collect::<Result<_, _>>()?;
+                let relays = l
+                    .relays_heard
+                    .iter()
+                    .map(|r| address(r, "relay"))
+                    .collect::<Result<_, _>>()?;
                 Self::Liveness(Liveness {
                     frontend: FrontendId::new(&l.frontend)?,
                     live: l.live,
@@ -517,9 +673,12 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },
-            store_message::Body::Traces(t) => {
-                Self::Traces(t.traces.iter().map(TraceFilter::try_from).collect::<Result<_, _>>()?)
-            }
+            store_message::Body::Traces(t) => Self::Traces(
+                t.traces
+                    .iter()
+                    .map(TraceFilter::try_from)
+                    .collect::<Result<_, _>>()?,
+            ),
         })
     }
 }
@@ -531,8 +690,14 @@ mod tests {
     use prost::Message;
 
     fn hello(protocol_version: u32) -> v1::FrontendMessage {
-        let hello = v1::Hello { protocol_version, frontend: "fe-a".into(), ..Default::default() };
-        v1::FrontendMessage { body: Some(frontend_message::Body::Hello(hello)) }
+        let hello = v1::Hello {
+            protocol_version,
+            frontend: "fe-a".into(),
+            ..Default::default()
+        };
+        v1::FrontendMessage {
+            body: Some(frontend_message::Body::Hello(hello)),
+        }
     }
 
     /// A newer peer's extra fields are ignored, but unknown values are refused rather than misinterpreted.
@@ -545,11 +710,20 @@ mod tests {
         assert!(matches!(ToStore::try_from(&decoded), Ok(ToStore::Hello(_))));
         // A message type from a newer release.
         let unknown = v1::FrontendMessage::decode(&[0xc2, 0x3e, 0x00][..]).unwrap();
-        assert!(matches!(ToStore::try_from(&unknown), Err(ConvertError::Missing(_))));
+        assert!(matches!(
+            ToStore::try_from(&unknown),
+            Err(ConvertError::Missing(_))
+        ));
         let newer = ToStore::try_from(&hello(PROTOCOL_VERSION + 1)).unwrap_err();
-        assert_eq!(newer, ConvertError::Unknown("protocol_version", i64::from(PROTOCOL_VERSION + 1)));
+        assert_eq!(
+            newer,
+            ConvertError::Unknown("protocol_version", i64::from(PROTOCOL_VERSION + 1))
+        );
         // An unknown update kind must not be read as a promise.
-        let update = v1::LeaseUpdate { kind: 99, ..Default::default() };
+        let update = v1::LeaseUpdate {
+            kind: 99,
+            ..Default::default()
+        };
         assert!(LeaseUpdate::try_from(&update).is_err());
     }
 
@@ -571,16 +745,26 @@ mod tests {
             is_returning: true,
             requester: Epoch(9),
         };
-        for message in [ToStore::Inquire(inquiry.clone()), ToStore::Denied(inquiry.clone())] {
+        for message in [
+            ToStore::Inquire(inquiry.clone()),
+            ToStore::Denied(inquiry.clone()),
+        ] {
             let raw = v1::FrontendMessage::from(&message);
             assert_eq!(ToStore::try_from(&raw), Ok(message));
-            let Some(frontend_message::Body::Lookup(l)) = raw.body else { panic!("expected a lookup") };
+            let Some(frontend_message::Body::Lookup(l)) = raw.body else {
+                panic!("expected a lookup")
+            };
             assert_eq!((l.link, &l.duid[..]), (3, &[0, 3, 0, 1, 9][..]));
         }
-        for message in [FromStore::Inquire(inquiry.clone()), FromStore::Denied(inquiry)] {
+        for message in [
+            FromStore::Inquire(inquiry.clone()),
+            FromStore::Denied(inquiry),
+        ] {
             let raw = v1::StoreMessage::from(&message);
             assert_eq!(FromStore::try_from(&raw), Ok(message));
-            let Some(store_message::Body::Lookup(l)) = raw.body else { panic!("expected a lookup response") };
+            let Some(store_message::Body::Lookup(l)) = raw.body else {
+                panic!("expected a lookup response")
+            };
             assert_eq!((l.link, l.leases.len()), (3, 0));
         }
     }

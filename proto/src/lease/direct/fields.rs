@@ -184,7 +184,11 @@ impl<'a> Reader<'a> {
             None => None,
         };
         let reconfigure = self.number::<u64>(first_field + 1)? != 0;
-        let name = self.bytes(first_field + 2).map(v1::NameState::decode).transpose().ok()?;
+        let name = self
+            .bytes(first_field + 2)
+            .map(v1::NameState::decode)
+            .transpose()
+            .ok()?;
         let has_any = relay.is_some() || reconfigure || name.is_some();
         Some(has_any.then(|| LeaseExtra::new(relay, reconfigure, name.as_ref())))
     }
@@ -193,7 +197,12 @@ impl<'a> Reader<'a> {
     pub(super) fn later_fields(&mut self, extra: Option<LeaseExtra>) -> Option<Option<LeaseExtra>> {
         let (client_interface, first_binding) = (self.number(30)?, self.number(31)?);
         let server_interface = str::from_utf8(self.bytes(32).unwrap_or_default()).ok()?;
-        Some(with_later_fields(extra, client_interface, first_binding, server_interface))
+        Some(with_later_fields(
+            extra,
+            client_interface,
+            first_binding,
+            server_interface,
+        ))
     }
 
     fn relay(mut self) -> Option<RelayData<'a>> {

@@ -54,8 +54,10 @@ impl Lease {
 
     /// Decodes and validates a [`v1::Lease`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes)
-            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::Lease>(bytes, "lease")?), Ok)
+        Self::decode_fast(bytes).map_or_else(
+            || Self::try_from(&decode_with_prost::<v1::Lease>(bytes, "lease")?),
+            Ok,
+        )
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
@@ -80,7 +82,11 @@ impl Lease {
         };
         let extra = reader.later_fields(lease.extra)?;
         let confirmation = reader.number::<i32>(55)?.try_into().ok()?;
-        reader.end(Self { confirmation, extra, ..lease })
+        reader.end(Self {
+            confirmation,
+            extra,
+            ..lease
+        })
     }
 }
 
@@ -105,8 +111,10 @@ impl LeaseUpdate {
 
     /// Decodes and validates a [`v1::LeaseUpdate`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes)
-            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?), Ok)
+        Self::decode_fast(bytes).map_or_else(
+            || Self::try_from(&decode_with_prost::<v1::LeaseUpdate>(bytes, "update")?),
+            Ok,
+        )
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
@@ -127,11 +135,18 @@ impl LeaseUpdate {
         };
         let extra = reader.later_fields(update.extra)?;
         let requested = reader.number::<u64>(33)? != 0;
-        reader.end(Self { extra, requested, ..update })
+        reader.end(Self {
+            extra,
+            requested,
+            ..update
+        })
     }
 }
 
-pub fn decode_with_prost<M: Message + Default>(bytes: &[u8], name: &'static str) -> Result<M, ConvertError> {
+pub fn decode_with_prost<M: Message + Default>(
+    bytes: &[u8],
+    name: &'static str,
+) -> Result<M, ConvertError> {
     M::decode(bytes).map_err(|error| ConvertError::Undecodable(name, error))
 }
 

@@ -1,7 +1,9 @@
 //! The commands in a log entry, and their Protobuf encoding.
 
 use super::format::{FORMAT_VERSION, FormatError, check_format};
-use leasehold_model::session::{HostProof, JournalSummary, PreviousSession, SessionBatch, WorkingSet};
+use leasehold_model::session::{
+    HostProof, JournalSummary, PreviousSession, SessionBatch, WorkingSet,
+};
 use leasehold_proto::convert::{self, ConvertError};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope, ReconfigureSecret};
 use leasehold_proto::time::ClusterTime;
@@ -55,7 +57,10 @@ pub enum Command {
     /// A session's next batch.
     Session(Arc<SessionBatch>),
     /// The next batch of a terminated session, which a later process read from its journal (R12).
-    JournalBatch { offer: Box<JournalOffer>, batch: Arc<SessionBatch> },
+    JournalBatch {
+        offer: Box<JournalOffer>,
+        batch: Arc<SessionBatch>,
+    },
     /// A new network configuration.
     ApplyNetwork {
         /// The version on which the new configuration is based. 0: any version.
@@ -215,7 +220,13 @@ impl CommandBatch {
     /// Creates a batch in the current format.
     #[must_use]
     pub fn new(stamp: ClusterTime, commands: Vec<Command>) -> Self {
-        Self { format: FORMAT_VERSION, stamp, unix_ms: 0, entropy: None, commands }
+        Self {
+            format: FORMAT_VERSION,
+            stamp,
+            unix_ms: 0,
+            entropy: None,
+            commands,
+        }
     }
 
     /// Decodes an entry's payload.
@@ -228,9 +239,22 @@ impl CommandBatch {
             .map_err(|e| CommandError::Decode(e.to_string()))?;
         let format = raw.format_version;
         check_format(format)?;
-        let commands = raw.commands.into_iter().map(Command::from_wire).collect::<Result<_, _>>()?;
-        let (stamp, entropy) = (ClusterTime::from_millis(raw.stamp_ms), raw.entropy[..].try_into().ok());
-        Ok(Self { format, stamp, unix_ms: raw.unix_ms, entropy, commands })
+        let commands = raw
+            .commands
+            .into_iter()
+            .map(Command::from_wire)
+            .collect::<Result<_, _>>()?;
+        let (stamp, entropy) = (
+            ClusterTime::from_millis(raw.stamp_ms),
+            raw.entropy[..].try_into().ok(),
+        );
+        Ok(Self {
+            format,
+            stamp,
+            unix_ms: raw.unix_ms,
+            entropy,
+            commands,
+        })
     }
 
     #[must_use]
@@ -270,7 +294,8 @@ impl Command {
                 cluster: f.cluster,
                 incarnation: u16::try_from(f.incarnation)
                     .map_err(|_| ConvertError::Unknown("incarnation", i64::from(f.incarnation)))?,
-                server_duid_seed: convert::address(&f.server_duid_seed, "server_duid_seed")?.to_be_bytes(),
+                server_duid_seed: convert::address(&f.server_duid_seed, "server_duid_seed")?
+                    .to_be_bytes(),
                 restored: f.restored.map(|r| RestoreOptions {
                     without_waiting: r.without_waiting,
                     same_network: r.same_network,
@@ -283,49 +308,87 @@ impl Command {
             Body::Open(o) => Self::OpenSession {
                 frontend: FrontendId::new(&o.frontend).map_err(ConvertError::from)?,
                 host: o.host.as_ref().map(HostProof::try_from).transpose()?,
-                working_set: o.working_set.as_ref().map(WorkingSet::try_from).transpose()?.map(Box::new),
+                working_set: o
+                    .working_set
+                    .as_ref()
+                    .map(WorkingSet::try_from)
+                    .transpose()?
+                    .map(Box::new),
             },
             Body::JournalBatch(j) => Self::JournalBatch {
                 offer: Box::new(JournalOffer {
                     frontend: FrontendId::new(&j.frontend).map_err(ConvertError::from)?,
-                    host: j.host.as_ref().ok_or(ConvertError::Missing("host"))?.try_into()?,
-                    journal: j.journal.as_ref().ok_or(ConvertError::Missing("journal"))?.try_into()?,
+                    host: j
+                        .host
+                        .as_ref()
+                        .ok_or(ConvertError::Missing("host"))?
+                        .try_into()?,
+                    journal: j
+                        .journal
+                        .as_ref()
+                        .ok_or(ConvertError::Missing("journal"))?
+                        .try_into()?,
                 }),
-                batch: Arc::new(j.batch.as_ref().ok_or(ConvertError::Missing("batch"))?.try_into()?),
+                batch: Arc::new(
+                    j.batch
+                        .as_ref()
+                        .ok_or(ConvertError::Missing("batch"))?
+                        .try_into()?,
+                ),
             },
             Body::Restore(r) => {
                 let rows = r.rows.into_iter().map(|row| (row.key, row.value)).collect();
-                Self::RestoreRows { first: r.first, rows: OldRows(rows) }
+                Self::RestoreRows {
+                    first: r.first,
+                    rows: OldRows(rows),
+                }
             }
             Body::ReportSession(r) => Self::ReportSession {
                 frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
-                session: Box::new(r.session.as_ref().ok_or(ConvertError::Missing("session"))?.try_into()?),
+                session: Box::new(
+                    r.session
+                        .as_ref()
+                        .ok_or(ConvertError::Missing("session"))?
+                        .try_into()?,
+                ),
                 sent: LogIndex(r.sent_index),
             },
             Body::SkipRecovery(v1::SkipRecovery {}) => Self::SkipRecovery,
             Body::OpenPools(pools) => Self::OpenPools(pools),
-            Body::Vouch(v1::Vouch { same_network, trust_renewals, after }) => {
+            Body::Vouch(v1::Vouch {
+                same_network,
+                trust_renewals,
+                after,
+            }) => {
                 let after = after.as_ref().map(convert::prefix).transpose()?;
-                Self::Vouch(Vouch { same_network, trust_renewals, after })
+                Self::Vouch(Vouch {
+                    same_network,
+                    trust_renewals,
+                    after,
+                })
             }
             Body::DeclareDown(d) => {
                 let frontend = FrontendId::new(&d.frontend).map_err(ConvertError::from)?;
                 if d.withdraw {
                     Self::WithdrawDown { frontend }
                 } else {
-                    Self::DeclareDown { frontend, newest: Epoch(d.newest) }
+                    Self::DeclareDown {
+                        frontend,
+                        newest: Epoch(d.newest),
+                    }
                 }
             }
-            Body::Drain(d) => {
-                Self::Drain { frontend: FrontendId::new(&d.frontend).map_err(ConvertError::from)?, on: d.on }
-            }
+            Body::Drain(d) => Self::Drain {
+                frontend: FrontendId::new(&d.frontend).map_err(ConvertError::from)?,
+                on: d.on,
+            },
             Body::RemoveFrontend(r) => Self::RemoveFrontend {
                 frontend: FrontendId::new(&r.frontend).map_err(ConvertError::from)?,
                 newest: Epoch(r.newest),
             },
-            Body::FreeLease(e) => {
-                Self::FreeLease(convert::prefix(e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?)
-            }
+            Body::FreeLease(e) => Self::FreeLease(convert::prefix(
+                e.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?,
+            )?),
             Body::PutHosts(v1::PutHosts { hosts, replace }) => Self::PutHosts { hosts, replace },
             Body::RemoveHosts(v1::RemoveHosts { names }) => Self::RemoveHosts(names),
             Body::ImportLeases(import) => Self::ImportLeases(import),
@@ -344,7 +407,11 @@ impl Command {
             Body::Respread(v1::Respread {}) => Self::Rebalance,
             Body::KeepSecret(secret) => Self::InitSecret((&secret).try_into()?),
             Body::Reconfigure(r) => Self::Reconfigure {
-                target: r.whom.as_ref().ok_or(ConvertError::Missing("whom"))?.try_into()?,
+                target: r
+                    .whom
+                    .as_ref()
+                    .ok_or(ConvertError::Missing("whom"))?
+                    .try_into()?,
                 message: r.message.try_into()?,
             },
             Body::Session(b) => Self::Session(Arc::new(SessionBatch::try_from(&b)?)),
@@ -370,11 +437,17 @@ impl Command {
                     same_network: r.same_network,
                     ahead_seed: r.ahead_seed.map_or(0, NonZeroU64::get),
                     predecessors: r.predecessors.iter().map(|id| id.0).collect(),
-                    age_ms: r.age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+                    age_ms: r
+                        .age
+                        .map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
                     trust_renewals: r.trust_renewals,
                 }),
             }),
-            Self::OpenSession { frontend, host, working_set } => Body::Open(v1::OpenSession {
+            Self::OpenSession {
+                frontend,
+                host,
+                working_set,
+            } => Body::Open(v1::OpenSession {
                 frontend: frontend.as_str().to_owned(),
                 host: host.as_ref().map(Into::into),
                 working_set: working_set.as_deref().map(Into::into),
@@ -390,19 +463,32 @@ impl Command {
                 rows: rows
                     .0
                     .iter()
-                    .map(|(key, value)| v1::OldRow { key: key.clone(), value: value.clone() })
+                    .map(|(key, value)| v1::OldRow {
+                        key: key.clone(),
+                        value: value.clone(),
+                    })
                     .collect(),
             }),
-            Self::ReportSession { frontend, session, sent } => Body::ReportSession(v1::ReportSession {
+            Self::ReportSession {
+                frontend,
+                session,
+                sent,
+            } => Body::ReportSession(v1::ReportSession {
                 frontend: frontend.as_str().to_owned(),
                 session: Some(session.as_ref().into()),
                 sent_index: sent.0,
             }),
             Self::SkipRecovery => Body::SkipRecovery(v1::SkipRecovery {}),
             Self::OpenPools(pools) => Body::OpenPools(pools.clone()),
-            &Self::Vouch(Vouch { same_network, trust_renewals, after }) => {
-                Body::Vouch(v1::Vouch { same_network, trust_renewals, after: after.map(Into::into) })
-            }
+            &Self::Vouch(Vouch {
+                same_network,
+                trust_renewals,
+                after,
+            }) => Body::Vouch(v1::Vouch {
+                same_network,
+                trust_renewals,
+                after: after.map(Into::into),
+            }),
             Self::DeclareDown { frontend, newest } => Body::DeclareDown(v1::DeclareDown {
                 frontend: frontend.as_str().to_owned(),
                 withdraw: false,
@@ -413,24 +499,36 @@ impl Command {
                 withdraw: true,
                 newest: Epoch::NONE.0,
             }),
-            Self::Drain { frontend, on } => {
-                Body::Drain(v1::DrainFrontend { frontend: frontend.as_str().to_owned(), on: *on })
-            }
+            Self::Drain { frontend, on } => Body::Drain(v1::DrainFrontend {
+                frontend: frontend.as_str().to_owned(),
+                on: *on,
+            }),
             Self::RemoveFrontend { frontend, newest } => Body::RemoveFrontend(v1::RemoveFrontend {
                 frontend: frontend.as_str().to_owned(),
                 newest: newest.0,
             }),
-            Self::FreeLease(prefix) => Body::FreeLease(v1::FreeLease { prefix: Some((*prefix).into()) }),
-            Self::PutHosts { hosts, replace } => {
-                Body::PutHosts(v1::PutHosts { hosts: hosts.clone(), replace: *replace })
-            }
-            Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts { names: names.clone() }),
+            Self::FreeLease(prefix) => Body::FreeLease(v1::FreeLease {
+                prefix: Some((*prefix).into()),
+            }),
+            Self::PutHosts { hosts, replace } => Body::PutHosts(v1::PutHosts {
+                hosts: hosts.clone(),
+                replace: *replace,
+            }),
+            Self::RemoveHosts(names) => Body::RemoveHosts(v1::RemoveHosts {
+                names: names.clone(),
+            }),
             Self::ImportLeases(import) => Body::ImportLeases(import.clone()),
-            Self::NameResults(results) => Body::NameResults(v1::NameResults { results: results.clone() }),
+            Self::NameResults(results) => Body::NameResults(v1::NameResults {
+                results: results.clone(),
+            }),
             Self::RetryNames(request) => Body::RepeatNames(request.clone()),
-            Self::RecordEvents(events) => Body::NoteEvents(v1::NoteEvents { events: events.clone() }),
+            Self::RecordEvents(events) => Body::NoteEvents(v1::NoteEvents {
+                events: events.clone(),
+            }),
             Self::RecordSample(sample) => Body::RecordSample(sample.clone()),
-            Self::RecordCalls(records) => Body::NoteCalls(v1::NoteCalls { records: records.clone() }),
+            Self::RecordCalls(records) => Body::NoteCalls(v1::NoteCalls {
+                records: records.clone(),
+            }),
             Self::Quarantine(request) => Body::Quarantine(request.to_wire()),
             Self::SwapHost(swap) => Body::SwapHost(swap.clone()),
             Self::ChangeAnswers(change) => Body::ChangeAnswers(change.clone()),
@@ -446,7 +544,11 @@ impl Command {
             }),
             Self::Session(batch) => Body::Session(batch.as_ref().into()),
             Self::SaveSource(source) => Body::SaveSource(source.clone()),
-            Self::ApplyNetwork { expected_version, network, about } => Body::Network(v1::ApplyNetwork {
+            Self::ApplyNetwork {
+                expected_version,
+                network,
+                about,
+            } => Body::Network(v1::ApplyNetwork {
                 expected_version: *expected_version,
                 network: Some(network.as_ref().clone()),
                 about: Some(about.clone()),
@@ -479,7 +581,11 @@ impl QuarantineRequest {
     pub(crate) fn from_wire(raw: &v1::Quarantine) -> Result<Self, ConvertError> {
         Ok(Self {
             prefix: convert::prefix(raw.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?,
-            binding: raw.binding.as_ref().ok_or(ConvertError::Missing("binding"))?.try_into()?,
+            binding: raw
+                .binding
+                .as_ref()
+                .ok_or(ConvertError::Missing("binding"))?
+                .try_into()?,
             action: match (raw.only_begin, raw.only_change) {
                 (true, _) => QuarantineAction::End,
                 (_, true) => QuarantineAction::Lift,
@@ -492,7 +598,11 @@ impl QuarantineRequest {
         v1::Quarantine {
             prefix: Some(self.prefix.into()),
             binding: Some((&self.binding).into()),
-            for_ms: if let QuarantineAction::Hold(ms) = self.action { ms } else { 0 },
+            for_ms: if let QuarantineAction::Hold(ms) = self.action {
+                ms
+            } else {
+                0
+            },
             only_begin: self.action == QuarantineAction::End,
             only_change: self.action == QuarantineAction::Lift,
         }

@@ -32,9 +32,9 @@ pub use command::{
 };
 pub use error::{IndexError, InvariantError};
 pub use format::{
-    FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_HOOKS, FORMAT_LINES, FORMAT_LOOKUPS, FORMAT_POOL_WAITS,
-    FORMAT_RANDOM_RANGES, FORMAT_RECOVERY, FORMAT_REQUEST_EVENTS, FORMAT_SAMPLES, FORMAT_SECOND,
-    FORMAT_VERSION, FormatError, STEP_MAX,
+    FORMAT_CREDENTIALS, FORMAT_FIRST, FORMAT_HOOKS, FORMAT_LINES, FORMAT_LOOKUPS,
+    FORMAT_POOL_WAITS, FORMAT_RANDOM_RANGES, FORMAT_RECOVERY, FORMAT_REQUEST_EVENTS,
+    FORMAT_SAMPLES, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX,
 };
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
@@ -53,6 +53,6 @@ pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::acceptance::accept_network;
 pub use rules::network::versions::{SOURCE_BYTES_MAX, is_same_network};
 pub use tables::{
-    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable, LeaseCopies,
-    NameCounts, SharedLease, ZoneQueues, lease_of_row,
+    Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable,
+    LeaseCopies, NameCounts, SharedLease, ZoneQueues, lease_of_row,
 };

@@ -142,7 +142,9 @@ pub enum OverrideRefusal {
 /// Why a token cannot be created or used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialRefusal {
-    #[error("the token is unknown, revoked or expired: create another with `leasehold token create`")]
+    #[error(
+        "the token is unknown, revoked or expired: create another with `leasehold token create`"
+    )]
     UnknownToken,
     #[error("the token has expired: create another with `leasehold token create`")]
     Expired,
@@ -222,7 +224,8 @@ impl Applied {
     ) {
         // A reservation without a lease has neither, but it still takes up a key.
         if new.is_none()
-            || old.map(|old| (&old.binding, &old.extra)) != new.map(|new| (&new.binding, &new.extra))
+            || old.map(|old| (&old.binding, &old.extra))
+                != new.map(|new| (&new.binding, &new.extra))
         {
             self.reindex.push(RecordKey::Lease(prefix));
         }

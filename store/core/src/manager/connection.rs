@@ -153,6 +153,8 @@ impl Stream {
 
 impl Connection {
     pub(super) fn wants_chunk(&self) -> bool {
-        self.stream.as_ref().is_some_and(|s| !s.paused && (s.load.is_some() || s.catching_up.is_some()))
+        self.stream
+            .as_ref()
+            .is_some_and(|s| !s.paused && (s.load.is_some() || s.catching_up.is_some()))
     }
 }

@@ -31,14 +31,24 @@ impl SessionManager {
         self.leading = true;
         self.leader_address = None;
         let wait_until = Some(now + self.settings.survivor_wait);
-        self.survivors = Survivors { wait_until, inherited: machine.applied(), ..Survivors::default() };
+        self.survivors = Survivors {
+            wait_until,
+            inherited: machine.applied(),
+            ..Survivors::default()
+        };
         self.history.init_floor(machine.applied());
         self.set_network(machine.network().cloned());
         // Do not presume a frontend live if it stopped cleanly, was declared down, is past its deadline or never had
         // a session, because its partner would keep deferring to it.
-        let serves = |s: &SessionView| s.current && !s.closed && !s.ended && s.declared_down.is_none();
-        self.liveness.presume_live(machine.sessions().filter(serves).map(|s| s.frontend), now);
-        let others: Vec<FrontendId> = machine.sessions().map(|s| s.frontend).chain(self.partners()).collect();
+        let serves =
+            |s: &SessionView| s.current && !s.closed && !s.ended && s.declared_down.is_none();
+        self.liveness
+            .presume_live(machine.sessions().filter(serves).map(|s| s.frontend), now);
+        let others: Vec<FrontendId> = machine
+            .sessions()
+            .map(|s| s.frontend)
+            .chain(self.partners())
+            .collect();
         for frontend in &others {
             self.liveness.track(frontend);
         }
@@ -64,7 +74,13 @@ impl SessionManager {
     }
 
     /// Handles a message. A connection's first message must be a Hello whose name the shell has authenticated.
-    pub fn receive(&mut self, now: LocalTime, id: ConnectionId, message: ToStore, machine: &Machine) {
+    pub fn receive(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        message: ToStore,
+        machine: &Machine,
+    ) {
         if !self.leading {
             self.refuse_not_leader(id);
             return;
@@ -72,7 +88,11 @@ impl SessionManager {
         match (message, self.connections.contains_key(&id)) {
             (ToStore::Hello(hello), false) => self.handle_hello(now, id, hello, machine),
             (ToStore::Hello(_), true) => self.refuse(id, RefusalReason::Protocol, "a second Hello"),
-            (_, false) => self.refuse(id, RefusalReason::Protocol, "the first message must be a Hello"),
+            (_, false) => self.refuse(
+                id,
+                RefusalReason::Protocol,
+                "the first message must be a Hello",
+            ),
             (ToStore::JournalBatch(batch), true) => self.handle_journal_batch(now, id, batch),
             (message, true) => self.handle_session_message(now, id, message, machine),
         }
@@ -82,13 +102,16 @@ impl SessionManager {
 
     /// Handles the loss of a connection that the manager did not close.
     pub fn on_disconnected(&mut self, now: LocalTime, id: ConnectionId) {
-        let Some(connection) = self.remove(id) else { return };
+        let Some(connection) = self.remove(id) else {
+            return;
+        };
         let is_seeking_leader = connection.is_seeking_leader(now);
         if let Some(stream) = connection.stream
             && !self.has_newer(&connection.frontend, stream.epoch)
         {
             if is_seeking_leader {
-                self.liveness.set_deadline(&connection.frontend, now + RECONNECT_GRACE);
+                self.liveness
+                    .set_deadline(&connection.frontend, now + RECONNECT_GRACE);
             } else {
                 self.liveness.mark_down(&connection.frontend);
             }
@@ -97,20 +120,35 @@ impl SessionManager {
     }
 
     /// Handles an applied entry. Must be called for every entry in order, even on a follower.
-    pub fn on_applied(&mut self, now: LocalTime, index: LogIndex, applied: &Applied, machine: &Machine) {
+    pub fn on_applied(
+        &mut self,
+        now: LocalTime,
+        index: LogIndex,
+        applied: &Applied,
+        machine: &Machine,
+    ) {
         let events: Arc<[Event]> = applied.events.iter().cloned().collect();
         self.history.push(index, &events, self.network.as_ref());
         // A session resumes at or after its acknowledgement. Any that needs more than the history holds reloads.
-        let running = machine.sessions().filter(|s| !s.closed && s.proven_terminated.is_none());
-        self.history.trim(running.map(|s| s.acked_index).min().unwrap_or(index));
+        let running = machine
+            .sessions()
+            .filter(|s| !s.closed && s.proven_terminated.is_none());
+        self.history
+            .trim(running.map(|s| s.acked_index).min().unwrap_or(index));
         let joined = self.update_network(index, &events, machine);
         if !self.leading || events.is_empty() {
             return;
         }
-        let is_new_network = events.iter().any(|e| matches!(e.event, StoreEvent::Network(_)));
-        let connected: Vec<(Epoch, ConnectionId)> = self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
+        let is_new_network = events
+            .iter()
+            .any(|e| matches!(e.event, StoreEvent::Network(_)));
+        let connected: Vec<(Epoch, ConnectionId)> =
+            self.by_epoch.iter().map(|(e, id)| (*e, *id)).collect();
         for (epoch, id) in connected {
-            let Some(Connection { frontend, level, .. }) = self.connections.get(&id) else {
+            let Some(Connection {
+                frontend, level, ..
+            }) = self.connections.get(&id)
+            else {
                 continue;
             };
             if hosts::would_misread(*level, &events) {
@@ -139,8 +177,12 @@ impl SessionManager {
         outcome: Result<Outcome, ()>,
         machine: &Machine,
     ) {
-        let Some((id, proposal)) = self.tokens.remove(&token) else { return };
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some((id, proposal)) = self.tokens.remove(&token) else {
+            return;
+        };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         connection.record_outcome(now);
         match (proposal, outcome) {
             (_, Err(())) => self.close(id),
@@ -153,21 +195,31 @@ impl SessionManager {
             (Proposal::Open, Ok(Outcome::SessionOpened(epoch))) => {
                 self.welcome(now, id, epoch, None, machine)
             }
-            (Proposal::Batch { closing }, Ok(Outcome::BatchApplied(_) | Outcome::BatchRepeated { .. })) => {
+            (
+                Proposal::Batch { closing },
+                Ok(Outcome::BatchApplied(_) | Outcome::BatchRepeated { .. }),
+            ) => {
                 if closing {
                     self.handle_clean_stop(id);
                 }
                 self.resolve_inquiries(id, token, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::UnknownSession)) => {
-                let epoch = connection.stream.as_ref().map_or(Epoch::NONE, |stream| stream.epoch);
+                let epoch = connection
+                    .stream
+                    .as_ref()
+                    .map_or(Epoch::NONE, |stream| stream.epoch);
                 self.refuse_evicted(id, epoch, machine);
             }
             (Proposal::Batch { .. }, Ok(Outcome::BatchOutOfOrder { applied })) => {
                 let detail = format!("batch out of order: the last accepted batch is {applied}");
                 self.refuse(id, RefusalReason::Protocol, &detail);
             }
-            (_, Ok(_)) => self.refuse(id, RefusalReason::Protocol, "the cluster is still bootstrapping"),
+            (_, Ok(_)) => self.refuse(
+                id,
+                RefusalReason::Protocol,
+                "the cluster is still bootstrapping",
+            ),
         }
         self.broadcast_liveness();
     }
@@ -179,8 +231,12 @@ impl SessionManager {
         }
         self.release_held(now, machine);
         self.tick_detectors(now);
-        let ids: Vec<ConnectionId> =
-            self.connections.iter().filter(|(_, c)| c.wants_chunk()).map(|(id, _)| *id).collect();
+        let ids: Vec<ConnectionId> = self
+            .connections
+            .iter()
+            .filter(|(_, c)| c.wants_chunk())
+            .map(|(id, _)| *id)
+            .collect();
         for id in ids {
             self.send_next_chunk(id, machine);
         }
@@ -216,7 +272,11 @@ impl SessionManager {
             return;
         }
         for (token, command) in self.survivors.held.drain(..) {
-            if self.tokens.get(&token).is_some_and(|(id, _)| self.connections.contains_key(id)) {
+            if self
+                .tokens
+                .get(&token)
+                .is_some_and(|(id, _)| self.connections.contains_key(id))
+            {
                 self.out.push(ManagerOutput::Propose { token, command });
             } else {
                 self.tokens.remove(&token);
@@ -227,8 +287,10 @@ impl SessionManager {
     fn set_network(&mut self, network: Option<Arc<Network>>) {
         self.relationships_by_link.clear();
         if let Some(network) = &network {
-            let links =
-                network.links.iter().map(|link| (link.id, network.relationships_on(link.id).collect()));
+            let links = network
+                .links
+                .iter()
+                .map(|link| (link.id, network.relationships_on(link.id).collect()));
             self.relationships_by_link.extend(links);
         }
         self.network = network;
@@ -237,25 +299,41 @@ impl SessionManager {
     /// All frontends in the configuration's relationships.
     fn partners(&self) -> impl Iterator<Item = FrontendId> {
         let relationships = self.network.iter().flat_map(|n| n.relationships.iter());
-        relationships.flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary)).cloned()
+        relationships
+            .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary))
+            .cloned()
     }
 
     /// Applies any new configuration in `events`. Returns the frontends that joined a relationship with existing
     /// leases.
-    fn update_network(&mut self, index: LogIndex, events: &[Event], machine: &Machine) -> Vec<FrontendId> {
+    fn update_network(
+        &mut self,
+        index: LogIndex,
+        events: &[Event],
+        machine: &Machine,
+    ) -> Vec<FrontendId> {
         let latest = events.iter().rev().find_map(|e| match &e.event {
             StoreEvent::Network(network) => Some(network),
             _ => None,
         });
-        let Some(latest) = latest else { return Vec::new() };
+        let Some(latest) = latest else {
+            return Vec::new();
+        };
         let mut joined = Vec::new();
         for relationship in &latest.relationships {
-            let old = self.network.as_ref().and_then(|n| n.relationship(relationship.id));
+            let old = self
+                .network
+                .as_ref()
+                .and_then(|n| n.relationship(relationship.id));
             if old.is_none() && !machine.has_leases_of(relationship.id) {
                 continue;
             }
             let partners = std::iter::once(&relationship.primary).chain(&relationship.secondary);
-            joined.extend(partners.filter(|f| !old.is_some_and(|old| old.has_partner(f))).cloned());
+            joined.extend(
+                partners
+                    .filter(|f| !old.is_some_and(|old| old.has_partner(f)))
+                    .cloned(),
+            );
         }
         for frontend in &joined {
             self.joined.insert(frontend.clone(), index);
@@ -286,7 +364,8 @@ impl SessionManager {
             },
             leader_address: self.leader_address.clone(),
         };
-        self.out.push(ManagerOutput::Send(id, FromStore::Refused(refused)));
+        self.out
+            .push(ManagerOutput::Send(id, FromStore::Refused(refused)));
         self.close(id);
     }
 }

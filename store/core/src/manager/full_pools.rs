@@ -59,7 +59,10 @@ impl FullPools {
     pub fn fills<'m>(&self, machine: &'m Machine) -> impl Iterator<Item = PoolFill<'m>> {
         machine.pool_fills(PoolId(0)).map(|pool| {
             let used = pool.used + self.set_aside(pool.id);
-            PoolFill { used: used.min(pool.slots), ..pool }
+            PoolFill {
+                used: used.min(pool.slots),
+                ..pool
+            }
         })
     }
 
@@ -73,8 +76,10 @@ impl FullPools {
         let mut events = Vec::new();
         for pool in pools {
             let mut emit = |what, is_alarm| {
-                let reason =
-                    format!("{} of {} are leased, reserved or waiting to be freed", pool.used, pool.slots);
+                let reason = format!(
+                    "{} of {} are leased, reserved or waiting to be freed",
+                    pool.used, pool.slots
+                );
                 events.push(JournalEvent::new(at, pool.name, what, &reason, is_alarm));
             };
             let reported = match before.remove(pool.name) {
@@ -108,12 +113,33 @@ mod tests {
     fn full_pool_is_reported_once_despite_churn() {
         let mut pools = FullPools::default();
         let mut evaluate = |secs: u64, used| {
-            let pool = PoolFill { name: "lan", id: PoolId(1), used, slots: 100 };
+            let pool = PoolFill {
+                name: "lan",
+                id: PoolId(1),
+                used,
+                slots: 100,
+            };
             let events = pools.evaluate(ClusterTime::from_millis(secs * 1000), [pool].into_iter());
-            events.into_iter().map(|event| event.what).collect::<String>()
+            events
+                .into_iter()
+                .map(|event| event.what)
+                .collect::<String>()
         };
-        let reported = [(0, 94), (1, 95), (2, 96), (3, 100), (4, 0), (5, 100), (64, 0), (65, 89), (66, 89)];
+        let reported = [
+            (0, 94),
+            (1, 95),
+            (2, 96),
+            (3, 100),
+            (4, 0),
+            (5, 100),
+            (64, 0),
+            (65, 89),
+            (66, 89),
+        ];
         let reported = reported.map(|(secs, used)| evaluate(secs, used));
-        assert_eq!(reported, ["", "NEARLY-FULL", "", "FULL", "", "", "", "HAS-ROOM", ""]);
+        assert_eq!(
+            reported,
+            ["", "NEARLY-FULL", "", "FULL", "", "", "", "HAS-ROOM", ""]
+        );
     }
 }

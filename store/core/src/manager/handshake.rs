@@ -5,7 +5,9 @@ use super::eviction::has_ended;
 use super::hosts::{self, would_misread};
 use super::state::{ManagerOutput, SessionManager};
 use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionView};
-use leasehold_model::session::{FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome};
+use leasehold_model::session::{
+    FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
+};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
@@ -15,7 +17,13 @@ use std::time::Duration;
 const RELOAD_GRACE: Duration = Duration::from_millis(300);
 
 impl SessionManager {
-    pub(super) fn handle_hello(&mut self, now: LocalTime, id: ConnectionId, hello: Hello, machine: &Machine) {
+    pub(super) fn handle_hello(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        hello: Hello,
+        machine: &Machine,
+    ) {
         let frontend = hello.frontend.clone();
         let evidence = hello.evidence();
         let inquiries = VecDeque::new();
@@ -48,17 +56,22 @@ impl SessionManager {
         } else {
             self.survivors.inherited
         };
-        let origin = evidence
-            .as_ref()
-            .map_or(SessionOrigin::Own, |session| machine.origin_of(&frontend, session, sent));
+        let origin = evidence.as_ref().map_or(SessionOrigin::Own, |session| {
+            machine.origin_of(&frontend, session, sent)
+        });
         if let (SessionOrigin::Unknown { .. }, Some(session)) = (origin, evidence) {
             // Only a commit can tell data loss from a stale leader. In both cases, a Welcome would make the frontend
             // forget acknowledgements that it has received (FO-905).
             if machine.format() >= FORMAT_RECOVERY {
-                let report = Command::ReportSession { frontend, session: Box::new(session), sent };
+                let report = Command::ReportSession {
+                    frontend,
+                    session: Box::new(session),
+                    sent,
+                };
                 self.propose(now, id, Proposal::Report, report);
             } else {
-                let detail = "this node is behind the session: another node is the leader, or data was lost";
+                let detail =
+                    "this node is behind the session: another node is the leader, or data was lost";
                 self.refuse(id, RefusalReason::NotLeader, detail);
             }
             return;
@@ -92,8 +105,10 @@ impl SessionManager {
         match machine.session(hello.resume_epoch) {
             None => self.refuse_evicted(id, hello.resume_epoch, machine),
             Some(session) if session.frontend != frontend => {
-                let detail =
-                    format!("session {} belongs to frontend `{}`", hello.resume_epoch, session.frontend);
+                let detail = format!(
+                    "session {} belongs to frontend `{}`",
+                    hello.resume_epoch, session.frontend
+                );
                 self.refuse(id, RefusalReason::Forbidden, &detail);
             }
             Some(_) => {
@@ -104,9 +119,16 @@ impl SessionManager {
     }
 
     pub(super) fn admits(&self, id: ConnectionId, epoch: Epoch, machine: &Machine) -> bool {
-        self.connections.get(&id).is_some_and(|Connection { frontend, has_handover, .. }| {
-            machine.admits(frontend, epoch) || *has_handover && machine.expects_handover(frontend)
-        })
+        self.connections.get(&id).is_some_and(
+            |Connection {
+                 frontend,
+                 has_handover,
+                 ..
+             }| {
+                machine.admits(frontend, epoch)
+                    || *has_handover && machine.expects_handover(frontend)
+            },
+        )
     }
 
     /// The frontend keeps its state, continues to serve and retries.
@@ -136,12 +158,24 @@ impl SessionManager {
     /// since.
     fn can_resume(&self, hello: &Hello) -> bool {
         hello.loaded
-            && !self.history.above(hello.resume_index).any(|entry| would_misread(hello.level, &entry.events))
+            && !self
+                .history
+                .above(hello.resume_index)
+                .any(|entry| would_misread(hello.level, &entry.events))
             && self.history.reaches_back_to(hello.resume_index)
-            && self.joined.get(&hello.frontend).is_none_or(|since| *since <= hello.resume_index)
+            && self
+                .joined
+                .get(&hello.frontend)
+                .is_none_or(|since| *since <= hello.resume_index)
     }
 
-    pub(super) fn propose(&mut self, now: LocalTime, id: ConnectionId, proposal: Proposal, command: Command) {
+    pub(super) fn propose(
+        &mut self,
+        now: LocalTime,
+        id: ConnectionId,
+        proposal: Proposal,
+        command: Command,
+    ) {
         self.last_token += 1;
         let token = Token(self.last_token);
         self.tokens.insert(token, (id, proposal));
@@ -185,7 +219,8 @@ impl SessionManager {
         self.survivors.welcomed.insert(session.frontend.clone());
         // Most loads take milliseconds. A takeover for so short a time would make the partner answer messages that
         // this frontend has already answered.
-        let served_before = session.applied_sequence.0 > 0 && self.liveness.is_live(&session.frontend);
+        let served_before =
+            session.applied_sequence.0 > 0 && self.liveness.is_live(&session.frontend);
         let reloads_until = (resume.is_none() && served_before).then(|| now + RELOAD_GRACE);
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.stream = Some(Stream {
@@ -198,7 +233,10 @@ impl SessionManager {
                 sent_liveness: BTreeMap::new(),
                 sent_traces: Vec::new(),
                 heartbeat: None,
-                draining: Progress { applied: session.applied_sequence, at: now },
+                draining: Progress {
+                    applied: session.applied_sequence,
+                    at: now,
+                },
             });
         }
         match resume {
@@ -223,7 +261,8 @@ impl SessionManager {
                     reconfigure_secret: machine.reconfigure_secret().cloned(),
                     reconfigure_commands: machine.reconfigure_requests(),
                 };
-                self.out.push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
+                self.out
+                    .push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
             }
             None => self.welcome_with_load(id, &session, machine),
         }
@@ -244,7 +283,11 @@ impl SessionManager {
     fn welcome_with_load(&mut self, id: ConnectionId, session: &SessionView, machine: &Machine) {
         let epoch = session.epoch;
         let applied = machine.applied();
-        let superseded_by = if session.current { None } else { newest_session(machine, &session.frontend) };
+        let superseded_by = if session.current {
+            None
+        } else {
+            newest_session(machine, &session.frontend)
+        };
         // The session may have missed its `Superseded` event, so resend it under the last applied index. Nothing
         // above that index has been sent yet.
         let index = match superseded_by {
@@ -265,21 +308,32 @@ impl SessionManager {
             reconfigure_secret: machine.reconfigure_secret().cloned(),
             reconfigure_commands: machine.reconfigure_requests(),
         };
-        self.out.push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
+        self.out
+            .push(ManagerOutput::Send(id, FromStore::Welcome(welcome)));
         if let Some(by) = superseded_by {
             let at = session.superseded_index;
-            let entry = StreamEntry { index: applied, events: vec![StoreEvent::Superseded { by, at }] };
-            self.out.push(ManagerOutput::Send(id, FromStore::Entry(entry)));
+            let entry = StreamEntry {
+                index: applied,
+                events: vec![StoreEvent::Superseded { by, at }],
+            };
+            self.out
+                .push(ManagerOutput::Send(id, FromStore::Entry(entry)));
         }
     }
 
     /// Whether a frontend was draining as of the resume index. Later changes arrive on the stream.
     fn was_draining(&self, index: LogIndex, frontend: &FrontendId, machine: &Machine) -> bool {
         let now = machine.is_draining(frontend);
-        let changed = self.history.above(index).flat_map(|e| e.events.iter()).find_map(|e| match e.event {
-            StoreEvent::Draining { on } if machine.concerns_frontend(e.audience, frontend) => Some(!on),
-            _ => None,
-        });
+        let changed = self
+            .history
+            .above(index)
+            .flat_map(|e| e.events.iter())
+            .find_map(|e| match e.event {
+                StoreEvent::Draining { on } if machine.concerns_frontend(e.audience, frontend) => {
+                    Some(!on)
+                }
+                _ => None,
+            });
         changed.unwrap_or(now)
     }
 
@@ -291,9 +345,15 @@ impl SessionManager {
         message: ToStore,
         machine: &Machine,
     ) {
-        let Some(connection) = self.connections.get(&id) else { return };
+        let Some(connection) = self.connections.get(&id) else {
+            return;
+        };
         let Some(stream) = connection.stream.as_ref() else {
-            self.refuse(id, RefusalReason::Protocol, "unexpected message before Welcome");
+            self.refuse(
+                id,
+                RefusalReason::Protocol,
+                "unexpected message before Welcome",
+            );
             return;
         };
         let (epoch, frontend) = (stream.epoch, connection.frontend.clone());
@@ -304,7 +364,9 @@ impl SessionManager {
                 if self.refuse_if_unconfirmed(id, &batch, machine) {
                     return;
                 }
-                let proposal = Proposal::Batch { closing: batch.closing };
+                let proposal = Proposal::Batch {
+                    closing: batch.closing,
+                };
                 self.propose(now, id, proposal, Command::Session(batch));
             }
             // The frontend was removed from the configuration, has acknowledged that, and has nothing left to report.
@@ -314,7 +376,10 @@ impl SessionManager {
             ToStore::Heartbeat(heartbeat) if heartbeat.epoch == epoch => {
                 self.handle_heartbeat(now, id, &frontend, heartbeat, machine);
                 let successor_ended = has_ended_successor(machine, &frontend, epoch);
-                let response = FromStore::HeartbeatAck { log_index: sent, successor_ended };
+                let response = FromStore::HeartbeatAck {
+                    log_index: sent,
+                    successor_ended,
+                };
                 self.out.push(ManagerOutput::Send(id, response));
             }
             ToStore::Lookup { link, duid } => {
@@ -322,32 +387,54 @@ impl SessionManager {
                 let is_relevant = |l: &std::sync::Arc<leasehold_proto::lease::Lease>| {
                     machine.pool_concerns(l.pool, &frontend)
                 };
-                let leases = machine.leases_of_client(link, &duid).filter(is_relevant).collect();
-                let response = FromStore::Lookup { link, duid, leases, index: machine.applied() };
+                let leases = machine
+                    .leases_of_client(link, &duid)
+                    .filter(is_relevant)
+                    .collect();
+                let response = FromStore::Lookup {
+                    link,
+                    duid,
+                    leases,
+                    index: machine.applied(),
+                };
                 self.out.push(ManagerOutput::Send(id, response));
             }
             // The response must not be newer than the events sent so far.
             ToStore::HostRequest { .. } if stream.catching_up.is_some() => {}
             ToStore::HostRequest { tag, keys } => {
-                self.out
-                    .push(ManagerOutput::Send(id, FromStore::Load(hosts::requested(machine, tag, &keys))));
+                self.out.push(ManagerOutput::Send(
+                    id,
+                    FromStore::Load(hosts::requested(machine, tag, &keys)),
+                ));
             }
             // The shell asks the outside system.
             ToStore::HostQueries(_) => {}
             ToStore::Trace(report) => self.traces.record_report(&frontend, report),
             ToStore::Inquire(inquiry) => self.queue_inquiry(id, inquiry),
             ToStore::Denied(inquiry) => self.forward_denial(id, inquiry, machine),
-            ToStore::Batch(_) | ToStore::JournalBatch(_) | ToStore::Heartbeat(_) | ToStore::Hello(_) => {
-                self.refuse(id, RefusalReason::Protocol, "the message belongs to a different session");
+            ToStore::Batch(_)
+            | ToStore::JournalBatch(_)
+            | ToStore::Heartbeat(_)
+            | ToStore::Hello(_) => {
+                self.refuse(
+                    id,
+                    RefusalReason::Protocol,
+                    "the message belongs to a different session",
+                );
             }
         }
     }
 
     /// Called when a session's closing batch has been applied. Its partner may take over immediately.
     pub(super) fn handle_clean_stop(&mut self, id: ConnectionId) {
-        let Some(connection) = self.connections.get(&id) else { return };
+        let Some(connection) = self.connections.get(&id) else {
+            return;
+        };
         let frontend = connection.frontend.clone();
-        let newer = connection.stream.as_ref().is_some_and(|s| self.has_newer(&frontend, s.epoch));
+        let newer = connection
+            .stream
+            .as_ref()
+            .is_some_and(|s| self.has_newer(&frontend, s.epoch));
         if !newer {
             self.liveness.mark_down(&frontend);
         }
@@ -357,7 +444,11 @@ impl SessionManager {
     pub(super) fn has_newer(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
         let above = (std::ops::Bound::Excluded(epoch), std::ops::Bound::Unbounded);
         let mut newer = self.by_epoch.range(above);
-        newer.any(|(_, id)| self.connections.get(id).is_some_and(|c| c.frontend == *frontend))
+        newer.any(|(_, id)| {
+            self.connections
+                .get(id)
+                .is_some_and(|c| c.frontend == *frontend)
+        })
     }
 }
 
@@ -366,16 +457,24 @@ fn has_ended_successor(machine: &Machine, frontend: &FrontendId, epoch: Epoch) -
     if machine.session(epoch).is_none_or(|session| session.current) {
         return false;
     }
-    let mut current = machine.sessions().filter(|s| s.current && s.frontend == *frontend);
+    let mut current = machine
+        .sessions()
+        .filter(|s| s.current && s.frontend == *frontend);
     current.next().is_some_and(|s| has_ended(&s))
 }
 
 fn newest_session(machine: &Machine, frontend: &FrontendId) -> Option<Epoch> {
-    machine.sessions().filter(|s| s.frontend == *frontend).map(|s| s.epoch).max()
+    machine
+        .sessions()
+        .filter(|s| s.frontend == *frontend)
+        .map(|s| s.epoch)
+        .max()
 }
 
 /// The session that this one superseded, if it did not stop cleanly and its record still exists.
 fn unclean_predecessor(machine: &Machine, epoch: Epoch) -> Epoch {
-    let mut superseded = machine.sessions().filter(|s| s.superseded_by == Some(epoch) && !s.closed);
+    let mut superseded = machine
+        .sessions()
+        .filter(|s| s.superseded_by == Some(epoch) && !s.closed);
     superseded.next().map_or(Epoch::NONE, |s| s.epoch)
 }

@@ -31,7 +31,10 @@ impl SessionManager {
         machine: &Machine,
     ) {
         self.liveness.record_heartbeat(now);
-        if let Some(session) = machine.session(heartbeat.epoch).filter(|s| s.current && !s.closed) {
+        if let Some(session) = machine
+            .session(heartbeat.epoch)
+            .filter(|s| s.current && !s.closed)
+        {
             if heartbeat.serving {
                 self.liveness.mark_live(frontend, now);
             } else if !self.is_reloading(now, id) {
@@ -46,23 +49,39 @@ impl SessionManager {
             self.check_draining(now, id, &session, &heartbeat);
             self.relays.report(frontend, &heartbeat.relays_seen, now);
         }
-        if let Some(stream) = self.connections.get_mut(&id).and_then(|c| c.stream.as_mut()) {
+        if let Some(stream) = self
+            .connections
+            .get_mut(&id)
+            .and_then(|c| c.stream.as_mut())
+        {
             stream.heartbeat = Some((now, heartbeat));
         }
     }
 
     fn is_reloading(&self, now: LocalTime, id: ConnectionId) -> bool {
-        let stream = self.connections.get(&id).and_then(|connection| connection.stream.as_ref());
-        stream.and_then(|stream| stream.reloads_until).is_some_and(|until| now < until)
+        let stream = self
+            .connections
+            .get(&id)
+            .and_then(|connection| connection.stream.as_ref());
+        stream
+            .and_then(|stream| stream.reloads_until)
+            .is_some_and(|until| now < until)
     }
 
     /// A link is up while any of its interfaces is usable. A frontend with no usable interface at all serves no link,
     /// even through relays. Otherwise, links without a local interface are not evaluated here.
-    fn check_interfaces(&mut self, now: LocalTime, frontend: &FrontendId, interfaces: &[InterfaceHealth]) {
+    fn check_interfaces(
+        &mut self,
+        now: LocalTime,
+        frontend: &FrontendId,
+        interfaces: &[InterfaceHealth],
+    ) {
         if interfaces.is_empty() {
             return;
         }
-        let Some(network) = self.network.clone() else { return };
+        let Some(network) = self.network.clone() else {
+            return;
+        };
         let is_usable = |i: &InterfaceHealth| i.present && i.carrier;
         let disconnected = !interfaces.iter().any(is_usable);
         let mut usable: BTreeMap<LinkId, bool> = BTreeMap::new();
@@ -87,16 +106,19 @@ impl SessionManager {
         let is_known = |link: LinkId| network.as_ref().is_some_and(|n| n.link(link).is_some());
         for report in heartbeat.links.iter().filter(|r| is_known(r.link)) {
             if report.received > 0 {
-                self.links.record_received(frontend, report.link, report.received, now);
+                self.links
+                    .record_received(frontend, report.link, report.received, now);
             }
             let partners = self.partners_on(frontend, report.link);
             for partner in &partners {
                 if report.received > 0 {
                     self.links.record_partner_traffic(partner, report.link, now);
                 }
-                let is_attributable = partners.len() == 1 || self.links.is_deaf(partner, report.link, now);
+                let is_attributable =
+                    partners.len() == 1 || self.links.is_deaf(partner, report.link, now);
                 if report.unanswered > 0 && is_attributable && self.has_reported(partner, now) {
-                    self.links.record_unanswered(partner, report.link, report.unanswered, now);
+                    self.links
+                        .record_unanswered(partner, report.link, report.unanswered, now);
                 }
             }
         }
@@ -111,15 +133,24 @@ impl SessionManager {
         session: &SessionView,
         heartbeat: &Heartbeat,
     ) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let awaits_commit = connection.in_flight > 0;
-        let Some(progress) = connection.stream.as_mut().map(|s| &mut s.draining) else { return };
+        let Some(progress) = connection.stream.as_mut().map(|s| &mut s.draining) else {
+            return;
+        };
         let drains = progress.applied != session.applied_sequence || heartbeat.dirty_leases == 0;
         if drains || awaits_commit || !heartbeat.serving {
             progress.applied = session.applied_sequence;
             progress.at = now;
         } else if now.saturating_since(progress.at) >= self.settings.links.undrained_after {
-            let links: Vec<LinkId> = self.network.iter().flat_map(|n| n.links.iter()).map(|l| l.id).collect();
+            let links: Vec<LinkId> = self
+                .network
+                .iter()
+                .flat_map(|n| n.links.iter())
+                .map(|l| l.id)
+                .collect();
             self.links.mark_not_draining(&session.frontend, &links, now);
         }
     }
@@ -133,15 +164,22 @@ impl SessionManager {
     /// A frontend's partners in the relationships that serve `link`.
     #[must_use]
     pub fn partners_on(&self, frontend: &FrontendId, link: LinkId) -> BTreeSet<FrontendId> {
-        self.relationships_on(link).filter_map(|r| r.partner_of(frontend)).cloned().collect()
+        self.relationships_on(link)
+            .filter_map(|r| r.partner_of(frontend))
+            .cloned()
+            .collect()
     }
 
     /// Whether a frontend is live and has been connected long enough to have reported its traffic.
     fn has_reported(&self, frontend: &FrontendId, now: LocalTime) -> bool {
-        let mut connections = self.by_epoch.values().filter_map(|id| self.connections.get(id));
+        let mut connections = self
+            .by_epoch
+            .values()
+            .filter_map(|id| self.connections.get(id));
         let is_known = |c: &Connection| {
             let since = c.stream.as_ref().map(|s| s.welcomed_at);
-            c.frontend == *frontend && since.is_some_and(|at| now.saturating_since(at) >= REPORT_GRACE)
+            c.frontend == *frontend
+                && since.is_some_and(|at| now.saturating_since(at) >= REPORT_GRACE)
         };
         self.liveness.is_live(frontend) && connections.any(is_known)
     }
@@ -156,7 +194,11 @@ impl SessionManager {
 
     /// Sends every session the status changes of its partners and its own frontend.
     pub(super) fn broadcast_liveness(&mut self) {
-        let changed = [self.liveness.take_changed(), self.links.take_changed(), self.relays.take_changed()];
+        let changed = [
+            self.liveness.take_changed(),
+            self.links.take_changed(),
+            self.relays.take_changed(),
+        ];
         if !changed.contains(&true) {
             return;
         }
@@ -171,8 +213,12 @@ impl SessionManager {
     /// session could learn that it serves a new relay before learning that its partner does too, and would answer
     /// messages that it had deferred.
     pub(super) fn send_liveness(&mut self, id: ConnectionId) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        let Some(stream) = connection.stream.as_mut() else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
+        let Some(stream) = connection.stream.as_mut() else {
+            return;
+        };
         let relationships = self.network.iter().flat_map(|n| n.relationships.iter());
         let partners = relationships.filter_map(|r| r.partner_of(&connection.frontend));
         let partners: BTreeSet<&FrontendId> = partners.collect();
@@ -184,8 +230,11 @@ impl SessionManager {
                 relays_seen: self.relays.announced_for(frontend),
             };
             if stream.sent_liveness.get(frontend) != Some(&status) {
-                stream.sent_liveness.insert(frontend.clone(), status.clone());
-                self.out.push(ManagerOutput::Send(id, FromStore::Liveness(status)));
+                stream
+                    .sent_liveness
+                    .insert(frontend.clone(), status.clone());
+                self.out
+                    .push(ManagerOutput::Send(id, FromStore::Liveness(status)));
             }
         }
     }

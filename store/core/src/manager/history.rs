@@ -29,7 +29,13 @@ pub(super) struct Entry {
 
 impl History {
     pub(super) fn new(entries_max: usize, events_max: usize) -> Self {
-        Self { entries_max, events_max, entries: VecDeque::new(), events: 0, floor: None }
+        Self {
+            entries_max,
+            events_max,
+            entries: VecDeque::new(),
+            events: 0,
+            floor: None,
+        }
     }
 
     /// Drops all entries. Called when the whole state has been replaced.
@@ -45,24 +51,40 @@ impl History {
     }
 
     /// Adds an entry. `before` is the configuration that preceded it.
-    pub(super) fn push(&mut self, index: LogIndex, events: &Arc<[Event]>, before: Option<&Arc<Network>>) {
+    pub(super) fn push(
+        &mut self,
+        index: LogIndex,
+        events: &Arc<[Event]>,
+        before: Option<&Arc<Network>>,
+    ) {
         self.init_floor(LogIndex(index.0.saturating_sub(1)));
         if events.is_empty() {
             return;
         }
-        let network = events.iter().any(|e| matches!(e.event, StoreEvent::Network(_)));
+        let network = events
+            .iter()
+            .any(|e| matches!(e.event, StoreEvent::Network(_)));
         let before = network.then(|| before.cloned());
         self.events = self.events.saturating_add(events.len());
-        self.entries.push_back(Entry { index, events: Arc::clone(events), before });
+        self.entries.push_back(Entry {
+            index,
+            events: Arc::clone(events),
+            before,
+        });
     }
 
     /// Drops the entries up to `acknowledged`, and more if the ring exceeds its limits.
     pub(super) fn trim(&mut self, acknowledged: LogIndex) {
-        while self.entries.front().is_some_and(|oldest| oldest.index <= acknowledged)
+        while self
+            .entries
+            .front()
+            .is_some_and(|oldest| oldest.index <= acknowledged)
             || self.entries.len() > self.entries_max
             || self.events > self.events_max
         {
-            let Some(evicted) = self.entries.pop_front() else { break };
+            let Some(evicted) = self.entries.pop_front() else {
+                break;
+            };
             self.events = self.events.saturating_sub(evicted.events.len());
             self.floor = Some(evicted.index);
         }
@@ -80,7 +102,11 @@ impl History {
     }
 
     /// The configuration as of `index`, given the current one.
-    pub(super) fn network_at(&self, index: LogIndex, current: Option<&Arc<Network>>) -> Option<Arc<Network>> {
+    pub(super) fn network_at(
+        &self,
+        index: LogIndex,
+        current: Option<&Arc<Network>>,
+    ) -> Option<Arc<Network>> {
         match self.above(index).find_map(|e| e.before.as_ref()) {
             Some(before) => before.clone(),
             None => current.cloned(),

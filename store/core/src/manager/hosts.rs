@@ -16,7 +16,11 @@ use std::sync::Arc;
 impl Load {
     /// Reservations precede ranges, because a frontend assigns from an owned range as soon as the load confirms it.
     pub(super) fn first(machine: &Machine) -> Self {
-        if machine.has_hosts() { Self::Hosts { from: 0 } } else { Self::Ranges { after: None } }
+        if machine.has_hosts() {
+            Self::Hosts { from: 0 }
+        } else {
+            Self::Ranges { after: None }
+        }
     }
 }
 
@@ -26,8 +30,17 @@ pub(super) fn fill_hosts(machine: &Machine, from: u64, len: usize, chunk: &mut L
         chunk.host_shapes = Some(machine.host_shapes());
     }
     let mut hosts = machine.hosts_from(from);
-    chunk.hosts.extend(hosts.by_ref().take(len).map(|(_, host)| HostEvent::Host(Arc::clone(host))));
-    hosts.next().map_or(Load::Reservations { after: None }, |(from, _)| Load::Hosts { from })
+    chunk.hosts.extend(
+        hosts
+            .by_ref()
+            .take(len)
+            .map(|(_, host)| HostEvent::Host(Arc::clone(host))),
+    );
+    hosts
+        .next()
+        .map_or(Load::Reservations { after: None }, |(from, _)| {
+            Load::Hosts { from }
+        })
 }
 
 /// Adds the next reservations to `chunk` and returns the new load position.
@@ -37,24 +50,50 @@ pub(super) fn fill_reservations(
     len: usize,
     chunk: &mut LoadChunk,
 ) -> Load {
-    let reservations: Vec<_> = machine.reservations_above(after).take(len).cloned().map(Arc::new).collect();
+    let reservations: Vec<_> = machine
+        .reservations_above(after)
+        .take(len)
+        .cloned()
+        .map(Arc::new)
+        .collect();
     let after = reservations.last().map(|last| last.prefix);
     chunk.hosts_done = reservations.len() < len;
-    chunk.hosts.extend(reservations.into_iter().map(HostEvent::Reservation));
-    if chunk.hosts_done { Load::Ranges { after: None } } else { Load::Reservations { after } }
+    chunk
+        .hosts
+        .extend(reservations.into_iter().map(HostEvent::Reservation));
+    if chunk.hosts_done {
+        Load::Ranges { after: None }
+    } else {
+        Load::Reservations { after }
+    }
 }
 
 /// The hosts that have one of these keys or aliases, and their reservations.
 pub(super) fn requested(machine: &Machine, tag: v1::QueryTag, keys: &[HostKey]) -> LoadChunk {
-    let mut chunk = LoadChunk { host_request: Some(tag), ..LoadChunk::default() };
-    for host in keys.iter().flat_map(|key| [machine.host_with(key), machine.answer_with_alias(key)]).flatten()
+    let mut chunk = LoadChunk {
+        host_request: Some(tag),
+        ..LoadChunk::default()
+    };
+    for host in keys
+        .iter()
+        .flat_map(|key| [machine.host_with(key), machine.answer_with_alias(key)])
+        .flatten()
     {
         // The frontend has the hosts of the network file, but not their reservations.
-        if machine.network().is_none_or(|network| network.host_named(&host.name).is_none()) {
+        if machine
+            .network()
+            .is_none_or(|network| network.host_named(&host.name).is_none())
+        {
             chunk.hosts.push(HostEvent::Host(Arc::clone(host)));
         }
-        for reservation in host.fixed.iter().filter_map(|prefix| machine.reservation(*prefix)) {
-            chunk.hosts.push(HostEvent::Reservation(Arc::new(reservation.clone())));
+        for reservation in host
+            .fixed
+            .iter()
+            .filter_map(|prefix| machine.reservation(*prefix))
+        {
+            chunk
+                .hosts
+                .push(HostEvent::Reservation(Arc::new(reservation.clone())));
         }
     }
     chunk
@@ -106,7 +145,10 @@ impl SessionManager {
                 .as_ref()
                 .is_none_or(|part| part.network_version > machine.restored_network_version())
             && machine.unconfirmed() != (0, 0)
-            && self.connections.get(&id).is_some_and(|connection| connection.level < FrontendLevel::THIRD);
+            && self
+                .connections
+                .get(&id)
+                .is_some_and(|connection| connection.level < FrontendLevel::THIRD);
         if refuses {
             let detail = "the cluster was restored and has unconfirmed leases or reservations, which this frontend's \
                  release could assign twice: upgrade the frontend";

@@ -29,13 +29,26 @@ impl SessionManager {
     }
 
     /// Resolves the inquiries that a connection sent before the batch that just committed.
-    pub(super) fn resolve_inquiries(&mut self, id: ConnectionId, committed: Token, machine: &Machine) {
+    pub(super) fn resolve_inquiries(
+        &mut self,
+        id: ConnectionId,
+        committed: Token,
+        machine: &Machine,
+    ) {
         while let Some(connection) = self.connections.get_mut(&id)
-            && connection.inquiries.front().is_some_and(|(after, _)| *after < committed)
+            && connection
+                .inquiries
+                .front()
+                .is_some_and(|(after, _)| *after < committed)
             && let Some((_, inquiry)) = connection.inquiries.pop_front()
         {
-            let Some(stream) = connection.stream.as_ref().filter(|s| s.is_up_to_date()) else { continue };
-            let inquiry = Inquiry { requester: stream.epoch, ..inquiry };
+            let Some(stream) = connection.stream.as_ref().filter(|s| s.is_up_to_date()) else {
+                continue;
+            };
+            let inquiry = Inquiry {
+                requester: stream.epoch,
+                ..inquiry
+            };
             if !machine.pool_concerns(inquiry.pool, &connection.frontend) {
                 continue;
             }
@@ -43,30 +56,39 @@ impl SessionManager {
                 Promiser::Unknown => {}
                 // If the requester owns the range, deny directly: it has reported no such lease, so it has not
                 // assigned one.
-                Promiser::Owner(owner) if owner != inquiry.requester => self.forward_to_owner(owner, inquiry),
+                Promiser::Owner(owner) if owner != inquiry.requester => {
+                    self.forward_to_owner(owner, inquiry)
+                }
                 Promiser::Owner(_) | Promiser::Nobody => {
-                    self.out.push(ManagerOutput::Send(id, FromStore::Denied(inquiry)));
+                    self.out
+                        .push(ManagerOutput::Send(id, FromStore::Denied(inquiry)));
                 }
             }
         }
     }
 
     fn forward_to_owner(&mut self, owner: Epoch, inquiry: Inquiry) {
-        let Some(id) = self.by_epoch.get(&owner) else { return };
+        let Some(id) = self.by_epoch.get(&owner) else {
+            return;
+        };
         let stream = self.connections.get(id).and_then(|c| c.stream.as_ref());
         if stream.is_some_and(|s| s.is_up_to_date()) {
-            self.out.push(ManagerOutput::Send(*id, FromStore::Inquire(inquiry)));
+            self.out
+                .push(ManagerOutput::Send(*id, FromStore::Inquire(inquiry)));
         }
     }
 
     /// Forwards to the requester the range owner's denial that the client holds the lease.
     pub(super) fn forward_denial(&mut self, by: ConnectionId, inquiry: Inquiry, machine: &Machine) {
         let serves_pool = |c: &Connection| machine.pool_concerns(inquiry.pool, &c.frontend);
-        let Some(requester) = self.by_epoch.get(&inquiry.requester) else { return };
+        let Some(requester) = self.by_epoch.get(&inquiry.requester) else {
+            return;
+        };
         if self.connections.get(&by).is_some_and(serves_pool)
             && self.connections.get(requester).is_some_and(serves_pool)
         {
-            self.out.push(ManagerOutput::Send(*requester, FromStore::Denied(inquiry)));
+            self.out
+                .push(ManagerOutput::Send(*requester, FromStore::Denied(inquiry)));
         }
     }
 }

@@ -129,7 +129,11 @@ struct Suspicion {
 
 impl Links {
     pub(super) fn new(settings: LinkSettings) -> Self {
-        Self { settings, states: BTreeMap::new(), changed: false }
+        Self {
+            settings,
+            states: BTreeMap::new(),
+            changed: false,
+        }
     }
 
     /// Resets all state, so every link is presumed up.
@@ -140,7 +144,8 @@ impl Links {
 
     /// Drops frontends and links that are no longer configured.
     pub(super) fn retain(&mut self, frontends: &BTreeSet<FrontendId>, links: &BTreeSet<LinkId>) {
-        self.states.retain(|(frontend, link), _| frontends.contains(frontend) && links.contains(link));
+        self.states
+            .retain(|(frontend, link), _| frontends.contains(frontend) && links.contains(link));
         self.changed = true;
     }
 
@@ -158,7 +163,10 @@ impl Links {
         }
         let state = self.states.entry((frontend.clone(), link)).or_default();
         if !std::mem::replace(&mut state.has_served, true)
-            && state.down.take_if(|d| d.reason == LinkDownReason::NoCarrier).is_some()
+            && state
+                .down
+                .take_if(|d| d.reason == LinkDownReason::NoCarrier)
+                .is_some()
         {
             state.last_hold = Duration::ZERO;
             self.changed = true;
@@ -194,13 +202,20 @@ impl Links {
         state.slide(now);
         let is_deaf = state.is_deaf(now);
         let window = if is_deaf { DEAF_WINDOW } else { MUTE_WINDOW };
-        let recent = state.suspicion.take().filter(|a| now.saturating_since(a.first) <= window);
-        let mut suspicion = recent.unwrap_or(Suspicion { first: now, reports: 0, unanswered: 0 });
+        let recent = state
+            .suspicion
+            .take()
+            .filter(|a| now.saturating_since(a.first) <= window);
+        let mut suspicion = recent.unwrap_or(Suspicion {
+            first: now,
+            reports: 0,
+            unanswered: 0,
+        });
         suspicion.reports += 1;
         suspicion.unanswered = suspicion.unanswered.saturating_add(unanswered);
         let received = state.received[0].saturating_add(state.received[1]);
-        let is_mute =
-            suspicion.unanswered >= MUTE_MIN && suspicion.unanswered.saturating_mul(MUTE_SHARE) >= received;
+        let is_mute = suspicion.unanswered >= MUTE_MIN
+            && suspicion.unanswered.saturating_mul(MUTE_SHARE) >= received;
         let reported = suspicion.reports >= REPORTS_MIN;
         state.suspicion = Some(suspicion);
         match (reported, is_deaf, is_mute) {
@@ -212,40 +227,75 @@ impl Links {
 
     /// Records that a partner receives traffic on a link. A frontend marked deaf there stays marked until it does
     /// too.
-    pub(super) fn record_partner_traffic(&mut self, frontend: &FrontendId, link: LinkId, now: LocalTime) {
-        let Some(state) = self.states.get_mut(&(frontend.clone(), link)) else { return };
+    pub(super) fn record_partner_traffic(
+        &mut self,
+        frontend: &FrontendId,
+        link: LinkId,
+        now: LocalTime,
+    ) {
+        let Some(state) = self.states.get_mut(&(frontend.clone(), link)) else {
+            return;
+        };
         let is_deaf = state.is_deaf(now);
-        if let Some(down) = state.down.as_mut().filter(|d| is_deaf && d.reason == LinkDownReason::Deaf) {
+        if let Some(down) = state
+            .down
+            .as_mut()
+            .filter(|d| is_deaf && d.reason == LinkDownReason::Deaf)
+        {
             down.cause_at = now;
         }
     }
 
     /// Whether a frontend is receiving no client messages on a link.
     pub(super) fn is_deaf(&self, frontend: &FrontendId, link: LinkId, now: LocalTime) -> bool {
-        self.states.get(&(frontend.clone(), link)).is_none_or(|s| s.is_deaf(now))
+        self.states
+            .get(&(frontend.clone(), link))
+            .is_none_or(|s| s.is_deaf(now))
     }
 
     /// Marks `links` down for a frontend that is not reporting its leases (FO-708).
-    pub(super) fn mark_not_draining(&mut self, frontend: &FrontendId, links: &[LinkId], now: LocalTime) {
+    pub(super) fn mark_not_draining(
+        &mut self,
+        frontend: &FrontendId,
+        links: &[LinkId],
+        now: LocalTime,
+    ) {
         for link in links {
             self.mark_down(frontend, *link, LinkDownReason::NotDraining, now);
         }
     }
 
     /// Marks a link down, or restarts the hold-down if it is already down.
-    fn mark_down(&mut self, frontend: &FrontendId, link: LinkId, reason: LinkDownReason, now: LocalTime) {
+    fn mark_down(
+        &mut self,
+        frontend: &FrontendId,
+        link: LinkId,
+        reason: LinkDownReason,
+        now: LocalTime,
+    ) {
         let settings = self.settings;
         let state = self.states.entry((frontend.clone(), link)).or_default();
         if let Some(down) = &mut state.down {
             down.cause_at = now;
             return;
         }
-        let relapse = state.up_since.is_some_and(|up| now.saturating_since(up) < settings.reset_after);
-        let hold = if relapse { state.last_hold * 2 } else { Duration::ZERO };
+        let relapse = state
+            .up_since
+            .is_some_and(|up| now.saturating_since(up) < settings.reset_after);
+        let hold = if relapse {
+            state.last_hold * 2
+        } else {
+            Duration::ZERO
+        };
         let hold = hold.clamp(settings.hold_down, settings.hold_down_max);
         state.last_hold = hold;
         state.suspicion = None;
-        state.down = Some(Down { since: now, reason, cause_at: now, hold });
+        state.down = Some(Down {
+            since: now,
+            reason,
+            cause_at: now,
+            hold,
+        });
         self.changed = true;
     }
 
@@ -261,7 +311,11 @@ impl Links {
 
     /// When the next hold-down ends, unless its cause recurs.
     pub(super) fn next_deadline(&self) -> Option<LocalTime> {
-        self.states.values().filter_map(|s| s.down.as_ref()).map(Down::expires_at).min()
+        self.states
+            .values()
+            .filter_map(|s| s.down.as_ref())
+            .map(Down::expires_at)
+            .min()
     }
 
     /// Whether any mark changed since the last call.
@@ -271,21 +325,30 @@ impl Links {
 
     /// The links that a frontend does not serve, sorted.
     pub(super) fn down_links(&self, frontend: &FrontendId) -> Vec<LinkId> {
-        self.all().filter(|d| d.frontend == *frontend).map(|d| d.link).collect()
+        self.all()
+            .filter(|d| d.frontend == *frontend)
+            .map(|d| d.link)
+            .collect()
     }
 
     /// All marks, by frontend and link.
     pub(super) fn all(&self) -> impl Iterator<Item = LinkDown> {
         self.states.iter().filter_map(|((frontend, link), state)| {
             let down = state.down.as_ref()?;
-            Some(LinkDown { frontend: frontend.clone(), link: *link, since: down.since, reason: down.reason })
+            Some(LinkDown {
+                frontend: frontend.clone(),
+                link: *link,
+                since: down.since,
+                reason: down.reason,
+            })
         })
     }
 }
 
 impl LinkState {
     fn is_deaf(&self, now: LocalTime) -> bool {
-        self.received_at.is_none_or(|at| now.saturating_since(at) >= DEAF_AFTER)
+        self.received_at
+            .is_none_or(|at| now.saturating_since(at) >= DEAF_AFTER)
     }
 
     /// Advances the message count windows to `now`.
@@ -294,7 +357,14 @@ impl LinkState {
         if elapsed < MUTE_WINDOW {
             return;
         }
-        self.received = [0, if elapsed < MUTE_WINDOW * 2 { self.received[0] } else { 0 }];
+        self.received = [
+            0,
+            if elapsed < MUTE_WINDOW * 2 {
+                self.received[0]
+            } else {
+                0
+            },
+        ];
         self.window_start = now;
     }
 }

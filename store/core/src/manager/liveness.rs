@@ -26,13 +26,24 @@ struct FrontendState {
 
 impl Liveness {
     pub(super) fn new(timeout: Duration) -> Self {
-        Self { timeout, states: BTreeMap::new(), changed: false, last_heartbeat: None }
+        Self {
+            timeout,
+            states: BTreeMap::new(),
+            changed: false,
+            last_heartbeat: None,
+        }
     }
 
     /// Presumes these frontends live until they have had time to reconnect to a new leader.
-    pub(super) fn presume_live(&mut self, frontends: impl Iterator<Item = FrontendId>, now: LocalTime) {
+    pub(super) fn presume_live(
+        &mut self,
+        frontends: impl Iterator<Item = FrontendId>,
+        now: LocalTime,
+    ) {
         let until = now + self.timeout * 2;
-        self.states = frontends.map(|f| (f, FrontendState { live: true, until })).collect();
+        self.states = frontends
+            .map(|f| (f, FrontendState { live: true, until }))
+            .collect();
         self.changed = true;
     }
 
@@ -51,7 +62,13 @@ impl Liveness {
     /// Adds a frontend as down, unless it is already tracked.
     pub(super) fn track(&mut self, frontend: &FrontendId) {
         if !self.states.contains_key(frontend) {
-            self.states.insert(frontend.clone(), FrontendState { live: false, until: LocalTime::ZERO });
+            self.states.insert(
+                frontend.clone(),
+                FrontendState {
+                    live: false,
+                    until: LocalTime::ZERO,
+                },
+            );
         }
     }
 
@@ -63,7 +80,8 @@ impl Liveness {
                 *state = FrontendState { live: true, until };
             }
             None => {
-                self.states.insert(frontend.clone(), FrontendState { live: true, until });
+                self.states
+                    .insert(frontend.clone(), FrontendState { live: true, until });
                 self.changed = true;
             }
         }
@@ -104,7 +122,9 @@ impl Liveness {
     /// would arrive when the partition heals, and each frontend would take over from a healthy partner. So the
     /// deadlines are extended once, by which time the frontends will have left this node.
     fn extend_if_isolated(&mut self, now: LocalTime) {
-        let all_silent = self.last_heartbeat.is_some_and(|at| now >= at + self.timeout / 2);
+        let all_silent = self
+            .last_heartbeat
+            .is_some_and(|at| now >= at + self.timeout / 2);
         if !all_silent
             || self.next_deadline().is_none_or(|deadline| now < deadline)
             || self.states.values().filter(|state| state.live).count() < 2
@@ -135,6 +155,10 @@ impl Liveness {
     }
 
     pub(super) fn next_deadline(&self) -> Option<LocalTime> {
-        self.states.values().filter(|s| s.live).map(|s| s.until).min()
+        self.states
+            .values()
+            .filter(|s| s.live)
+            .map(|s| s.until)
+            .min()
     }
 }

@@ -36,7 +36,9 @@ mod traces;
 pub use connection::{ConnectionId, Token};
 pub use full_pools::{FullPools, NEARLY_FULL_PERCENT};
 pub use links::{LinkDown, LinkDownReason, LinkSettings};
-pub use relationships::{JournalEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince};
+pub use relationships::{
+    JournalEvent, PartnerStatus, RelationshipState, RelationshipStates, StateSince,
+};
 pub use stamp::LeaderClock;
 pub use state::{ManagerOutput, ManagerSettings, SessionManager};
 pub use traces::{TraceId, TraceOutput, TraceRefusal};

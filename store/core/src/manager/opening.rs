@@ -13,17 +13,38 @@ use std::sync::Arc;
 impl SessionManager {
     /// Requests the journal's next batch, or proposes the new session if there is none.
     pub(super) fn continue_opening(&mut self, now: LocalTime, id: ConnectionId, machine: &Machine) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
         let offer = connection.opening.as_deref().and_then(journal_offer);
         if let Some(sequence) = offer.and_then(|offer| machine.next_journal_batch(&offer)) {
-            self.out.push(ManagerOutput::Send(id, FromStore::JournalRequest(sequence)));
+            self.out
+                .push(ManagerOutput::Send(id, FromStore::JournalRequest(sequence)));
             return;
         }
-        let Some(hello) = connection.opening.take() else { return };
-        let Hello { frontend, host, predecessor, .. } = *hello;
+        let Some(hello) = connection.opening.take() else {
+            return;
+        };
+        let Hello {
+            frontend,
+            host,
+            predecessor,
+            ..
+        } = *hello;
         // If its author is still running, the file is on a copy of that machine's disk.
-        let working_set = predecessor.working_set.filter(|set| !self.hears(now, set.author.epoch));
-        self.propose(now, id, Proposal::Open, Command::OpenSession { frontend, host, working_set });
+        let working_set = predecessor
+            .working_set
+            .filter(|set| !self.hears(now, set.author.epoch));
+        self.propose(
+            now,
+            id,
+            Proposal::Open,
+            Command::OpenSession {
+                frontend,
+                host,
+                working_set,
+            },
+        );
     }
 
     pub(super) fn handle_journal_batch(
@@ -32,28 +53,50 @@ impl SessionManager {
         id: ConnectionId,
         batch: Arc<SessionBatch>,
     ) {
-        let connection = self.connections.get(&id).filter(|connection| connection.in_flight == 0);
+        let connection = self
+            .connections
+            .get(&id)
+            .filter(|connection| connection.in_flight == 0);
         match connection.and_then(|connection| journal_offer(connection.opening.as_deref()?)) {
             Some(offer) => self.propose(
                 now,
                 id,
                 Proposal::Journal,
-                Command::JournalBatch { offer: Box::new(offer), batch },
+                Command::JournalBatch {
+                    offer: Box::new(offer),
+                    batch,
+                },
             ),
-            None => self.refuse(id, RefusalReason::Protocol, "no batch of a journal was requested"),
+            None => self.refuse(
+                id,
+                RefusalReason::Protocol,
+                "no batch of a journal was requested",
+            ),
         }
     }
 
     /// Whether a session is connected, and its heartbeats have not timed out.
     fn hears(&self, now: LocalTime, epoch: Epoch) -> bool {
-        let connection = self.by_epoch.get(&epoch).and_then(|id| self.connections.get(id));
-        let Some(stream) = connection.and_then(|connection| connection.stream.as_ref()) else { return false };
-        let last = stream.heartbeat.as_ref().map_or(stream.welcomed_at, |(at, _)| *at);
+        let connection = self
+            .by_epoch
+            .get(&epoch)
+            .and_then(|id| self.connections.get(id));
+        let Some(stream) = connection.and_then(|connection| connection.stream.as_ref()) else {
+            return false;
+        };
+        let last = stream
+            .heartbeat
+            .as_ref()
+            .map_or(stream.welcomed_at, |(at, _)| *at);
         now < last + self.settings.heartbeat_timeout
     }
 }
 
 fn journal_offer(hello: &Hello) -> Option<JournalOffer> {
     let journal = hello.predecessor.journal.as_deref()?.clone();
-    Some(JournalOffer { frontend: hello.frontend.clone(), host: hello.host?, journal })
+    Some(JournalOffer {
+        frontend: hello.frontend.clone(),
+        host: hello.host?,
+        journal,
+    })
 }

@@ -35,7 +35,10 @@ pub enum PartnerStatus {
 impl PartnerStatus {
     /// Whether the partner is known not to be assigning new leases.
     fn is_down(self) -> bool {
-        matches!(self, Self::Draining | Self::Stopped | Self::DeclaredDown | Self::NeverSeen)
+        matches!(
+            self,
+            Self::Draining | Self::Stopped | Self::DeclaredDown | Self::NeverSeen
+        )
     }
 
     fn description(self) -> &'static str {
@@ -66,8 +69,12 @@ pub enum RelationshipState {
 }
 
 impl RelationshipState {
-    pub const ALL: [Self; 4] =
-        [Self::Normal, Self::CommunicationsInterrupted, Self::PartnerDown, Self::Recover];
+    pub const ALL: [Self; 4] = [
+        Self::Normal,
+        Self::CommunicationsInterrupted,
+        Self::PartnerDown,
+        Self::Recover,
+    ];
 
     /// The name of the state in RFC 8156.
     #[must_use]
@@ -118,7 +125,13 @@ pub struct JournalEvent {
 impl JournalEvent {
     #[must_use]
     pub fn new(at: ClusterTime, subject: &str, what: &str, reason: &str, is_alarm: bool) -> Self {
-        Self { at, subject: subject.to_owned(), what: what.to_owned(), reason: reason.to_owned(), is_alarm }
+        Self {
+            at,
+            subject: subject.to_owned(),
+            what: what.to_owned(),
+            reason: reason.to_owned(),
+            is_alarm,
+        }
     }
 }
 
@@ -155,7 +168,14 @@ impl RelationshipStates {
                     state.is_alarm(),
                 ));
             }
-            self.by_relationship.insert(relationship.id, StateSince { state, since, reason });
+            self.by_relationship.insert(
+                relationship.id,
+                StateSince {
+                    state,
+                    since,
+                    reason,
+                },
+            );
         }
         events
     }
@@ -180,13 +200,29 @@ impl RelationshipStates {
         for ((frontend, link), reason) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
             let mut partners = serving_partners(frontend, *link).into_iter();
             let is_served = partners.any(|partner| !now.contains_key(&(partner, *link)));
-            let effect = if is_served { "its partner has taken over" } else { "no partner can take over" };
+            let effect = if is_served {
+                "its partner has taken over"
+            } else {
+                "no partner can take over"
+            };
             let reason = format!("{reason}: {effect}");
-            events.push(JournalEvent::new(at, &subject(frontend, *link), "LINK-DOWN", &reason, true));
+            events.push(JournalEvent::new(
+                at,
+                &subject(frontend, *link),
+                "LINK-DOWN",
+                &reason,
+                true,
+            ));
         }
         for (frontend, link) in before.keys().filter(|key| !now.contains_key(*key)) {
             let reason = "the link has recovered or was removed from the configuration";
-            events.push(JournalEvent::new(at, &subject(frontend, *link), "LINK-UP", reason, false));
+            events.push(JournalEvent::new(
+                at,
+                &subject(frontend, *link),
+                "LINK-UP",
+                reason,
+                false,
+            ));
         }
         events
     }
@@ -212,7 +248,14 @@ fn evaluate(
             down if down.is_down() => RelationshipState::PartnerDown,
             _ => RelationshipState::CommunicationsInterrupted,
         };
-        return (state, format!("{} {}; there is no partner", relationship.primary, first.description()));
+        return (
+            state,
+            format!(
+                "{} {}; there is no partner",
+                relationship.primary,
+                first.description()
+            ),
+        );
     };
     let second = status_of(secondary);
     let state = match (first, second) {
@@ -227,7 +270,10 @@ fn evaluate(
         }
         _ => (first.description(), second.description()),
     };
-    (state, format!("{} {first}; {secondary} {second}", relationship.primary))
+    (
+        state,
+        format!("{} {first}; {secondary} {second}", relationship.primary),
+    )
 }
 
 #[cfg(test)]
@@ -253,21 +299,38 @@ mod tests {
     #[test]
     fn only_a_hot_standby_is_described_as_standby() {
         let reason = |buckets| {
-            evaluate(&Relationship { buckets, ..relationship(true) }, &|_: &FrontendId| {
-                PartnerStatus::Serving
-            })
+            evaluate(
+                &Relationship {
+                    buckets,
+                    ..relationship(true)
+                },
+                &|_: &FrontendId| PartnerStatus::Serving,
+            )
             .1
         };
-        assert_eq!(reason(BucketMode::HotStandby), "a is active; b is on standby");
+        assert_eq!(
+            reason(BucketMode::HotStandby),
+            "a is active; b is on standby"
+        );
         assert_eq!(reason(BucketMode::LoadBalancing), "a is up; b is up");
     }
 
     /// Covers every pair of statuses.
     #[test]
     fn fo_706_state_is_derived_from_both_partners_status() {
-        use PartnerStatus::{DeclaredDown, Draining, Loading, NeverSeen, Serving, Stopped, Unreachable};
+        use PartnerStatus::{
+            DeclaredDown, Draining, Loading, NeverSeen, Serving, Stopped, Unreachable,
+        };
         use RelationshipState::{CommunicationsInterrupted, Normal, PartnerDown, Recover};
-        let all = [Serving, Loading, Unreachable, Draining, Stopped, DeclaredDown, NeverSeen];
+        let all = [
+            Serving,
+            Loading,
+            Unreachable,
+            Draining,
+            Stopped,
+            DeclaredDown,
+            NeverSeen,
+        ];
         let pair = relationship(true);
         for first in all {
             for second in all {
@@ -293,9 +356,18 @@ mod tests {
         let alone = relationship(false);
         let state_for = |status| evaluate(&alone, &|_: &FrontendId| status).0;
         assert_eq!(state_for(PartnerStatus::Serving), RelationshipState::Normal);
-        assert_eq!(state_for(PartnerStatus::Loading), RelationshipState::Recover);
-        assert_eq!(state_for(PartnerStatus::Unreachable), RelationshipState::CommunicationsInterrupted);
-        assert_eq!(state_for(PartnerStatus::Stopped), RelationshipState::PartnerDown);
+        assert_eq!(
+            state_for(PartnerStatus::Loading),
+            RelationshipState::Recover
+        );
+        assert_eq!(
+            state_for(PartnerStatus::Unreachable),
+            RelationshipState::CommunicationsInterrupted
+        );
+        assert_eq!(
+            state_for(PartnerStatus::Stopped),
+            RelationshipState::PartnerDown
+        );
     }
 
     #[test]
@@ -304,16 +376,40 @@ mod tests {
         let pair = [relationship(true)];
         let at = ClusterTime::from_millis;
         let mut observe = |ms, status| {
-            let of = |f: &FrontendId| if f.as_str() == "a" { PartnerStatus::Serving } else { status };
+            let of = |f: &FrontendId| {
+                if f.as_str() == "a" {
+                    PartnerStatus::Serving
+                } else {
+                    status
+                }
+            };
             let events = states.evaluate(at(ms), pair.iter(), of);
-            events.into_iter().map(|e| (e.what, e.is_alarm)).collect::<Vec<_>>()
+            events
+                .into_iter()
+                .map(|e| (e.what, e.is_alarm))
+                .collect::<Vec<_>>()
         };
-        assert_eq!(observe(1, PartnerStatus::Serving), [("NORMAL".to_owned(), false)]);
+        assert_eq!(
+            observe(1, PartnerStatus::Serving),
+            [("NORMAL".to_owned(), false)]
+        );
         assert_eq!(observe(2, PartnerStatus::Serving), []);
-        assert_eq!(observe(3, PartnerStatus::Unreachable), [("COMMUNICATIONS-INTERRUPTED".to_owned(), true)]);
-        assert_eq!(observe(4, PartnerStatus::DeclaredDown), [("PARTNER-DOWN".to_owned(), true)]);
-        assert_eq!(observe(5, PartnerStatus::Loading), [("RECOVER".to_owned(), false)]);
-        assert_eq!(observe(6, PartnerStatus::Serving), [("NORMAL".to_owned(), false)]);
+        assert_eq!(
+            observe(3, PartnerStatus::Unreachable),
+            [("COMMUNICATIONS-INTERRUPTED".to_owned(), true)]
+        );
+        assert_eq!(
+            observe(4, PartnerStatus::DeclaredDown),
+            [("PARTNER-DOWN".to_owned(), true)]
+        );
+        assert_eq!(
+            observe(5, PartnerStatus::Loading),
+            [("RECOVER".to_owned(), false)]
+        );
+        assert_eq!(
+            observe(6, PartnerStatus::Serving),
+            [("NORMAL".to_owned(), false)]
+        );
         let now = states.get(RelationshipId(1)).unwrap();
         assert_eq!((now.state, now.since), (RelationshipState::Normal, at(6)));
     }
@@ -321,7 +417,11 @@ mod tests {
     #[test]
     fn fo_206_link_down_and_link_up_are_each_reported_once() {
         let mut wire = leasehold_proto::v1::Network {
-            links: vec![leasehold_proto::v1::Link { name: "lan".into(), id: 1, ..Default::default() }],
+            links: vec![leasehold_proto::v1::Link {
+                name: "lan".into(),
+                id: 1,
+                ..Default::default()
+            }],
             ..Default::default()
         };
         leasehold_model::network::fill_defaults(&mut wire);
@@ -334,19 +434,36 @@ mod tests {
                 since: leasehold_proto::time::LocalTime::ZERO,
                 reason: LinkDownReason::Deaf,
             });
-            let events = states.evaluate_links(ClusterTime::ZERO, &network, marks, |frontend, _| {
-                let both = ["fe-a", "fe-b"].map(|name| FrontendId::new(name).unwrap());
-                both.into_iter().filter(|other| other != frontend).collect()
-            });
-            events.into_iter().map(|e| (e.subject, e.what, e.reason)).collect::<Vec<_>>()
+            let events =
+                states.evaluate_links(ClusterTime::ZERO, &network, marks, |frontend, _| {
+                    let both = ["fe-a", "fe-b"].map(|name| FrontendId::new(name).unwrap());
+                    both.into_iter().filter(|other| other != frontend).collect()
+                });
+            events
+                .into_iter()
+                .map(|e| (e.subject, e.what, e.reason))
+                .collect::<Vec<_>>()
         };
-        let [(subject, what, reason)] = &observe(&["fe-a"])[..] else { panic!("one event") };
-        assert_eq!((subject.as_str(), what.as_str()), ("fe-a on lan", "LINK-DOWN"));
+        let [(subject, what, reason)] = &observe(&["fe-a"])[..] else {
+            panic!("one event")
+        };
+        assert_eq!(
+            (subject.as_str(), what.as_str()),
+            ("fe-a on lan", "LINK-DOWN")
+        );
         assert!(reason.ends_with("its partner has taken over"), "{reason}");
         assert_eq!(observe(&["fe-a"]), []);
-        let [(_, _, reason)] = &observe(&["fe-a", "fe-b"])[..] else { panic!("one event") };
+        let [(_, _, reason)] = &observe(&["fe-a", "fe-b"])[..] else {
+            panic!("one event")
+        };
         assert!(reason.ends_with("no partner can take over"), "{reason}");
-        assert_eq!(observe(&[]).iter().filter(|(_, what, _)| what == "LINK-UP").count(), 2);
+        assert_eq!(
+            observe(&[])
+                .iter()
+                .filter(|(_, what, _)| what == "LINK-UP")
+                .count(),
+            2
+        );
         assert_eq!(observe(&[]), []);
     }
 }

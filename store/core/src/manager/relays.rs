@@ -37,12 +37,16 @@ struct RelayLists {
 impl Relays {
     /// Resets all lists to unknown.
     pub(super) fn clear(&mut self) {
-        *self = Self { changed: true, ..Self::default() };
+        *self = Self {
+            changed: true,
+            ..Self::default()
+        };
     }
 
     /// Drops frontends that are no longer configured.
     pub(super) fn retain(&mut self, frontends: &BTreeSet<FrontendId>) {
-        self.lists.retain(|frontend, _| frontends.contains(frontend));
+        self.lists
+            .retain(|frontend, _| frontends.contains(frontend));
     }
 
     /// Records the relays listed in a frontend's heartbeat.
@@ -53,7 +57,9 @@ impl Relays {
             return;
         }
         for relay in list.iter().flatten() {
-            self.announce_at.entry(*relay).or_insert(now + ANNOUNCE_DELAY);
+            self.announce_at
+                .entry(*relay)
+                .or_insert(now + ANNOUNCE_DELAY);
         }
         match (&mut lists.announced, &list) {
             (Some(announced), Some(reported)) => {
@@ -68,9 +74,13 @@ impl Relays {
             }
         }
         lists.reported = list;
-        let reported: Vec<&BTreeSet<u128>> =
-            self.lists.values().filter_map(|h| h.reported.as_ref()).collect();
-        self.announce_at.retain(|relay, _| reported.iter().any(|list| list.contains(relay)));
+        let reported: Vec<&BTreeSet<u128>> = self
+            .lists
+            .values()
+            .filter_map(|h| h.reported.as_ref())
+            .collect();
+        self.announce_at
+            .retain(|relay, _| reported.iter().any(|list| list.contains(relay)));
         self.announce_due(now);
     }
 
@@ -83,8 +93,14 @@ impl Relays {
 
     fn announce_due(&mut self, now: LocalTime) {
         self.due = None;
-        for RelayLists { reported, announced } in self.lists.values_mut() {
-            let (Some(reported), Some(announced)) = (reported, announced) else { continue };
+        for RelayLists {
+            reported,
+            announced,
+        } in self.lists.values_mut()
+        {
+            let (Some(reported), Some(announced)) = (reported, announced) else {
+                continue;
+            };
             for relay in reported.iter() {
                 // Every reported relay has an entry in `announce_at`.
                 let at = self.announce_at.get(relay).copied().unwrap_or(now);
@@ -109,7 +125,11 @@ impl Relays {
 
     /// The announced relays of a frontend, sorted.
     pub(super) fn announced_for(&self, frontend: &FrontendId) -> Option<Vec<u128>> {
-        self.lists.get(frontend)?.announced.as_ref().map(|announced| announced.iter().copied().collect())
+        self.lists
+            .get(frontend)?
+            .announced
+            .as_ref()
+            .map(|announced| announced.iter().copied().collect())
     }
 }
 
@@ -125,7 +145,11 @@ mod tests {
     fn new_relay_is_announced_after_delay_and_lost_relay_immediately() {
         let fe = FrontendId::new("fe-a").unwrap();
         let mut relays = Relays::default();
-        assert_eq!(relays.announced_for(&fe), None, "unknown before the first report");
+        assert_eq!(
+            relays.announced_for(&fe),
+            None,
+            "unknown before the first report"
+        );
         relays.report(&fe, &[], at(0));
         assert_eq!(relays.announced_for(&fe), Some(vec![]));
         assert!(relays.take_changed());
@@ -165,7 +189,11 @@ mod tests {
             (relays.announced_for(&a), relays.announced_for(&b)),
             (Some(vec![1, 7]), Some(vec![1, 7]))
         );
-        assert_eq!(relays.announced_for(&late), Some(vec![1]), "fe-c has not seen the relay");
+        assert_eq!(
+            relays.announced_for(&late),
+            Some(vec![1]),
+            "fe-c has not seen the relay"
+        );
         assert!(relays.take_changed() && relays.next_deadline().is_none());
         relays.report(&late, &[1, 7], at(2000));
         assert!(

@@ -15,7 +15,10 @@ impl LeaderClock {
     /// Starts the clock on election. `committed` is the state machine's time after applying all committed entries.
     #[must_use]
     pub fn start(committed: ClusterTime, now: LocalTime) -> Self {
-        Self { base: committed, at: now }
+        Self {
+            base: committed,
+            at: now,
+        }
     }
 
     /// The timestamp for a batch created at `now`.
@@ -44,9 +47,19 @@ mod tests {
         let at = LocalTime::from_millis(5_000);
         let clock = LeaderClock::start(ClusterTime::from_millis(70_000), at);
         assert_eq!(clock.stamp(at), ClusterTime::from_millis(70_000));
-        assert_eq!(clock.stamp(at + Duration::from_millis(250)), ClusterTime::from_millis(70_250));
-        assert_eq!(clock.stamp(LocalTime::ZERO), ClusterTime::from_millis(70_000), "never goes backwards");
-        assert_eq!(clock.local_at(ClusterTime::from_millis(70_250)), at + Duration::from_millis(250));
+        assert_eq!(
+            clock.stamp(at + Duration::from_millis(250)),
+            ClusterTime::from_millis(70_250)
+        );
+        assert_eq!(
+            clock.stamp(LocalTime::ZERO),
+            ClusterTime::from_millis(70_000),
+            "never goes backwards"
+        );
+        assert_eq!(
+            clock.local_at(ClusterTime::from_millis(70_250)),
+            at + Duration::from_millis(250)
+        );
         assert_eq!(clock.local_at(ClusterTime::NEVER), LocalTime::NEVER);
     }
 }

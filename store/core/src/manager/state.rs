@@ -131,7 +131,11 @@ impl SessionManager {
 
     /// Pauses or resumes load chunks for a slow reader. Streamed entries are unaffected; the shell limits those.
     pub fn pause(&mut self, id: ConnectionId, paused: bool) {
-        if let Some(stream) = self.connections.get_mut(&id).and_then(|c| c.stream.as_mut()) {
+        if let Some(stream) = self
+            .connections
+            .get_mut(&id)
+            .and_then(|c| c.stream.as_mut())
+        {
             stream.paused = paused;
         }
     }
@@ -162,13 +166,19 @@ impl SessionManager {
     /// Whether a connection's session has been opened or resumed.
     #[must_use]
     pub fn has_session(&self, id: ConnectionId) -> bool {
-        self.connections.get(&id).is_some_and(|connection| connection.stream.is_some())
+        self.connections
+            .get(&id)
+            .is_some_and(|connection| connection.stream.is_some())
     }
 
     /// Whether a session of a frontend is connected, serving or not.
     #[must_use]
     pub fn is_connected(&self, frontend: &FrontendId) -> bool {
-        self.by_epoch.values().any(|id| self.connections.get(id).is_some_and(|c| c.frontend == *frontend))
+        self.by_epoch.values().any(|id| {
+            self.connections
+                .get(id)
+                .is_some_and(|c| c.frontend == *frontend)
+        })
     }
 
     /// The last heartbeat of a connected session.
@@ -187,12 +197,22 @@ impl SessionManager {
 
     fn last_heartbeat(&self, epoch: Epoch) -> Option<&(LocalTime, Heartbeat)> {
         let id = self.by_epoch.get(&epoch)?;
-        self.connections.get(id)?.stream.as_ref()?.heartbeat.as_ref()
+        self.connections
+            .get(id)?
+            .stream
+            .as_ref()?
+            .heartbeat
+            .as_ref()
     }
 
     pub(super) fn refuse(&mut self, id: ConnectionId, reason: RefusalReason, detail: &str) {
-        let refused = Refused { reason, detail: detail.to_owned(), leader_address: None };
-        self.out.push(ManagerOutput::Send(id, FromStore::Refused(refused)));
+        let refused = Refused {
+            reason,
+            detail: detail.to_owned(),
+            leader_address: None,
+        };
+        self.out
+            .push(ManagerOutput::Send(id, FromStore::Refused(refused)));
         self.close(id);
     }
 
@@ -221,6 +241,10 @@ impl SessionManager {
     /// The frontends that have a connected session.
     #[must_use]
     pub fn connected(&self) -> BTreeSet<FrontendId> {
-        self.by_epoch.values().filter_map(|id| self.connections.get(id)).map(|c| c.frontend.clone()).collect()
+        self.by_epoch
+            .values()
+            .filter_map(|id| self.connections.get(id))
+            .map(|c| c.frontend.clone())
+            .collect()
     }
 }

@@ -22,19 +22,26 @@ impl SessionManager {
         events: &[Event],
         machine: &Machine,
     ) {
-        let Some(connection) = self.connections.get(&id) else { return };
-        let Some(stream) = &connection.stream else { return };
+        let Some(connection) = self.connections.get(&id) else {
+            return;
+        };
+        let Some(stream) = &connection.stream else {
+            return;
+        };
         if stream.catching_up.is_some() {
             return;
         }
         if let Some(entry) = entry_for(index, events, stream.epoch, &connection.frontend, machine) {
-            self.out.push(ManagerOutput::Send(id, FromStore::Entry(entry)));
+            self.out
+                .push(ManagerOutput::Send(id, FromStore::Entry(entry)));
         }
     }
 
     /// Sends the next chunk of a catch-up, or else of a load.
     pub(super) fn send_next_chunk(&mut self, id: ConnectionId, machine: &Machine) {
-        let Some(stream) = self.connections.get(&id).and_then(|c| c.stream.as_ref()) else { return };
+        let Some(stream) = self.connections.get(&id).and_then(|c| c.stream.as_ref()) else {
+            return;
+        };
         match (stream.catching_up, stream.load) {
             (Some(sent), _) => self.catch_up(id, sent, machine),
             (None, Some(load)) => self.send_load_chunk(id, load, machine),
@@ -48,38 +55,60 @@ impl SessionManager {
             self.close(id);
             return;
         }
-        let Some(connection) = self.connections.get(&id) else { return };
-        let Some(stream) = &connection.stream else { return };
+        let Some(connection) = self.connections.get(&id) else {
+            return;
+        };
+        let Some(stream) = &connection.stream else {
+            return;
+        };
         let (mut scanned, mut last) = (0, None);
-        for entry in self.history.above(sent).take(self.settings.replay_chunk_len) {
+        for entry in self
+            .history
+            .above(sent)
+            .take(self.settings.replay_chunk_len)
+        {
             scanned += 1;
             last = Some(entry.index);
             let (epoch, frontend) = (stream.epoch, &connection.frontend);
             if let Some(entry) = entry_for(entry.index, &entry.events, epoch, frontend, machine) {
-                self.out.push(ManagerOutput::Send(id, FromStore::Entry(entry)));
+                self.out
+                    .push(ManagerOutput::Send(id, FromStore::Entry(entry)));
             }
         }
         let more = scanned == self.settings.replay_chunk_len;
-        if let Some(stream) = self.connections.get_mut(&id).and_then(|c| c.stream.as_mut()) {
+        if let Some(stream) = self
+            .connections
+            .get_mut(&id)
+            .and_then(|c| c.stream.as_mut())
+        {
             stream.catching_up = if more { last } else { None };
         }
     }
 
     fn send_load_chunk(&mut self, id: ConnectionId, load: Load, machine: &Machine) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        let Some(stream) = connection.stream.as_mut() else { return };
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
+        let Some(stream) = connection.stream.as_mut() else {
+            return;
+        };
         let (frontend, len) = (&connection.frontend, self.settings.load_chunk_len);
         let mut chunk = LoadChunk::default();
         stream.load = match load {
             Load::Hosts { from } => Some(hosts::fill_hosts(machine, from, len, &mut chunk)),
-            Load::Reservations { after } => Some(hosts::fill_reservations(machine, after, len, &mut chunk)),
+            Load::Reservations { after } => {
+                Some(hosts::fill_reservations(machine, after, len, &mut chunk))
+            }
             Load::Ranges { after } => {
                 let ranges = machine.owned_ranges_above(after);
                 let concerns = |pool| machine.pool_concerns(pool, frontend);
-                let (ranges, last) = next_page(ranges, len * RANGES_PER_LEASE, |r| r.range.pool, concerns);
+                let (ranges, last) =
+                    next_page(ranges, len * RANGES_PER_LEASE, |r| r.range.pool, concerns);
                 chunk.ranges = ranges;
                 Some(match last {
-                    Some(last) => Load::Ranges { after: Some(last.range) },
+                    Some(last) => Load::Ranges {
+                        after: Some(last.range),
+                    },
                     None => Load::Leases { after: None },
                 })
             }
@@ -90,7 +119,9 @@ impl SessionManager {
                 chunk.leases = leases;
                 let has_registrations = machine.registrations_above(None).next().is_some();
                 match last {
-                    Some(last) => Some(Load::Leases { after: Some(last.prefix) }),
+                    Some(last) => Some(Load::Leases {
+                        after: Some(last.prefix),
+                    }),
                     None => has_registrations.then_some(Load::Registrations { after: None }),
                 }
             }
@@ -99,13 +130,16 @@ impl SessionManager {
                 let concerns = |link| machine.link_concerns(link, frontend);
                 let (registrations, last) = next_page(registrations, len, |r| r.link, concerns);
                 chunk.registrations = registrations.into_iter().cloned().collect();
-                last.map(|last| Load::Registrations { after: Some(last.address) })
+                last.map(|last| Load::Registrations {
+                    after: Some(last.address),
+                })
             }
         };
         chunk.done = stream.load.is_none().then_some(machine.applied());
         let next = stream.load;
         if chunk != LoadChunk::default() {
-            self.out.push(ManagerOutput::Send(id, FromStore::Load(chunk)));
+            self.out
+                .push(ManagerOutput::Send(id, FromStore::Load(chunk)));
         }
         // Up to the leases, each phase starts immediately after the previous one, so most loads finish in one call.
         if let (Load::Hosts { .. }, Some(next @ Load::Reservations { .. }))
@@ -135,7 +169,11 @@ fn entry_for(
             relevant
         }
     };
-    let events: Vec<_> = events.iter().filter(|e| is_for(e.audience)).map(|e| e.event.clone()).collect();
+    let events: Vec<_> = events
+        .iter()
+        .filter(|e| is_for(e.audience))
+        .map(|e| e.event.clone())
+        .collect();
     (!events.is_empty()).then_some(StreamEntry { index, events })
 }
 

@@ -24,6 +24,10 @@ pub(super) struct Survivors {
 
 impl Survivors {
     pub(super) fn next_deadline(&self) -> Option<LocalTime> {
-        if self.held.is_empty() { None } else { self.wait_until }
+        if self.held.is_empty() {
+            None
+        } else {
+            self.wait_until
+        }
     }
 }

@@ -47,9 +47,17 @@ impl SessionManager {
     /// Sends the trace list to one session if its copy is stale.
     pub(super) fn send_traces(&mut self, id: ConnectionId) {
         let active = self.traces.ids();
-        let stream = self.connections.get_mut(&id).and_then(|c| c.stream.as_mut());
-        let Some(stream) = stream.filter(|s| s.sent_traces != active) else { return };
+        let stream = self
+            .connections
+            .get_mut(&id)
+            .and_then(|c| c.stream.as_mut());
+        let Some(stream) = stream.filter(|s| s.sent_traces != active) else {
+            return;
+        };
         stream.sent_traces = active;
-        self.out.push(ManagerOutput::Send(id, FromStore::Traces(self.traces.filters())));
+        self.out.push(ManagerOutput::Send(
+            id,
+            FromStore::Traces(self.traces.filters()),
+        ));
     }
 }

@@ -65,8 +65,10 @@ impl Traces {
     }
 
     pub(super) fn filters(&self) -> Vec<TraceFilter> {
-        let filter =
-            |(id, active): (&TraceId, &ActiveTrace)| TraceFilter { id: id.0, client: active.client.clone() };
+        let filter = |(id, active): (&TraceId, &ActiveTrace)| TraceFilter {
+            id: id.0,
+            client: active.client.clone(),
+        };
         self.active.iter().map(filter).collect()
     }
 
@@ -76,7 +78,13 @@ impl Traces {
         }
         self.last += 1;
         let id = TraceId(self.last);
-        self.active.insert(id, ActiveTrace { client, listening: BTreeSet::new() });
+        self.active.insert(
+            id,
+            ActiveTrace {
+                client,
+                listening: BTreeSet::new(),
+            },
+        );
         Ok(id)
     }
 
@@ -89,7 +97,9 @@ impl Traces {
         let Self { active, out, .. } = self;
         let mut following = Vec::new();
         for id in report.in_force.into_iter().take(TRACES_MAX).map(TraceId) {
-            let Some(trace) = active.get_mut(&id) else { continue };
+            let Some(trace) = active.get_mut(&id) else {
+                continue;
+            };
             following.push(id);
             if trace.listening.insert(frontend.clone()) {
                 out.push(TraceOutput::Listening(id, frontend.clone()));
@@ -98,7 +108,10 @@ impl Traces {
         let excess = report.events.len().saturating_sub(REPORT_EVENTS_MAX) as u64;
         for mut event in report.events.into_iter().take(REPORT_EVENTS_MAX) {
             let ids: BTreeSet<u64> = event.traces.drain(..).collect();
-            event.traces.extend(ids.into_iter().filter(|id| active.contains_key(&TraceId(*id))));
+            event.traces.extend(
+                ids.into_iter()
+                    .filter(|id| active.contains_key(&TraceId(*id))),
+            );
             if !event.traces.is_empty() {
                 frontend.as_str().clone_into(&mut event.frontend);
                 out.push(TraceOutput::Event(Box::new(event)));
@@ -106,7 +119,11 @@ impl Traces {
         }
         let dropped = report.dropped.saturating_add(excess);
         if dropped > 0 {
-            out.extend(following.into_iter().map(|id| TraceOutput::Dropped(id, frontend.clone(), dropped)));
+            out.extend(
+                following
+                    .into_iter()
+                    .map(|id| TraceOutput::Dropped(id, frontend.clone(), dropped)),
+            );
         }
     }
 }

@@ -70,9 +70,17 @@ struct Trace {
 
 fn traces(survey: &Survey, sources: &[Source]) -> Vec<Trace> {
     let recorded = sources.iter().flat_map(|source| {
-        source.data_loss.iter().filter_map(|record| Some((record.session.clone()?, !source.is_backup)))
+        source
+            .data_loss
+            .iter()
+            .filter_map(|record| Some((record.session.clone()?, !source.is_backup)))
     });
-    let sessions = survey.frontends().into_values().flatten().map(|session| (session, true)).chain(recorded);
+    let sessions = survey
+        .frontends()
+        .into_values()
+        .flatten()
+        .map(|session| (session, true))
+        .chain(recorded);
     let sessions = sessions.map(|(session, is_first_hand)| Trace {
         is_configured: has_served(&session),
         is_first_hand,
@@ -97,28 +105,54 @@ fn has_served(session: &v1::PreviousSession) -> bool {
 
 /// Whether the cluster took the place of another one without being restored from it.
 fn is_accidental(sources: &[Source], id: u64) -> bool {
-    sources.iter().filter(|source| source.id() == id).any(|source| {
-        let is_earlier = |backup: &Source| {
-            backup.predates(source.header.incarnation, source.header.cluster_time_ms) && backup.id() != id
-        };
-        source.data_loss.iter().any(|record| !record.rolled_back)
-            || !source.is_backup && sources.iter().any(is_earlier)
-    })
+    sources
+        .iter()
+        .filter(|source| source.id() == id)
+        .any(|source| {
+            let is_earlier = |backup: &Source| {
+                backup.predates(source.header.incarnation, source.header.cluster_time_ms)
+                    && backup.id() != id
+            };
+            source.data_loss.iter().any(|record| !record.rolled_back)
+                || !source.is_backup && sources.iter().any(is_earlier)
+        })
 }
 
 /// A cluster that has leases is not replaced because of a frontend or backup that shares no address with it.
 fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Refusal> {
     let running = survey.leader().map(|leader| leader.state().cluster_id);
     let is_in_use = |s: &&Source| !s.is_backup && Some(s.id()) == running && s.leases > 0;
-    let Some(own) = sources.iter().find(is_in_use) else { return Ok(()) };
-    let reported = own.data_loss.iter().filter(|record| !record.rolled_back).filter_map(|record| {
-        Some((&record.frontend, PreviousSession::try_from(record.session.as_ref()?).ok()?.spans))
-    });
-    let is_other = |s: &&Source| s.is_backup && s.id() != own.id() && !own.predecessors.contains(&s.id());
-    let mut evidence = reported.chain(sources.iter().filter(is_other).map(|s| (&s.name, s.pools.clone())));
-    let overlaps =
-        |(first, last): &(u128, u128)| own.pools.iter().any(|pool| pool.0 <= *last && *first <= pool.1);
-    let Some((name, _)) = evidence.find(|(_, spans)| !spans.is_empty() && !spans.iter().any(overlaps)) else {
+    let Some(own) = sources.iter().find(is_in_use) else {
+        return Ok(());
+    };
+    let reported = own
+        .data_loss
+        .iter()
+        .filter(|record| !record.rolled_back)
+        .filter_map(|record| {
+            Some((
+                &record.frontend,
+                PreviousSession::try_from(record.session.as_ref()?)
+                    .ok()?
+                    .spans,
+            ))
+        });
+    let is_other =
+        |s: &&Source| s.is_backup && s.id() != own.id() && !own.predecessors.contains(&s.id());
+    let mut evidence = reported.chain(
+        sources
+            .iter()
+            .filter(is_other)
+            .map(|s| (&s.name, s.pools.clone())),
+    );
+    let overlaps = |(first, last): &(u128, u128)| {
+        own.pools
+            .iter()
+            .any(|pool| pool.0 <= *last && *first <= pool.1)
+    };
+    let Some((name, _)) =
+        evidence.find(|(_, spans)| !spans.is_empty() && !spans.iter().any(overlaps))
+    else {
         return Ok(());
     };
     Err(Refusal::OtherSite(name.clone()))
@@ -128,13 +162,33 @@ fn check_same_site(survey: &Survey, sources: &[Source]) -> Result<(), Refusal> {
 ///
 /// # Errors
 /// If the sources or options contradict the other evidence.
-pub fn plan_restore(survey: &Survey, sources: &[Source], options: &Options) -> Result<Plan, Refusal> {
+pub fn plan_restore(
+    survey: &Survey,
+    sources: &[Source],
+    options: &Options,
+) -> Result<Plan, Refusal> {
     check_same_site(survey, sources)?;
     let mut traces = traces(survey, sources);
-    let incarnation = traces.iter().map(|trace| trace.incarnation).max().unwrap_or(0).saturating_add(1);
-    let ancestors: Vec<u64> = sources.iter().flat_map(|source| source.predecessors.clone()).collect();
-    let pending = survey.frontends().into_values().flatten().map(|session| session.handover_from);
-    let replaced = traces.iter().map(|trace| trace.id).chain(ancestors).chain(pending);
+    let incarnation = traces
+        .iter()
+        .map(|trace| trace.incarnation)
+        .max()
+        .unwrap_or(0)
+        .saturating_add(1);
+    let ancestors: Vec<u64> = sources
+        .iter()
+        .flat_map(|source| source.predecessors.clone())
+        .collect();
+    let pending = survey
+        .frontends()
+        .into_values()
+        .flatten()
+        .map(|session| session.handover_from);
+    let replaced = traces
+        .iter()
+        .map(|trace| trace.id)
+        .chain(ancestors)
+        .chain(pending);
     let replaced = replaced.filter(|id| *id != 0).collect();
     traces.retain(|trace| trace.is_configured);
     if options.new_cluster && !traces.is_empty() {
@@ -142,15 +196,27 @@ pub fn plan_restore(survey: &Survey, sources: &[Source], options: &Options) -> R
     } else if options.new_cluster {
         return Ok(Plan::NewCluster { incarnation });
     }
-    let has_successor = |id| sources.iter().any(|s| s.network_version > 0 && s.predecessors.contains(&id));
+    let has_successor = |id| {
+        sources
+            .iter()
+            .any(|s| s.network_version > 0 && s.predecessors.contains(&id))
+    };
     traces.retain(|trace| trace.id != 0 && !has_successor(trace.id));
-    let lost = traces.iter().filter(|trace| !is_accidental(sources, trace.id)).max().copied();
+    let lost = traces
+        .iter()
+        .filter(|trace| !is_accidental(sources, trace.id))
+        .max()
+        .copied();
     let overlooked = survey.leader().and_then(|leader| {
         (0..sources.len())
             .filter(|index| sources[*index].was_overlooked(leader))
             .min_by_key(|index| sources[*index].age)
     });
-    let index = if overlooked.is_some() { overlooked } else { choose_source(survey, sources, lost)? };
+    let index = if overlooked.is_some() {
+        overlooked
+    } else {
+        choose_source(survey, sources, lost)?
+    };
     let source = index.map(|index| &sources[index]);
     // The sessions of a reverted store know nothing of the leases that it has lost.
     let is_reverted = survey.is_reverted(options) && !is_off(Mechanism::RevertedSessions);
@@ -171,7 +237,10 @@ pub fn plan_restore(survey: &Survey, sources: &[Source], options: &Options) -> R
     let saved_version = source.map_or(0, |source| source.network_version);
     let has_changed = source.is_some() && restore.network_version > saved_version;
     if options.same_network && has_changed {
-        return Err(Refusal::NetworkChanged { saved: saved_version, current: restore.network_version });
+        return Err(Refusal::NetworkChanged {
+            saved: saved_version,
+            current: restore.network_version,
+        });
     }
     restore.could_use_same_network = !options.same_network
         && !has_changed
@@ -183,14 +252,25 @@ pub fn plan_restore(survey: &Survey, sources: &[Source], options: &Options) -> R
 }
 
 /// Picks the newest data of the lost cluster or of an ancestor.
-fn choose_source(survey: &Survey, sources: &[Source], lost: Option<Trace>) -> Result<Option<usize>, Refusal> {
-    let configured = sources.iter().enumerate().filter(|(_, source)| source.network_version > 0);
+fn choose_source(
+    survey: &Survey,
+    sources: &[Source],
+    lost: Option<Trace>,
+) -> Result<Option<usize>, Refusal> {
+    let configured = sources
+        .iter()
+        .enumerate()
+        .filter(|(_, source)| source.network_version > 0);
     let (accidental, genuine): (Vec<_>, Vec<_>) =
         configured.partition(|(_, s)| is_accidental(sources, s.id()));
     let (related, unrelated): (Vec<_>, Vec<_>) = genuine.into_iter().partition(|(_, source)| {
-        lost.is_none_or(|lost| source.id() == lost.id || source.header.incarnation < lost.incarnation)
+        lost.is_none_or(|lost| {
+            source.id() == lost.id || source.header.incarnation < lost.incarnation
+        })
     });
-    let best = related.into_iter().max_by_key(|(_, s)| (s.header.incarnation, s.header.applied_index));
+    let best = related
+        .into_iter()
+        .max_by_key(|(_, s)| (s.header.incarnation, s.header.applied_index));
     match (best, unrelated.iter().find(|(_, source)| source.is_backup)) {
         (None, Some((_, other))) => Err(Refusal::UnrelatedBackup(other.name.clone())),
         (Some((_, one)), Some((_, other))) if lost.is_some_and(|lost| !lost.is_first_hand) => {
@@ -200,8 +280,12 @@ fn choose_source(survey: &Survey, sources: &[Source], lost: Option<Trace>) -> Re
             // An accidental cluster's data is used only if it has more leases, or the only copy of the network.
             let mut sessions = survey.frontends().into_values().flatten();
             let has_survivor = sessions.any(|s| lost.is_some_and(|lost| lost.id == s.cluster_id));
-            let to_beat = best.map(|(_, source)| source.leases).or(has_survivor.then_some(0));
-            let accidental = accidental.into_iter().max_by_key(|(_, source)| source.leases);
+            let to_beat = best
+                .map(|(_, source)| source.leases)
+                .or(has_survivor.then_some(0));
+            let accidental = accidental
+                .into_iter()
+                .max_by_key(|(_, source)| source.leases);
             Ok(accidental
                 .filter(|(_, source)| Some(source.leases) > to_beat)
                 .or(best)
@@ -227,14 +311,18 @@ fn is_contested(
     };
     // Only its own records tell the original sessions from those that a rolled-back copy has opened.
     let has_own_sessions = |copy: &Source| {
-        let is_running = survey.leader().is_some_and(|leader| leader.state().cluster_id == lost.id);
-        let is_recorded = |name: &String| copy.data_loss.iter().any(|record| record.frontend == *name);
+        let is_running = survey
+            .leader()
+            .is_some_and(|leader| leader.state().cluster_id == lost.id);
+        let is_recorded =
+            |name: &String| copy.data_loss.iter().any(|record| record.frontend == *name);
         !copy.is_backup
             && copy.id() == lost.id
             && (is_running || !copy.data_loss.is_empty())
             && !copy.frontends.iter().all(is_recorded)
     };
-    traces.iter().any(is_rival) || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
+    traces.iter().any(is_rival)
+        || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
 }
 
 impl Restore {
@@ -243,14 +331,18 @@ impl Restore {
     #[must_use]
     pub fn predecessors(&self, unused_id: u64) -> Vec<u64> {
         let lost = self.lost.unwrap_or(unused_id);
-        std::iter::once(lost).chain(self.replaced.iter().copied().filter(|id| *id != lost)).collect()
+        std::iter::once(lost)
+            .chain(self.replaced.iter().copied().filter(|id| *id != lost))
+            .collect()
     }
 
     /// Predicts the result of the handover. The store decides, so a mistake here cannot cause a duplicate.
     fn forecast(&mut self, survey: &Survey, source: Option<&Source>, lost: u64, options: &Options) {
         let records = source.map_or(&[][..], |source| &source.data_loss);
         let frontends = survey.frontends();
-        let mut expected = source.map_or((0, &[][..]), |source| (source.network_version, &source.frontends));
+        let mut expected = source.map_or((0, &[][..]), |source| {
+            (source.network_version, &source.frontends)
+        });
         let mut is_complete = source.is_none_or(|source| !source.was_waiting);
         self.pool_waits_ms = source.map(|source| source.pool_waits_ms.clone());
         if let Some(waits) = &mut self.pool_waits_ms {
@@ -258,19 +350,31 @@ impl Restore {
                 waits.remove(name);
             }
         }
-        self.wait_ms = self.pool_waits_ms.as_ref().map(|waits| waits.values().copied().max().unwrap_or(0));
-        let saved_version = source.filter(|source| source.id() == lost).map_or(0, |s| s.network_version);
-        for (name, session) in frontends.iter().filter_map(|(name, session)| Some((name, session.as_ref()?)))
+        self.wait_ms = self
+            .pool_waits_ms
+            .as_ref()
+            .map(|waits| waits.values().copied().max().unwrap_or(0));
+        let saved_version = source
+            .filter(|source| source.id() == lost)
+            .map_or(0, |s| s.network_version);
+        for (name, session) in frontends
+            .iter()
+            .filter_map(|(name, session)| Some((name, session.as_ref()?)))
         {
             let is_old_release = session.cluster_id == 0;
-            let survives = if is_old_release { source.is_some() } else { session.cluster_id == lost };
+            let survives = if is_old_release {
+                source.is_some()
+            } else {
+                session.cluster_id == lost
+            };
             if !survives || !has_served(session) {
                 continue;
             }
             self.survivors.insert(name.clone());
             self.network_version = self.network_version.max(session.network_version);
             if session.network_version > saved_version {
-                (self.wait_ms, self.pool_waits_ms) = (self.wait_ms.max(Some(session.wait_ms)), None);
+                (self.wait_ms, self.pool_waits_ms) =
+                    (self.wait_ms.max(Some(session.wait_ms)), None);
             }
             expected = expected.max((session.network_version, &session.frontends));
             let is_proof = self.lost.is_some()
@@ -281,13 +385,22 @@ impl Restore {
                 self.serving.insert(name.clone());
             }
         }
-        if let Some(leader) = survey.leader().filter(|leader| leader.state().cluster_id == lost) {
+        if let Some(leader) = survey
+            .leader()
+            .filter(|leader| leader.state().cluster_id == lost)
+        {
             self.survivors.extend(leader.connected_frontends().cloned());
             is_complete &= self.lost.is_some();
         }
-        let expected =
-            if expected.0 == 0 { frontends.keys().cloned().collect() } else { expected.1.to_vec() };
-        self.missing = expected.into_iter().filter(|name| !self.survivors.contains(name)).collect();
+        let expected = if expected.0 == 0 {
+            frontends.keys().cloned().collect()
+        } else {
+            expected.1.to_vec()
+        };
+        self.missing = expected
+            .into_iter()
+            .filter(|name| !self.survivors.contains(name))
+            .collect();
         self.is_complete = is_complete && self.missing.is_empty() && !self.survivors.is_empty();
         if options.without_waiting || self.is_complete {
             self.wait_ms = Some(0);

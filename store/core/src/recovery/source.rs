@@ -58,9 +58,17 @@ impl Source {
         rows: Vec<(Vec<u8>, Vec<u8>)>,
     ) -> Result<Self, RowError> {
         let machine = Machine::from_rows(&mut rows.iter().cloned())?;
-        let relationships = machine.network().into_iter().flat_map(|network| &network.relationships);
-        let frontends = relationships.flat_map(|r| [Some(&r.primary), r.secondary.as_ref()]).flatten();
-        let pools = machine.network().into_iter().flat_map(|network| &network.pools);
+        let relationships = machine
+            .network()
+            .into_iter()
+            .flat_map(|network| &network.relationships);
+        let frontends = relationships
+            .flat_map(|r| [Some(&r.primary), r.secondary.as_ref()])
+            .flatten();
+        let pools = machine
+            .network()
+            .into_iter()
+            .flat_map(|network| &network.pools);
         let mut source = Self {
             name,
             is_backup,
@@ -71,7 +79,9 @@ impl Source {
             data_loss: machine.data_loss().iter().map(Into::into).collect(),
             network_version: machine.network().map_or(0, |network| network.version),
             frontends: frontends.map(ToString::to_string).collect(),
-            pools: pools.map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits())).collect(),
+            pools: pools
+                .map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits()))
+                .collect(),
             leases: machine.lease_count() as u64,
             was_waiting: machine.grants_held_until() > machine.time(),
             ..Self::default()
@@ -83,7 +93,10 @@ impl Source {
 
     /// Restores the data in memory, so that the forecast follows the store's own rules.
     fn rehearse(&mut self) {
-        let options = RestoreOptions { age: self.age, ..RestoreOptions::default() };
+        let options = RestoreOptions {
+            age: self.age,
+            ..RestoreOptions::default()
+        };
         let bootstrap = Bootstrap {
             cluster: self.header.cluster.clone(),
             id: ClusterId(1),
@@ -92,20 +105,31 @@ impl Source {
             restored: Some(options),
         };
         let chunks = self.rows.chunks(ROWS_PER_COMMAND);
-        let rows = chunks.map(|rows| Command::RestoreRows { first: false, rows: OldRows(rows.to_vec()) });
+        let rows = chunks.map(|rows| Command::RestoreRows {
+            first: false,
+            rows: OldRows(rows.to_vec()),
+        });
         let mut machine = Machine::default();
         for (index, command) in (1..).zip(rows.chain([Command::Bootstrap(bootstrap)])) {
-            machine.apply(LogIndex(index), &CommandBatch::new(ClusterTime::ZERO, vec![command]));
+            machine.apply(
+                LogIndex(index),
+                &CommandBatch::new(ClusterTime::ZERO, vec![command]),
+            );
         }
         let wait_ms = |until: ClusterTime| remaining(until.as_millis(), machine.time().as_millis());
         self.wait_ms = wait_ms(machine.grants_held_until());
         let held = machine.held_pools().into_iter();
-        self.pool_waits_ms = held.map(|(name, until)| (name.to_owned(), wait_ms(until))).collect();
+        self.pool_waits_ms = held
+            .map(|(name, until)| (name.to_owned(), wait_ms(until)))
+            .collect();
         self.has_open_pools = machine.pools_not_held().next().is_some();
         self.unconfirmed_reservations = machine.unconfirmed().1;
-        let active = machine.leases_from(Bound::Unbounded).filter(|lease| lease.state == LeaseState::Active);
-        self.outdated_leases =
-            active.filter(|lease| lease.confirmation == Confirmation::Outdated).count() as u64;
+        let active = machine
+            .leases_from(Bound::Unbounded)
+            .filter(|lease| lease.state == LeaseState::Active);
+        self.outdated_leases = active
+            .filter(|lease| lease.confirmation == Confirmation::Outdated)
+            .count() as u64;
     }
 
     /// Whether this is a backup from before an empty cluster was bootstrapped, and its leases may still be in use.
@@ -123,7 +147,9 @@ impl Source {
         let is_newer = match info.restored_index {
             0 => self.predates(1, status.cluster_time_ms),
             1 => false,
-            index => info.predecessors.first() == Some(&self.id()) && self.header.applied_index > index,
+            index => {
+                info.predecessors.first() == Some(&self.id()) && self.header.applied_index > index
+            }
         };
         self.is_backup
             && is_newer
@@ -140,5 +166,9 @@ impl Source {
 
 /// The milliseconds from `now` to `until`, where `u64::MAX` means never.
 pub fn remaining(until: u64, now: u64) -> u64 {
-    if until == u64::MAX { until } else { until.saturating_sub(now) }
+    if until == u64::MAX {
+        until
+    } else {
+        until.saturating_sub(now)
+    }
 }

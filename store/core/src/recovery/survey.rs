@@ -29,13 +29,23 @@ impl Node {
     }
 
     pub fn voters(&self) -> impl Iterator<Item = &v1::StoreNodeInfo> {
-        self.info.members.iter().filter(|member| member.role != "learner")
+        self.info
+            .members
+            .iter()
+            .filter(|member| member.role != "learner")
     }
 
     /// Whether `other` belongs to this node's cluster or to one that it replaced.
     pub fn accounts_for(&self, other: &Self) -> bool {
-        let v1::NodeState { raft_id, cluster_id, .. } = other.state();
-        self.info.members.iter().any(|member| member.raft_id == raft_id)
+        let v1::NodeState {
+            raft_id,
+            cluster_id,
+            ..
+        } = other.state();
+        self.info
+            .members
+            .iter()
+            .any(|member| member.raft_id == raft_id)
             || cluster_id != 0 && cluster_id == self.state().cluster_id
             || self.info.predecessors.contains(&cluster_id)
     }
@@ -43,25 +53,43 @@ impl Node {
     /// The frontends that have a session with this leader, unless it has detected data loss.
     pub fn connected_frontends(&self) -> impl Iterator<Item = &String> {
         let has_lost_data = !self.status.data_loss.is_empty();
-        let relationships: &[v1::RelationshipStatus] =
-            if has_lost_data { &[] } else { &self.status.relationships };
-        let partners = relationships
-            .iter()
-            .flat_map(|r| [(&r.primary, r.primary_live), (&r.secondary, r.secondary_live)]);
+        let relationships: &[v1::RelationshipStatus] = if has_lost_data {
+            &[]
+        } else {
+            &self.status.relationships
+        };
+        let partners = relationships.iter().flat_map(|r| {
+            [
+                (&r.primary, r.primary_live),
+                (&r.secondary, r.secondary_live),
+            ]
+        });
         partners.filter_map(|(name, is_live)| is_live.then_some(name))
     }
 
     /// Whether leases of a cluster that this one replaced may still be valid.
     pub fn is_waiting(&self) -> bool {
         // Release 0.3.0 reports only the first.
-        self.status.grants_held_until_ms.max(self.status.lost_leases_until_ms) > self.status.cluster_time_ms
+        self.status
+            .grants_held_until_ms
+            .max(self.status.lost_leases_until_ms)
+            > self.status.cluster_time_ms
     }
 
     /// The names and addresses of the nodes that this one knows.
     pub fn peers(&self) -> impl Iterator<Item = (&String, &String)> {
         let planned = self.info.plan.iter().flat_map(|plan| &plan.members);
-        let listed = self.info.listed.iter().chain(planned).map(|node| (&node.name, &node.address));
-        self.info.members.iter().map(|node| (&node.name, &node.address)).chain(listed)
+        let listed = self
+            .info
+            .listed
+            .iter()
+            .chain(planned)
+            .map(|node| (&node.name, &node.address));
+        self.info
+            .members
+            .iter()
+            .map(|node| (&node.name, &node.address))
+            .chain(listed)
     }
 }
 
@@ -76,11 +104,16 @@ pub struct Survey {
 impl Survey {
     /// Whether a frontend is ahead of the leader, which has yet to record that.
     pub fn is_detection_pending(&self) -> bool {
-        let Some(leader) = self.leader().filter(|leader| leader.status.data_loss.is_empty()) else {
+        let Some(leader) = self
+            .leader()
+            .filter(|leader| leader.status.data_loss.is_empty())
+        else {
             return false;
         };
         let mut sessions = self.frontends().into_values().flatten();
-        sessions.any(|s| s.cluster_id == leader.state().cluster_id && s.log_index > leader.state().last_index)
+        sessions.any(|s| {
+            s.cluster_id == leader.state().cluster_id && s.log_index > leader.state().last_index
+        })
     }
 
     /// Whether the running cluster has lost data although no frontend can testify to it, as after a whole machine is
@@ -97,7 +130,10 @@ impl Survey {
     }
 
     pub fn missing_peers(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.nodes.iter().flat_map(Node::peers).filter(|(name, _)| self.node(name).is_none())
+        self.nodes
+            .iter()
+            .flat_map(Node::peers)
+            .filter(|(name, _)| self.node(name).is_none())
     }
 
     pub fn node(&self, name: &str) -> Option<&Node> {
@@ -106,37 +142,60 @@ impl Survey {
 
     /// The leader of a running cluster. If there are several clusters, that of the one with most leases.
     pub fn leader(&self) -> Option<&Node> {
-        let leaders = self.nodes.iter().filter(|node| node.state().is_leader && node.state().cluster_id != 0);
+        let leaders = self
+            .nodes
+            .iter()
+            .filter(|node| node.state().is_leader && node.state().cluster_id != 0);
         leaders.max_by_key(|Node { status, .. }| {
-            (status.leases.iter().map(|state| state.count).sum::<u64>(), status.network_version)
+            (
+                status.leases.iter().map(|state| state.count).sum::<u64>(),
+                status.network_version,
+            )
         })
     }
 
     /// The number of voters in `node`'s cluster that are reachable and still have their data.
     pub fn intact_voters(&self, node: &Node) -> usize {
         node.voters()
-            .filter(|voter| self.nodes.iter().any(|other| other.state().raft_id == voter.raft_id))
+            .filter(|voter| {
+                self.nodes
+                    .iter()
+                    .any(|other| other.state().raft_id == voter.raft_id)
+            })
             .count()
     }
 
     /// Whether the reachable nodes of `node`'s cluster are enough to elect a leader.
     pub fn can_elect(&self, node: &Node) -> bool {
         2 * self.intact_voters(node) > node.voters().count()
-            && self.nodes.iter().all(|node| node.info.election_blocked.is_empty())
+            && self
+                .nodes
+                .iter()
+                .all(|node| node.info.election_blocked.is_empty())
     }
 
     /// The frontends that are trying to connect, with their sessions. A restarted frontend has none.
     pub fn frontends(&self) -> BTreeMap<String, Option<v1::PreviousSession>> {
-        let mut seen: Vec<_> = self.nodes.iter().flat_map(|node| &node.info.hellos).collect();
+        let mut seen: Vec<_> = self
+            .nodes
+            .iter()
+            .flat_map(|node| &node.info.hellos)
+            .collect();
         seen.retain(|seen| seen.age_ms < HELLO_AGE_MAX_MS);
         seen.sort_by_key(|seen| std::cmp::Reverse(seen.age_ms));
         let session = |hello: &v1::Hello| {
             // Release 0.2.0 reports no more than this.
             let (epoch, log_index) = (hello.resume_epoch, hello.resume_index);
-            let resumed =
-                (epoch != 0).then(|| v1::PreviousSession { epoch, log_index, ..Default::default() });
+            let resumed = (epoch != 0).then(|| v1::PreviousSession {
+                epoch,
+                log_index,
+                ..Default::default()
+            });
             (hello.frontend.clone(), hello.previous.clone().or(resumed))
         };
-        seen.iter().filter_map(|seen| seen.hello.as_ref()).map(session).collect()
+        seen.iter()
+            .filter_map(|seen| seen.hello.as_ref())
+            .map(session)
+            .collect()
     }
 }

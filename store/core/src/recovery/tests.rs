@@ -6,7 +6,9 @@ use leasehold_model::session::PreviousSession;
 use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 
-use super::{Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore, resumed};
+use super::{
+    Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore, resumed,
+};
 
 const LOST: u64 = 7;
 const OTHER: u64 = 8;
@@ -15,22 +17,43 @@ const WAIT_MS: u64 = 86_400_000;
 
 /// One character per node: `L`eader or `d`ata of `cluster`, `e`mpty, or `-` for unreachable.
 fn survey(nodes: &str, cluster: u64, survivors: &[&str]) -> Survey {
-    let member = |raft_id| v1::StoreNodeInfo { name: format!("s{raft_id}"), raft_id, ..Default::default() };
-    let hello =
-        |name: &&str| v1::Hello { frontend: (*name).into(), previous: Some(session()), ..Default::default() };
+    let member = |raft_id| v1::StoreNodeInfo {
+        name: format!("s{raft_id}"),
+        raft_id,
+        ..Default::default()
+    };
+    let hello = |name: &&str| v1::Hello {
+        frontend: (*name).into(),
+        previous: Some(session()),
+        ..Default::default()
+    };
     let mut survey = Survey::default();
     for (raft_id, kind) in (1..).zip(nodes.chars()) {
         let mut node = Node::default();
         node.info.name = member(raft_id).name;
-        node.info.hellos =
-            survivors.iter().map(|name| v1::SeenHello { hello: Some(hello(name)), age_ms: 0 }).collect();
+        node.info.hellos = survivors
+            .iter()
+            .map(|name| v1::SeenHello {
+                hello: Some(hello(name)),
+                age_ms: 0,
+            })
+            .collect();
         if kind == '-' {
             survey.unreachable.insert(node.info.name, String::new());
             continue;
         } else if kind != 'e' {
             node.info.members = (1..=nodes.len() as u64).map(member).collect();
-            let state = v1::NodeState { raft_id, incarnation: 1, last_index: 50, ..Default::default() };
-            node.info.state = Some(v1::NodeState { cluster_id: cluster, is_leader: kind == 'L', ..state });
+            let state = v1::NodeState {
+                raft_id,
+                incarnation: 1,
+                last_index: 50,
+                ..Default::default()
+            };
+            node.info.state = Some(v1::NodeState {
+                cluster_id: cluster,
+                is_leader: kind == 'L',
+                ..state
+            });
             node.status.network_version = 3;
         }
         survey.nodes.push(node);
@@ -54,7 +77,12 @@ fn session() -> v1::PreviousSession {
 fn backup(cluster_id: u64, applied_index: u64) -> Source {
     Source {
         is_backup: true,
-        header: v1::ExportHeader { cluster_id, incarnation: 1, applied_index, ..Default::default() },
+        header: v1::ExportHeader {
+            cluster_id,
+            incarnation: 1,
+            applied_index,
+            ..Default::default()
+        },
         network_version: 3,
         frontends: PAIR.map(Into::into).into(),
         leases: 10,
@@ -88,13 +116,20 @@ fn restore(survey: &Survey, sources: &[Source]) -> Restore {
 }
 
 fn lost(names: &str) -> Options {
-    Options { lost: names.split_terminator(',').map(Into::into).collect(), ..Options::default() }
+    Options {
+        lost: names.split_terminator(',').map(Into::into).collect(),
+        ..Options::default()
+    }
 }
 
 #[test]
 fn cluster_with_quorum_is_left_alone() {
     for nodes in ["Ldd", "Ld-", "Lde"] {
-        let plan = diagnose(&survey(nodes, LOST, &PAIR), &[backup(LOST, 40)], &lost("s3"));
+        let plan = diagnose(
+            &survey(nodes, LOST, &PAIR),
+            &[backup(LOST, 40)],
+            &lost("s3"),
+        );
         assert_eq!(plan, Ok(Some(Plan::Nothing)), "{nodes}");
     }
     assert!(diagnose(&survey("dd-", LOST, &PAIR), &[], &lost("s3")).is_err());
@@ -103,9 +138,14 @@ fn cluster_with_quorum_is_left_alone() {
 
 #[test]
 fn nodes_that_could_complete_a_quorum_must_be_confirmed_lost() {
-    for (nodes, needed) in
-        [("d--", "s2,s3"), ("de-", "s3"), ("e--", "s2,s3"), ("dee", ""), ("ee-", ""), ("deee-", "")]
-    {
+    for (nodes, needed) in [
+        ("d--", "s2,s3"),
+        ("de-", "s3"),
+        ("e--", "s2,s3"),
+        ("dee", ""),
+        ("ee-", ""),
+        ("deee-", ""),
+    ] {
         let survey = survey(nodes, LOST, &PAIR);
         assert_eq!(diagnose(&survey, &[], &lost(needed)), Ok(None), "{nodes}");
         if !needed.is_empty() {
@@ -123,41 +163,85 @@ fn nodes_that_could_complete_a_quorum_must_be_confirmed_lost() {
 fn blocked_election_needs_the_missing_node_or_a_restore() {
     let mut survey = survey("dd-", LOST, &PAIR);
     survey.nodes[0].info.election_blocked = "entries are missing".into();
-    assert!(diagnose(&survey, &[], &lost("")).unwrap_err().to_string().contains("--lost s3"));
+    assert!(
+        diagnose(&survey, &[], &lost(""))
+            .unwrap_err()
+            .to_string()
+            .contains("--lost s3")
+    );
     assert_eq!(diagnose(&survey, &[], &lost("s3")), Ok(None));
 }
 
 #[test]
 fn newest_data_is_restored() {
     for (index, expected) in [(40, 1), (60, 0)] {
-        let plan = restore(&survey("dee", LOST, &PAIR), &[backup(LOST, index), data(LOST, 10, &[])]);
-        assert_eq!((plan.source, plan.lost, plan.incarnation), (Some(expected), Some(LOST), 2));
+        let plan = restore(
+            &survey("dee", LOST, &PAIR),
+            &[backup(LOST, index), data(LOST, 10, &[])],
+        );
+        assert_eq!(
+            (plan.source, plan.lost, plan.incarnation),
+            (Some(expected), Some(LOST), 2)
+        );
     }
-    let mut successor = Source { predecessors: vec![LOST], ..backup(OTHER, 5) };
+    let mut successor = Source {
+        predecessors: vec![LOST],
+        ..backup(OTHER, 5)
+    };
     successor.header.incarnation = 2;
-    let plan = restore(&survey("dee", LOST, &PAIR), &[successor, data(LOST, 10, &[])]);
-    assert_eq!((plan.source, plan.lost, plan.incarnation), (Some(0), Some(OTHER), 3));
+    let plan = restore(
+        &survey("dee", LOST, &PAIR),
+        &[successor, data(LOST, 10, &[])],
+    );
+    assert_eq!(
+        (plan.source, plan.lost, plan.incarnation),
+        (Some(0), Some(OTHER), 3)
+    );
 }
 
 #[test]
 fn accidental_cluster_is_a_source_only_if_it_adds_something() {
     let (alive, restarted) = (survey("Ldd", OTHER, &PAIR), survey("Ldd", OTHER, &[]));
     let plan = restore(&alive, &[data(OTHER, 0, &PAIR)]);
-    assert_eq!((plan.source, plan.lost, plan.wait_ms), (None, Some(LOST), Some(0)));
+    assert_eq!(
+        (plan.source, plan.lost, plan.wait_ms),
+        (None, Some(LOST), Some(0))
+    );
     assert_eq!(plan.replaced, [LOST, OTHER].into());
-    assert_eq!(restore(&restarted, &[backup(LOST, 5), data(OTHER, 0, &PAIR)]).source, Some(0));
-    assert_eq!(restore(&restarted, &[data(OTHER, 0, &PAIR)]).source, Some(0));
+    assert_eq!(
+        restore(&restarted, &[backup(LOST, 5), data(OTHER, 0, &PAIR)]).source,
+        Some(0)
+    );
+    assert_eq!(
+        restore(&restarted, &[data(OTHER, 0, &PAIR)]).source,
+        Some(0)
+    );
     assert_eq!(restore(&alive, &[data(OTHER, 1, &PAIR)]).source, Some(0));
 }
 
 #[test]
 fn r11_sessions_prove_nothing_if_leases_of_another_history_are_discarded() {
-    let plan = restore(&survey("Ldd", OTHER, &PAIR), &[backup(LOST, 5), data(OTHER, 1, &PAIR)]);
-    assert_eq!((plan.source, plan.lost, plan.wait_ms), (Some(0), None, Some(WAIT_MS)));
+    let plan = restore(
+        &survey("Ldd", OTHER, &PAIR),
+        &[backup(LOST, 5), data(OTHER, 1, &PAIR)],
+    );
+    assert_eq!(
+        (plan.source, plan.lost, plan.wait_ms),
+        (Some(0), None, Some(WAIT_MS))
+    );
     let rolled_back = survey("Ldd", LOST, &PAIR);
-    assert_eq!(diagnose(&rolled_back, &[backup(LOST, 60)], &lost("")), Ok(None));
-    assert_eq!(restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &["fe-a"])]).lost, None);
-    assert_eq!(restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &PAIR)]).lost, Some(LOST));
+    assert_eq!(
+        diagnose(&rolled_back, &[backup(LOST, 60)], &lost("")),
+        Ok(None)
+    );
+    assert_eq!(
+        restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &["fe-a"])]).lost,
+        None
+    );
+    assert_eq!(
+        restore(&rolled_back, &[backup(LOST, 60), data(LOST, 10, &PAIR)]).lost,
+        Some(LOST)
+    );
 }
 
 #[test]
@@ -165,21 +249,55 @@ fn claims_that_contradict_the_evidence_are_refused() {
     let refuses = |survivors: &[&str], sources: &[Source], options| {
         plan_restore(&survey("eee", 0, survivors), sources, &options).is_err()
     };
-    let outdated = Source { network_version: 2, ..backup(LOST, 5) };
-    assert!(refuses(&PAIR, &[outdated], Options { same_network: true, ..lost("") }));
-    assert!(refuses(&PAIR, &[], Options { new_cluster: true, ..lost("") }));
-    assert!(!refuses(&[], &[], Options { new_cluster: true, ..lost("") }));
+    let outdated = Source {
+        network_version: 2,
+        ..backup(LOST, 5)
+    };
+    assert!(refuses(
+        &PAIR,
+        &[outdated],
+        Options {
+            same_network: true,
+            ..lost("")
+        }
+    ));
+    assert!(refuses(
+        &PAIR,
+        &[],
+        Options {
+            new_cluster: true,
+            ..lost("")
+        }
+    ));
+    assert!(!refuses(
+        &[],
+        &[],
+        Options {
+            new_cluster: true,
+            ..lost("")
+        }
+    ));
     assert!(refuses(&PAIR, &[backup(OTHER, 5)], lost("")));
     assert!(refuses(&[], &[backup(OTHER, 5), backup(LOST, 5)], lost("")));
-    assert!(!refuses(&PAIR, &[backup(OTHER, 5), backup(LOST, 5)], lost("")));
+    assert!(!refuses(
+        &PAIR,
+        &[backup(OTHER, 5), backup(LOST, 5)],
+        lost("")
+    ));
 }
 
 #[test]
 fn forecast_depends_on_the_surviving_frontends() {
     for (survivors, wait_ms) in [(2, 0), (1, WAIT_MS), (0, WAIT_MS)] {
         let plan = restore(&survey("eee", 0, &PAIR[..survivors]), &[backup(LOST, 5)]);
-        assert_eq!((plan.wait_ms, plan.serving.len()), (Some(wait_ms), survivors));
-        assert_eq!((plan.is_complete, plan.could_use_same_network), (survivors == 2, survivors < 2));
+        assert_eq!(
+            (plan.wait_ms, plan.serving.len()),
+            (Some(wait_ms), survivors)
+        );
+        assert_eq!(
+            (plan.is_complete, plan.could_use_same_network),
+            (survivors == 2, survivors < 2)
+        );
     }
 }
 
@@ -187,22 +305,44 @@ fn forecast_depends_on_the_surviving_frontends() {
 fn with_unknown_leases() -> Survey {
     let mut survey = survey("L", LOST, &[]);
     let status = &mut survey.nodes[0].status;
-    status.coded_warnings.push(v1::Warning::new(v1::WarningCode::UnknownLeases, String::new()));
+    status.coded_warnings.push(v1::Warning::new(
+        v1::WarningCode::UnknownLeases,
+        String::new(),
+    ));
     let [primary, secondary] = PAIR.map(Into::into);
-    let live = v1::RelationshipStatus { primary_live: true, secondary_live: true, ..Default::default() };
-    status.relationships.push(v1::RelationshipStatus { primary, secondary, ..live });
+    let live = v1::RelationshipStatus {
+        primary_live: true,
+        secondary_live: true,
+        ..Default::default()
+    };
+    status.relationships.push(v1::RelationshipStatus {
+        primary,
+        secondary,
+        ..live
+    });
     survey
 }
 
 #[test]
 fn r11_a_reverted_site_is_restored_and_its_sessions_prove_nothing() {
-    let declared = (survey("L", LOST, &[]), Options { reverted: true, ..lost("") });
+    let declared = (
+        survey("L", LOST, &[]),
+        Options {
+            reverted: true,
+            ..lost("")
+        },
+    );
     for (survey, options) in [(with_unknown_leases(), lost("")), declared] {
         for mut sources in [vec![], vec![backup(LOST, 40)]] {
             assert_eq!(diagnose(&survey, &sources, &options), Ok(None));
             sources.push(data(LOST, 10, &[]));
-            let Ok(Plan::Restore(plan)) = plan_restore(&survey, &sources, &options) else { panic!() };
-            assert_eq!((plan.source, plan.wait_ms), (Some(sources.len() - 1), Some(WAIT_MS)));
+            let Ok(Plan::Restore(plan)) = plan_restore(&survey, &sources, &options) else {
+                panic!()
+            };
+            assert_eq!(
+                (plan.source, plan.wait_ms),
+                (Some(sources.len() - 1), Some(WAIT_MS))
+            );
             assert_eq!(plan.predecessors(99), [99, LOST]);
         }
     }
@@ -213,23 +353,52 @@ fn a_later_override_never_restores_again() {
     let mut waiting = with_unknown_leases();
     waiting.nodes[0].status.lost_leases_until_ms = WAIT_MS;
     for options in [
-        Options { same_network: true, ..lost("") },
-        Options { trust_renewals: true, ..lost("") },
-        Options { open_pools: vec!["lan".into()], ..lost("") },
-        Options { unused_pools: vec!["lan".into()], ..lost("") },
+        Options {
+            same_network: true,
+            ..lost("")
+        },
+        Options {
+            trust_renewals: true,
+            ..lost("")
+        },
+        Options {
+            open_pools: vec!["lan".into()],
+            ..lost("")
+        },
+        Options {
+            unused_pools: vec!["lan".into()],
+            ..lost("")
+        },
     ] {
         for backups in [vec![], vec![backup(LOST, 40)]] {
-            assert_eq!(diagnose(&waiting, &backups, &options), Ok(Some(Plan::Amend)), "{options:?}");
-            let healthy = if options.opens_pools() { Plan::Amend } else { Plan::Nothing };
-            assert_eq!(diagnose(&survey("L", LOST, &[]), &backups, &options), Ok(Some(healthy)));
+            assert_eq!(
+                diagnose(&waiting, &backups, &options),
+                Ok(Some(Plan::Amend)),
+                "{options:?}"
+            );
+            let healthy = if options.opens_pools() {
+                Plan::Amend
+            } else {
+                Plan::Nothing
+            };
+            assert_eq!(
+                diagnose(&survey("L", LOST, &[]), &backups, &options),
+                Ok(Some(healthy))
+            );
         }
     }
-    assert_eq!(diagnose(&waiting, &[], &lost("s9")), Err(Refusal::UnknownNode("s9".into())));
+    assert_eq!(
+        diagnose(&waiting, &[], &lost("s9")),
+        Err(Refusal::UnknownNode("s9".into()))
+    );
 }
 
 #[test]
 fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
-    let members = ["s1", "s2", "s3"].map(|name| v1::PlanMember { name: name.into(), ..Default::default() });
+    let members = ["s1", "s2", "s3"].map(|name| v1::PlanMember {
+        name: name.into(),
+        ..Default::default()
+    });
     let plan = v1::RecoveryPlan {
         cluster_id: OTHER,
         incarnation: 2,
@@ -240,7 +409,10 @@ fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
         let mut survey = survey(nodes, LOST, &PAIR);
         survey.nodes[0].info.plan = Some(plan.clone());
         assert_eq!(diagnose(&survey, &[], &lost("")).is_ok(), members == 3);
-        assert_eq!(diagnose(&survey, &[], &lost("s3")), Ok(Some(Plan::Resume(plan.clone()))));
+        assert_eq!(
+            diagnose(&survey, &[], &lost("s3")),
+            Ok(Some(Plan::Resume(plan.clone())))
+        );
         let resumed = resumed(&survey, &plan, 9);
         assert_eq!((resumed.cluster_id, resumed.members.len()), (id, members));
     }
@@ -250,22 +422,42 @@ fn interrupted_recovery_is_resumed_even_if_a_member_is_lost() {
 fn recent_backup_from_before_the_running_cluster_shows_data_loss() {
     let mut survey = survey("Ldd", OTHER, &[]);
     survey.nodes[0].status.cluster_time_ms = 1000;
-    let aged = |ms| Source { age: Some(Duration::from_millis(ms)), ..backup(LOST, 5) };
+    let aged = |ms| Source {
+        age: Some(Duration::from_millis(ms)),
+        ..backup(LOST, 5)
+    };
     for (age_ms, is_evidence) in [(500, false), (2000, true), (WAIT_MS, false)] {
-        assert_eq!(diagnose(&survey, &[aged(age_ms)], &lost("")) == Ok(None), is_evidence);
+        assert_eq!(
+            diagnose(&survey, &[aged(age_ms)], &lost("")) == Ok(None),
+            is_evidence
+        );
     }
-    assert_eq!(restore(&survey, &[aged(2000), data(OTHER, 1, &[])]).source, Some(0));
+    assert_eq!(
+        restore(&survey, &[aged(2000), data(OTHER, 1, &[])]).source,
+        Some(0)
+    );
 }
 
 #[test]
 fn working_cluster_is_not_replaced_because_of_another_site() {
-    let refuses = |sources: &[Source]| plan_restore(&survey("Ldd", OTHER, &[]), sources, &lost("")).is_err();
-    let running = |reports| Source { pools: vec![(10, 19)], ..data(OTHER, 1, reports) };
+    let refuses =
+        |sources: &[Source]| plan_restore(&survey("Ldd", OTHER, &[]), sources, &lost("")).is_err();
+    let running = |reports| Source {
+        pools: vec![(10, 19)],
+        ..data(OTHER, 1, reports)
+    };
     for (span, is_other_site) in [((20, 29), true), ((19, 29), false)] {
-        let file = Source { pools: vec![span], age: Some(Duration::from_secs(2)), ..backup(LOST, 5) };
+        let file = Source {
+            pools: vec![span],
+            age: Some(Duration::from_secs(2)),
+            ..backup(LOST, 5)
+        };
         assert_eq!(refuses(&[file, running(&[])]), is_other_site);
         let mut reported = running(&["fe-a"]);
-        let session = PreviousSession { spans: vec![span], ..(&session()).try_into().unwrap() };
+        let session = PreviousSession {
+            spans: vec![span],
+            ..(&session()).try_into().unwrap()
+        };
         reported.data_loss[0].session = Some((&session).into());
         assert_eq!(refuses(&[reported]), is_other_site);
     }

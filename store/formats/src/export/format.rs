@@ -60,10 +60,24 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn new(header: &v1::ExportHeader, has_history: bool) -> Self {
-        let mut encoder = Self { bytes: Vec::new(), sum: crc32fast::Hasher::new(), has_history };
-        let format = if has_history { FORMAT_HISTORY } else { FORMAT_STATE };
-        encoder
-            .append(&[&MAGIC[..], &format.to_be_bytes(), &header.encode_length_delimited_to_vec()].concat());
+        let mut encoder = Self {
+            bytes: Vec::new(),
+            sum: crc32fast::Hasher::new(),
+            has_history,
+        };
+        let format = if has_history {
+            FORMAT_HISTORY
+        } else {
+            FORMAT_STATE
+        };
+        encoder.append(
+            &[
+                &MAGIC[..],
+                &format.to_be_bytes(),
+                &header.encode_length_delimited_to_vec(),
+            ]
+            .concat(),
+        );
         encoder
     }
 
@@ -105,9 +119,13 @@ impl Encoder {
 
 /// Builds the header from a state's first row, the cluster row. Returns `None` if the cluster is not bootstrapped.
 pub fn header_of(first_row: &[u8]) -> Option<v1::ExportHeader> {
-    let row = v1::ClusterRow::decode(first_row).ok().filter(|row| !row.cluster.is_empty())?;
+    let row = v1::ClusterRow::decode(first_row)
+        .ok()
+        .filter(|row| !row.cluster.is_empty())?;
     Some(v1::ExportHeader {
-        cluster_id: ClusterId(row.cluster_id).or_derived(&row.server_duid_seed, row.incarnation).0,
+        cluster_id: ClusterId(row.cluster_id)
+            .or_derived(&row.server_duid_seed, row.incarnation)
+            .0,
         cluster: row.cluster,
         incarnation: row.incarnation,
         applied_index: row.applied_index,
@@ -137,8 +155,12 @@ fn decode<M: Message + Default>(bytes: &[u8]) -> io::Result<M> {
 
 impl<R: Read> Decoder<R> {
     pub(super) fn new(input: R) -> io::Result<Self> {
-        let mut decoder =
-            Self { input, ahead: VecDeque::new(), sum: crc32fast::Hasher::new(), has_history: false };
+        let mut decoder = Self {
+            input,
+            ahead: VecDeque::new(),
+            sum: crc32fast::Hasher::new(),
+            has_history: false,
+        };
         if !decoder.has(MAGIC.len())? || decoder.array()? != *MAGIC {
             return Err(io::Error::other(
                 "not a backup or export: use a file written by `leasehold backup` or `leasehold \
@@ -147,7 +169,10 @@ impl<R: Read> Decoder<R> {
         }
         match u32::from_be_bytes(decoder.array()?) {
             FORMAT_STATE => Ok(decoder),
-            FORMAT_HISTORY => Ok(Self { has_history: true, ..decoder }),
+            FORMAT_HISTORY => Ok(Self {
+                has_history: true,
+                ..decoder
+            }),
             format => Err(io::Error::other(format!(
                 "unsupported format version {format}: this release reads versions up to {FORMAT_HISTORY}"
             ))),
@@ -155,7 +180,10 @@ impl<R: Read> Decoder<R> {
     }
 
     /// Reads the state. The rows are valid only if this succeeds.
-    pub(super) fn state(&mut self, mut each_row: impl FnMut(v1::OldRow)) -> io::Result<v1::ExportHeader> {
+    pub(super) fn state(
+        &mut self,
+        mut each_row: impl FnMut(v1::OldRow),
+    ) -> io::Result<v1::ExportHeader> {
         let header = decode(&self.message()?)?;
         while self.has(SUM_LEN + 1)? {
             let row = self.message()?;
@@ -181,7 +209,11 @@ impl<R: Read> Decoder<R> {
         let sum = self.sum.clone();
         let stored = u32::from_be_bytes(self.array()?);
         self.sum = sum.clone();
-        if sum.finalize() == stored { Ok(()) } else { Err(damaged()) }
+        if sum.finalize() == stored {
+            Ok(())
+        } else {
+            Err(damaged())
+        }
     }
 
     fn message(&mut self) -> io::Result<Vec<u8>> {

@@ -112,10 +112,11 @@ impl ExportReport {
 /// Refuses to overwrite a newer export of the same cluster.
 pub fn refuse_older(header: &v1::ExportHeader, to: &Path) -> Result<(), ExportError> {
     match Reader::open(to, drop) {
-        Ok(Reader { header: existing, .. })
-            if existing.cluster == header.cluster
-                && (existing.incarnation, existing.applied_index)
-                    > (header.incarnation, header.applied_index) =>
+        Ok(Reader {
+            header: existing, ..
+        }) if existing.cluster == header.cluster
+            && (existing.incarnation, existing.applied_index)
+                > (header.incarnation, header.applied_index) =>
         {
             Err(ExportError::Older {
                 path: to.to_owned(),
@@ -177,9 +178,16 @@ pub struct Reader {
 impl Reader {
     /// Opens a file and passes its rows to `each_row`.
     pub fn open(path: &Path, each_row: impl FnMut(v1::OldRow)) -> Result<Self, ExportError> {
-        let fail = |source| ExportError::File { path: path.to_owned(), source };
+        let fail = |source| ExportError::File {
+            path: path.to_owned(),
+            source,
+        };
         let mut decoder = File::open(path).and_then(Decoder::new).map_err(fail)?;
-        Ok(Self { header: decoder.state(each_row).map_err(fail)?, decoder, path: path.to_owned() })
+        Ok(Self {
+            header: decoder.state(each_row).map_err(fail)?,
+            decoder,
+            path: path.to_owned(),
+        })
     }
 
     /// Whether there is lease history left to read.
@@ -190,7 +198,10 @@ impl Reader {
 
     /// Reads and verifies the next page of lease history.
     pub fn next_page(&mut self) -> Result<Option<v1::HistoryPage>, ExportError> {
-        self.decoder.page().map_err(|source| ExportError::File { path: self.path.clone(), source })
+        self.decoder.page().map_err(|source| ExportError::File {
+            path: self.path.clone(),
+            source,
+        })
     }
 }
 
@@ -208,15 +219,19 @@ impl Draft {
         let mut head = Vec::new();
         let is_other = match std::fs::metadata(target) {
             Ok(metadata) if metadata.is_file() => {
-                let read =
-                    File::open(target).and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head));
+                let read = File::open(target)
+                    .and_then(|file| file.take(MAGIC.len() as u64).read_to_end(&mut head));
                 read.is_err() || !MAGIC.starts_with(&head)
             }
             metadata => metadata.is_ok(),
         };
         if is_other {
-            let detail = "the file exists and is not a readable backup: choose another name".to_owned();
-            return Err(ExportError::Damaged { path: target.to_owned(), detail });
+            let detail =
+                "the file exists and is not a readable backup: choose another name".to_owned();
+            return Err(ExportError::Damaged {
+                path: target.to_owned(),
+                detail,
+            });
         }
         Self::create(target)
     }
@@ -225,20 +240,34 @@ impl Draft {
         let path = target.with_added_extension("part");
         let open = || {
             let mut options = OpenOptions::new();
-            let file =
-                options.write(true).create(true).custom_flags(libc::O_NOFOLLOW).mode(0o600).open(&path)?;
-            file.try_lock().map_err(|_| io::Error::other("another command is writing this file"))?;
+            let file = options
+                .write(true)
+                .create(true)
+                .custom_flags(libc::O_NOFOLLOW)
+                .mode(0o600)
+                .open(&path)?;
+            file.try_lock()
+                .map_err(|_| io::Error::other("another command is writing this file"))?;
             // A file left by an interrupted export may be readable by others.
             file.set_permissions(Permissions::from_mode(0o600))?;
             file.set_len(0)?;
             Ok(file)
         };
-        let file = open().map_err(|source| ExportError::File { path: target.to_owned(), source })?;
-        Ok(Self { file, path, target: target.to_owned() })
+        let file = open().map_err(|source| ExportError::File {
+            path: target.to_owned(),
+            source,
+        })?;
+        Ok(Self {
+            file,
+            path,
+            target: target.to_owned(),
+        })
     }
 
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), ExportError> {
-        self.file.write_all(bytes).map_err(|source| self.failed(source))
+        self.file
+            .write_all(bytes)
+            .map_err(|source| self.failed(source))
     }
 
     /// Verifies the file as a restore would and renames it to the target. On error, an existing target is kept.
@@ -246,21 +275,37 @@ impl Draft {
         let (header, report) = verify(&self.path)?;
         if needs_history && report.history.is_none() {
             let detail =
-                "the store node's release cannot back up the lease history: upgrade it first".to_owned();
-            return Err(ExportError::Damaged { path: self.target.clone(), detail });
+                "the store node's release cannot back up the lease history: upgrade it first"
+                    .to_owned();
+            return Err(ExportError::Damaged {
+                path: self.target.clone(),
+                detail,
+            });
         }
         refuse_older(&header, &self.target)?;
         self.persist().map(|()| report)
     }
 
     fn persist(self) -> Result<(), ExportError> {
-        let dir = self.target.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        let renamed = self.file.sync_all().and_then(|()| std::fs::rename(&self.path, &self.target));
-        renamed.and_then(|()| File::open(dir)?.sync_all()).map_err(|source| self.failed(source))
+        let dir = self
+            .target
+            .parent()
+            .filter(|p| !p.as_os_str().is_empty())
+            .unwrap_or(Path::new("."));
+        let renamed = self
+            .file
+            .sync_all()
+            .and_then(|()| std::fs::rename(&self.path, &self.target));
+        renamed
+            .and_then(|()| File::open(dir)?.sync_all())
+            .map_err(|source| self.failed(source))
     }
 
     fn failed(&self, source: io::Error) -> ExportError {
-        ExportError::File { path: self.target.clone(), source }
+        ExportError::File {
+            path: self.target.clone(),
+            source,
+        }
     }
 }
 
@@ -285,7 +330,10 @@ mod tests {
             unix_ms: 9,
             server_duid_seed: vec![3; 16],
         };
-        Export { header, rows: vec![(vec![1], vec![2, 3]), (vec![4, 5], Vec::new())] }
+        Export {
+            header,
+            rows: vec![(vec![1], vec![2, 3]), (vec![4, 5], Vec::new())],
+        }
     }
 
     #[test]
@@ -321,22 +369,34 @@ mod tests {
     #[test]
     fn history_round_trips_and_its_damage_leaves_the_state_usable() {
         let mut encoder = Encoder::new(&sample().header, true);
-        sample().rows.into_iter().for_each(|(key, value)| encoder.push(key, value));
+        sample()
+            .rows
+            .into_iter()
+            .for_each(|(key, value)| encoder.push(key, value));
         encoder.end_section();
         let state = encoder.take(0).unwrap();
-        let change = |index| v1::Change { index, ..Default::default() };
-        let written =
-            [1, 2].map(|index| v1::HistoryPage { changes: vec![change(index)], ..Default::default() });
-        let [first, empty, second] = [&written[0], &v1::HistoryPage::default(), &written[1]].map(|page| {
-            encoder.push_page(page);
-            encoder.take(0).unwrap()
+        let change = |index| v1::Change {
+            index,
+            ..Default::default()
+        };
+        let written = [1, 2].map(|index| v1::HistoryPage {
+            changes: vec![change(index)],
+            ..Default::default()
         });
+        let [first, empty, second] =
+            [&written[0], &v1::HistoryPage::default(), &written[1]].map(|page| {
+                encoder.push_page(page);
+                encoder.take(0).unwrap()
+            });
         encoder.end_section();
         let end = encoder.take(0).unwrap();
         let whole = [&state[..], &first, &empty, &second, &end].concat();
         assert_eq!(pages(&whole).unwrap(), written);
         expect_damage_detected(&whole);
-        assert!(pages(&[&state[..], &second, &end].concat()).is_err(), "a page is missing");
+        assert!(
+            pages(&[&state[..], &second, &end].concat()).is_err(),
+            "a page is missing"
+        );
 
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, state).unwrap();
@@ -348,6 +408,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("other");
         std::fs::write(&path, "something else").unwrap();
-        assert!(read(&path).unwrap_err().to_string().contains("not a backup or export"));
+        assert!(
+            read(&path)
+                .unwrap_err()
+                .to_string()
+                .contains("not a backup or export")
+        );
     }
 }

@@ -73,7 +73,10 @@ impl Identifiers {
     /// Empty if the lease is invalid.
     #[must_use]
     pub fn of_info(info: &v1::LeaseInfo) -> Self {
-        let lease = info.lease.as_ref().and_then(|lease| Lease::try_from(lease).ok());
+        let lease = info
+            .lease
+            .as_ref()
+            .and_then(|lease| Lease::try_from(lease).ok());
         lease.as_ref().map_or_else(Self::new, Self::of_lease)
     }
 
@@ -82,12 +85,17 @@ impl Identifiers {
     pub fn of_client(duid: &[u8], extra: Option<&LeaseExtra>) -> Self {
         let relay = extra.and_then(LeaseExtra::relay);
         let direct = || v1::RelayPath {
-            peer_address: relay.map(|relay| relay.peer_address.octets().to_vec()).unwrap_or_default(),
+            peer_address: relay
+                .map(|relay| relay.peer_address.octets().to_vec())
+                .unwrap_or_default(),
             ..Default::default()
         };
         let path = relay.and_then(relay_path::parse).unwrap_or_else(direct);
         let mut all = Self::of_sender(duid, &path, LeaseExtra::interface(extra));
-        for (code, value) in relay.iter().flat_map(|relay| relay_path::options(relay.relay_chain)) {
+        for (code, value) in relay
+            .iter()
+            .flat_map(|relay| relay_path::options(relay.relay_chain))
+        {
             let field = match code {
                 INTERFACE_ID => Field::InterfaceId,
                 REMOTE_ID => Field::RemoteId,
@@ -119,7 +127,10 @@ impl Identifiers {
         for typed in host.key.link_layers() {
             all.add(Field::Mac, typed.get(2..).unwrap_or_default());
         }
-        match host.answer().and_then(|answer| v1::HostQuery::decode(&answer.query[..]).ok()) {
+        match host
+            .answer()
+            .and_then(|answer| v1::HostQuery::decode(&answer.query[..]).ok())
+        {
             Some(query) => all = Self::of_query(&query),
             None => all.add_duid(duid),
         }
@@ -144,7 +155,9 @@ impl Identifiers {
     /// The MAC address from the most reliable source.
     #[must_use]
     pub fn mac(&self) -> Option<&[u8]> {
-        self.iter().find(|(field, _)| *field == Field::Mac).map(|(_, mac)| mac)
+        self.iter()
+            .find(|(field, _)| *field == Field::Mac)
+            .map(|(_, mac)| mac)
     }
 
     /// The values to index.
@@ -158,11 +171,16 @@ impl Identifiers {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Field, &[u8])> {
-        self.fields.iter().map(|(field, range)| (*field, &self.bytes[range.clone()]))
+        self.fields
+            .iter()
+            .map(|(field, range)| (*field, &self.bytes[range.clone()]))
     }
 
     fn new() -> Self {
-        Self { bytes: Vec::with_capacity(256), fields: Vec::with_capacity(16) }
+        Self {
+            bytes: Vec::with_capacity(256),
+            fields: Vec::with_capacity(16),
+        }
     }
 
     /// The DUID is the last source of a MAC address, because it may come from another interface or a cloned image.
@@ -203,7 +221,8 @@ impl Identifiers {
 
     fn add(&mut self, field: Field, value: &[u8]) {
         if !value.is_empty() {
-            self.fields.push((field, self.bytes.len()..self.bytes.len() + value.len()));
+            self.fields
+                .push((field, self.bytes.len()..self.bytes.len() + value.len()));
             self.bytes.extend_from_slice(value);
         }
     }

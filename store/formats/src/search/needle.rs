@@ -40,7 +40,10 @@ pub struct Match {
 impl Match {
     #[must_use]
     pub fn exact(by: Field) -> Self {
-        Self { is_partial: false, by }
+        Self {
+            is_partial: false,
+            by,
+        }
     }
 }
 
@@ -49,17 +52,26 @@ impl Needle {
     pub fn new(text: &str) -> Self {
         let text = text.trim();
         // Accept forms such as `[fe80::1%eth0]:546` and `fe80::1/64`.
-        let bare = text.strip_prefix('[').unwrap_or(text).split(['%', ']', '/']).next().unwrap_or_default();
+        let bare = text
+            .strip_prefix('[')
+            .unwrap_or(text)
+            .split(['%', ']', '/'])
+            .next()
+            .unwrap_or_default();
         let address = bare.parse::<Ipv6Addr>().ok();
-        let prefix =
-            text.parse::<Prefix>().ok().or(address.map(|address| Prefix::address(address.to_bits())));
+        let prefix = text
+            .parse::<Prefix>()
+            .ok()
+            .or(address.map(|address| Prefix::address(address.to_bits())));
         let address = prefix.filter(|prefix| prefix.is_address());
         Self {
             value: Value::new(text),
             remote_id: text
                 .split_once(':')
                 .and_then(|(number, id)| Some((number.parse().ok()?, Value::new(id)))),
-            address: address.map(|address| address.ip().octets().to_vec()).unwrap_or_default(),
+            address: address
+                .map(|address| address.ip().octets().to_vec())
+                .unwrap_or_default(),
             prefix,
             only: None,
         }
@@ -69,7 +81,10 @@ impl Needle {
     #[must_use]
     pub fn only(field: Field, bytes: &[u8]) -> Self {
         Self {
-            value: Value { text: String::new(), bytes: bytes.to_vec() },
+            value: Value {
+                text: String::new(),
+                bytes: bytes.to_vec(),
+            },
             only: Some(field),
             ..Self::default()
         }
@@ -95,14 +110,23 @@ impl Needle {
     /// The values to look up in an index.
     #[must_use]
     pub fn terms(&self) -> Vec<&[u8]> {
-        let mut terms = vec![self.text().as_bytes(), self.name(), self.bytes(), &self.address[..]];
+        let mut terms = vec![
+            self.text().as_bytes(),
+            self.name(),
+            self.bytes(),
+            &self.address[..],
+        ];
         // The bytes may be a Remote-Id with its enterprise number.
         if self.only.is_none()
             && let Some(id) = self.bytes().get(4..)
         {
             terms.push(id);
         }
-        terms.extend(self.remote_id.iter().flat_map(|(_, id)| [id.text.as_bytes(), &id.bytes[..]]));
+        terms.extend(
+            self.remote_id
+                .iter()
+                .flat_map(|(_, id)| [id.text.as_bytes(), &id.bytes[..]]),
+        );
         terms.retain(|term| !term.is_empty());
         terms.dedup();
         terms
@@ -110,13 +134,23 @@ impl Needle {
 
     #[must_use]
     pub fn best_match(&self, identifiers: &Identifiers) -> Option<Match> {
-        let candidates = identifiers.iter().filter(|(field, _)| self.only.is_none_or(|only| only == *field));
-        candidates.filter_map(|(by, value)| Some(Match { is_partial: !self.compare(by, value)?, by })).min()
+        let candidates = identifiers
+            .iter()
+            .filter(|(field, _)| self.only.is_none_or(|only| only == *field));
+        candidates
+            .filter_map(|(by, value)| {
+                Some(Match {
+                    is_partial: !self.compare(by, value)?,
+                    by,
+                })
+            })
+            .min()
     }
 
     #[must_use]
     pub fn matches_exactly(&self, identifiers: &Identifiers) -> bool {
-        self.best_match(identifiers).is_some_and(|found| !found.is_partial)
+        self.best_match(identifiers)
+            .is_some_and(|found| !found.is_partial)
     }
 
     fn name(&self) -> &[u8] {
@@ -125,19 +159,28 @@ impl Needle {
 
     fn compare(&self, field: Field, value: &[u8]) -> Option<bool> {
         match field {
-            Field::Address | Field::PeerAddress | Field::Relay => (self.address == value).then_some(true),
+            Field::Address | Field::PeerAddress | Field::Relay => {
+                (self.address == value).then_some(true)
+            }
             Field::Mac | Field::Duid => self.value.compare_bytes(value),
             Field::Host | Field::Name | Field::Link => {
                 compare(value, self.name(), <[u8]>::eq_ignore_ascii_case)
             }
-            Field::Description => compare(value, self.text().as_bytes(), <[u8]>::eq_ignore_ascii_case),
+            Field::Description => {
+                compare(value, self.text().as_bytes(), <[u8]>::eq_ignore_ascii_case)
+            }
             Field::InterfaceId | Field::SubscriberId | Field::RelayId => self.value.compare(value),
             Field::RemoteId => {
                 let (enterprise, id) = value.split_first_chunk::<4>()?;
-                let numbered =
-                    self.remote_id.as_ref().filter(|(number, _)| number.to_be_bytes() == *enterprise);
+                let numbered = self
+                    .remote_id
+                    .as_ref()
+                    .filter(|(number, _)| number.to_be_bytes() == *enterprise);
                 let numbered = numbered.and_then(|(_, wanted)| wanted.compare(id));
-                self.value.compare(id).max(self.value.compare_bytes(value)).max(numbered)
+                self.value
+                    .compare(id)
+                    .max(self.value.compare_bytes(value))
+                    .max(numbered)
             }
             Field::RelayOptions if self.bytes().len() < RELAY_DATA_LEN_MIN => None,
             Field::RelayOptions => self.value.compare_bytes(value).and(Some(false)),
@@ -147,7 +190,10 @@ impl Needle {
 
 impl Value {
     fn new(text: &str) -> Self {
-        Self { text: text.to_owned(), bytes: decode(text).unwrap_or_default() }
+        Self {
+            text: text.to_owned(),
+            bytes: decode(text).unwrap_or_default(),
+        }
     }
 
     fn compare_bytes(&self, value: &[u8]) -> Option<bool> {
@@ -155,17 +201,24 @@ impl Value {
     }
 
     fn compare(&self, value: &[u8]) -> Option<bool> {
-        compare(value, self.text.as_bytes(), <[u8]>::eq_ignore_ascii_case).max(self.compare_bytes(value))
+        compare(value, self.text.as_bytes(), <[u8]>::eq_ignore_ascii_case)
+            .max(self.compare_bytes(value))
     }
 }
 
 /// Parses hex, or a DUID as printed by Kea, dhcpcd or dhclient.
 fn decode(text: &str) -> Option<Vec<u8>> {
     let text = text.trim_end_matches([';', ',']);
-    let text =
-        ["DUID ", "default-duid ", "duid="].iter().find_map(|word| text.strip_prefix(word)).unwrap_or(text);
+    let text = ["DUID ", "default-duid ", "duid="]
+        .iter()
+        .find_map(|word| text.strip_prefix(word))
+        .unwrap_or(text);
     if text.starts_with(['"', '\\']) {
-        let quoted = if text.starts_with('"') { text.to_owned() } else { format!("\"{text}\"") };
+        let quoted = if text.starts_with('"') {
+            text.to_owned()
+        } else {
+            format!("\"{text}\"")
+        };
         return unquote(&quoted).ok().map(|(bytes, _)| bytes);
     }
     parse_hex(text.trim_matches(['[', ']']))
@@ -176,8 +229,11 @@ fn compare(value: &[u8], wanted: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool)
     if is_equal(value, wanted) {
         return (!value.is_empty()).then_some(true);
     }
-    (wanted.len() >= PART_LEN_MIN && value.windows(wanted.len()).any(|part| is_equal(part, wanted)))
-        .then_some(false)
+    (wanted.len() >= PART_LEN_MIN
+        && value
+            .windows(wanted.len())
+            .any(|part| is_equal(part, wanted)))
+    .then_some(false)
 }
 
 #[cfg(test)]
@@ -215,11 +271,29 @@ mod tests {
             ("00000de900ff", Field::RemoteId, false),
         ] {
             let needle = Needle::new(text);
-            assert_eq!(needle.best_match(&host), Some(Match { is_partial, by }), "{text}");
-            let is_indexed = |term: &&[u8]| host.terms().any(|(_, other)| other.eq_ignore_ascii_case(term));
-            assert!(is_partial || needle.terms().iter().any(is_indexed), "{text}");
+            assert_eq!(
+                needle.best_match(&host),
+                Some(Match { is_partial, by }),
+                "{text}"
+            );
+            let is_indexed = |term: &&[u8]| {
+                host.terms()
+                    .any(|(_, other)| other.eq_ignore_ascii_case(term))
+            };
+            assert!(
+                is_partial || needle.terms().iter().any(is_indexed),
+                "{text}"
+            );
         }
-        for text in ["", ".", "pr", "9:0x00ff", "02:00:5e:10:00:ac", "\"\\", "\\x\u{e9}"] {
+        for text in [
+            "",
+            ".",
+            "pr",
+            "9:0x00ff",
+            "02:00:5e:10:00:ac",
+            "\"\\",
+            "\\x\u{e9}",
+        ] {
             assert_eq!(Needle::new(text).best_match(&host), None, "{text}");
         }
     }
@@ -227,7 +301,11 @@ mod tests {
     #[test]
     fn addresses_and_duids_are_read_as_clients_print_them() {
         for text in ["[fe80::1%eth0]:546", "fe80::1/64"] {
-            assert_eq!(Needle::new(text).prefix(), "fe80::1/128".parse().ok(), "{text}");
+            assert_eq!(
+                Needle::new(text).prefix(),
+                "fe80::1/128".parse().ok(),
+                "{text}"
+            );
         }
         for text in [
             r#"default-duid "\000\003\"Z";"#,

@@ -27,7 +27,9 @@ pub(crate) struct Client {
 
 #[derive(Debug, thiserror::Error)]
 enum NoResponse {
-    #[error("no response; check the address, the secret, and that the server accepts this node as a client")]
+    #[error(
+        "no response; check the address, the secret, and that the server accepts this node as a client"
+    )]
     Silence,
     #[error(transparent)]
     Bad(BadResponse),
@@ -44,7 +46,12 @@ impl Client {
                 config.secret_file.display()
             ));
         }
-        Ok(Self { config: config.clone(), secret, timeout, current: Mutex::new((0, Instant::now())) })
+        Ok(Self {
+            config: config.clone(),
+            secret,
+            timeout,
+            current: Mutex::new((0, Instant::now())),
+        })
     }
 
     /// Returns the code and attributes of the response.
@@ -61,7 +68,10 @@ impl Client {
                 .map_err(|error| Failure::unavailable("cannot get random numbers", error))?;
             let Some(request) = packet::encode(code, random, attributes, &self.secret) else {
                 let failure = Failure::unavailable("the request is too long for RADIUS", "");
-                return Err(Failure { kind: FailureKind::Rejected, ..failure });
+                return Err(Failure {
+                    kind: FailureKind::Rejected,
+                    ..failure
+                });
             };
             match self.ask(servers[at], &request).await {
                 Ok(response) => {
@@ -79,8 +89,10 @@ impl Client {
     }
 
     fn first_server(&self) -> usize {
-        let (now, mut current) =
-            (Instant::now(), self.current.lock().unwrap_or_else(PoisonError::into_inner));
+        let (now, mut current) = (
+            Instant::now(),
+            self.current.lock().unwrap_or_else(PoisonError::into_inner),
+        );
         if now < current.1 {
             return current.0;
         }
@@ -89,12 +101,20 @@ impl Client {
     }
 
     /// A socket per request makes identifiers unique, and reports an unreachable port at once.
-    async fn ask(&self, server: SocketAddr, request: &[u8]) -> Result<(u8, Attributes), NoResponse> {
-        let any =
-            if server.is_ipv4() { IpAddr::from(Ipv4Addr::UNSPECIFIED) } else { Ipv6Addr::UNSPECIFIED.into() };
+    async fn ask(
+        &self,
+        server: SocketAddr,
+        request: &[u8],
+    ) -> Result<(u8, Attributes), NoResponse> {
+        let any = if server.is_ipv4() {
+            IpAddr::from(Ipv4Addr::UNSPECIFIED)
+        } else {
+            Ipv6Addr::UNSPECIFIED.into()
+        };
         let socket = UdpSocket::bind((any, 0)).await?;
         socket.connect(server).await?;
-        let (start, mut buffer, mut problem) = (Instant::now(), vec![0; PACKET_LEN_MAX], NoResponse::Silence);
+        let (start, mut buffer, mut problem) =
+            (Instant::now(), vec![0; PACKET_LEN_MAX], NoResponse::Silence);
         // Each wait is twice as long as the one before (RFC 5080 §2.2.1).
         for sevenths in [1, 3, 7] {
             socket.send(request).await?;

@@ -37,23 +37,42 @@ pub struct UserName {
 impl UserName {
     /// `duid` and `mac` are expressions too, but are always written in hex.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let source = if matches!(text, "duid" | "mac") { &format!("hexstring({text}, ':')") } else { text };
-        let expression =
-            expression(source).map_err(|why| format!("expected `duid`, `mac` or an expression: {why}"))?;
-        Ok(Self { text: text.to_owned(), expression })
+        let source = if matches!(text, "duid" | "mac") {
+            &format!("hexstring({text}, ':')")
+        } else {
+            text
+        };
+        let expression = expression(source)
+            .map_err(|why| format!("expected `duid`, `mac` or an expression: {why}"))?;
+        Ok(Self {
+            text: text.to_owned(),
+            expression,
+        })
     }
 
     /// A result that is not printable is written in hex, as Kea does. Empty if the client lacks a part of the name.
     pub(super) fn of(&self, client: &v1::HostQuery) -> Vec<u8> {
         let name = evaluate(client, &self.expression);
-        let is_printable = name.iter().all(|byte| byte.is_ascii_graphic() || *byte == b' ');
-        let name = if is_printable { name } else { colon_hex(&name).into_bytes() };
-        if name.len() <= VALUE_LEN_MAX { name } else { Vec::new() }
+        let is_printable = name
+            .iter()
+            .all(|byte| byte.is_ascii_graphic() || *byte == b' ');
+        let name = if is_printable {
+            name
+        } else {
+            colon_hex(&name).into_bytes()
+        };
+        if name.len() <= VALUE_LEN_MAX {
+            name
+        } else {
+            Vec::new()
+        }
     }
 }
 
 fn expression(text: &str) -> Result<ValueExpression, String> {
-    Ok(ValueExpression::parse(text, &[]).map_err(|error| error.to_string())?.0)
+    Ok(ValueExpression::parse(text, &[])
+        .map_err(|error| error.to_string())?
+        .0)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -115,8 +134,9 @@ pub struct Attribute {
 impl Attribute {
     /// `name` is a known name, a number, or `26.VENDOR.NUMBER`. Errors never quote the value, which may be a password.
     pub fn new(name: &str, value: AttributeValue) -> Result<Self, String> {
-        let known =
-            DICTIONARY.iter().find(|(known, number, _)| known.eq_ignore_ascii_case(name) || *number == name);
+        let known = DICTIONARY
+            .iter()
+            .find(|(known, number, _)| known.eq_ignore_ascii_case(name) || *number == name);
         let (kind, vendor) = parse_number(known.map_or(name, |(_, number, _)| number)).ok_or_else(|| {
             let suggestion = did_you_mean(name, DICTIONARY.iter().map(|(known, ..)| *known));
             format!(
@@ -129,20 +149,37 @@ impl Attribute {
                 Source::Constant(number.to_be_bytes().into())
             }
             (AttributeValue::Integer(_), _) => return Err("must be a string".to_owned()),
-            (AttributeValue::Text(_), Some(Type::Integer)) => return Err("must be an integer".to_owned()),
-            (AttributeValue::Text(text), Some(Type::Text)) => Source::Constant(text.clone().into_bytes()),
+            (AttributeValue::Text(_), Some(Type::Integer)) => {
+                return Err("must be an integer".to_owned());
+            }
+            (AttributeValue::Text(text), Some(Type::Text)) => {
+                Source::Constant(text.clone().into_bytes())
+            }
             (AttributeValue::Text(text), None) => {
                 Source::Constant(parse_bytes(text).map_err(|error| error.to_string())?)
             }
             (AttributeValue::Text(text), Some(Type::Ipv4)) => Source::Constant(
-                text.parse::<Ipv4Addr>().map_err(|_| "must be an IPv4 address")?.octets().into(),
+                text.parse::<Ipv4Addr>()
+                    .map_err(|_| "must be an IPv4 address")?
+                    .octets()
+                    .into(),
             ),
             (AttributeValue::Text(text), Some(Type::Ipv6)) => Source::Constant(
-                text.parse::<Ipv6Addr>().map_err(|_| "must be an IPv6 address")?.octets().into(),
+                text.parse::<Ipv6Addr>()
+                    .map_err(|_| "must be an IPv6 address")?
+                    .octets()
+                    .into(),
             ),
         };
-        let attribute = Self { name: name.to_owned(), value, kind, vendor, source };
-        if matches!(&attribute.source, Source::Constant(bytes) if bytes.len() > attribute.len_max()) {
+        let attribute = Self {
+            name: name.to_owned(),
+            value,
+            kind,
+            vendor,
+            source,
+        };
+        if matches!(&attribute.source, Source::Constant(bytes) if bytes.len() > attribute.len_max())
+        {
             return Err(format!("is limited to {} bytes", attribute.len_max()));
         }
         Ok(attribute)
@@ -165,14 +202,29 @@ impl Attribute {
         if !(1..=self.len_max()).contains(&value.len()) {
             return None;
         }
-        let Some((vendor, kind)) = self.vendor else { return Some(value) };
-        Some([&vendor.to_be_bytes()[..], &[kind, u8::try_from(value.len() + 2).ok()?], &value].concat())
+        let Some((vendor, kind)) = self.vendor else {
+            return Some(value);
+        };
+        Some(
+            [
+                &vendor.to_be_bytes()[..],
+                &[kind, u8::try_from(value.len() + 2).ok()?],
+                &value,
+            ]
+            .concat(),
+        )
     }
 }
 
 fn parse_number(text: &str) -> Option<(u8, Option<(u32, u8)>)> {
-    if let Some((vendor, kind)) = text.strip_prefix("26.").and_then(|rest| rest.split_once('.')) {
-        return Some((VENDOR_SPECIFIC, Some((vendor.parse().ok()?, kind.parse().ok()?))));
+    if let Some((vendor, kind)) = text
+        .strip_prefix("26.")
+        .and_then(|rest| rest.split_once('.'))
+    {
+        return Some((
+            VENDOR_SPECIFIC,
+            Some((vendor.parse().ok()?, kind.parse().ok()?)),
+        ));
     }
     let kind: u8 = text.parse().ok()?;
     (kind > 1 && kind != MESSAGE_AUTHENTICATOR).then_some((kind, None))
@@ -180,6 +232,8 @@ fn parse_number(text: &str) -> Option<(u8, Option<(u32, u8)>)> {
 
 impl fmt::Debug for Attribute {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.debug_struct("Attribute").field("name", &self.name).finish_non_exhaustive()
+        out.debug_struct("Attribute")
+            .field("name", &self.name)
+            .finish_non_exhaustive()
     }
 }

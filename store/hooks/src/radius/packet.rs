@@ -45,7 +45,12 @@ fn hmac(secret: &[u8], parts: &[&[u8]]) -> Hmac<Md5> {
 
 /// Encodes a request. `random` supplies the identifier and, for an Access-Request, the authenticator. Returns `None`
 /// if a value or the packet is too long.
-pub(super) fn encode(code: u8, random: [u8; 17], attributes: &Attributes, secret: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn encode(
+    code: u8,
+    random: [u8; 17],
+    attributes: &Attributes,
+    secret: &[u8],
+) -> Option<Vec<u8>> {
     let [identifier, authenticator @ ..] = random;
     let mut packet = vec![code, identifier, 0, 0];
     if code == ACCESS_REQUEST {
@@ -69,7 +74,10 @@ pub(super) fn encode(code: u8, random: [u8; 17], attributes: &Attributes, secret
         let tag = hmac(secret, &[&packet]).finalize().into_bytes();
         packet[HEADER_LEN + 2..][..16].copy_from_slice(&tag);
     } else {
-        let digest = Md5::new().chain_update(&packet).chain_update(secret).finalize();
+        let digest = Md5::new()
+            .chain_update(&packet)
+            .chain_update(secret)
+            .finalize();
         packet[AUTHENTICATOR].copy_from_slice(&digest);
     }
     Some(packet)
@@ -81,7 +89,10 @@ fn hide_password(password: &[u8], authenticator: &[u8; 16], secret: &[u8]) -> Ve
     hidden.resize(hidden.len().next_multiple_of(16).max(16), 0);
     let mut previous = *authenticator;
     for block in hidden.as_chunks_mut::<16>().0 {
-        let pad = Md5::new().chain_update(secret).chain_update(previous).finalize();
+        let pad = Md5::new()
+            .chain_update(secret)
+            .chain_update(previous)
+            .finalize();
         for (byte, pad) in block.iter_mut().zip(pad) {
             *byte ^= pad;
         }
@@ -109,9 +120,15 @@ pub(super) fn decode(
     // Bytes beyond the length are padding.
     let (header, body) = datagram[..len].split_at(HEADER_LEN);
     let signed_header = [&header[..4], &request[AUTHENTICATOR]].concat();
-    let digest = Md5::new().chain_update(&signed_header).chain_update(body).chain_update(secret).finalize();
-    let difference =
-        digest.iter().zip(&header[AUTHENTICATOR]).fold(0, |all, (one, other)| all | (one ^ other));
+    let digest = Md5::new()
+        .chain_update(&signed_header)
+        .chain_update(body)
+        .chain_update(secret)
+        .finalize();
+    let difference = digest
+        .iter()
+        .zip(&header[AUTHENTICATOR])
+        .fold(0, |all, (one, other)| all | (one ^ other));
     if difference != 0 {
         return Err(BadResponse::NotAuthentic);
     }
@@ -124,7 +141,8 @@ pub(super) fn decode(
             attributes.push((kind, value.to_vec()));
         } else if code != ACCOUNTING_RESPONSE {
             let tag = hmac(secret, &[&signed_header, before, &[0; 16], after]);
-            tag.verify_slice(value).map_err(|_| BadResponse::NotAuthentic)?;
+            tag.verify_slice(value)
+                .map_err(|_| BadResponse::NotAuthentic)?;
             is_signed = true;
         }
         rest = after;

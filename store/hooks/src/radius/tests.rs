@@ -19,56 +19,109 @@ fn bytes(hex: &str) -> Vec<u8> {
 
 /// The request of RFC 2865 §7.1, with only its password.
 fn request() -> Vec<u8> {
-    let random = bytes("000f403f9473978057bd83d5cb98f4227a").try_into().unwrap();
-    encode(ACCESS_REQUEST, random, &vec![(USER_PASSWORD, b"arctangent".to_vec())], SECRET).unwrap()
+    let random = bytes("000f403f9473978057bd83d5cb98f4227a")
+        .try_into()
+        .unwrap();
+    encode(
+        ACCESS_REQUEST,
+        random,
+        &vec![(USER_PASSWORD, b"arctangent".to_vec())],
+        SECRET,
+    )
+    .unwrap()
 }
 
 /// An authentic Access-Accept with these bytes after its Message-Authenticator, if it has one.
 fn accept(body: &[u8], is_signed: bool) -> Vec<u8> {
-    let tag = if is_signed { &[&[80, 18][..], &[0; 16]].concat() } else { &Vec::new() };
+    let tag = if is_signed {
+        &[&[80, 18][..], &[0; 16]].concat()
+    } else {
+        &Vec::new()
+    };
     let mut packet = [&request()[..20], tag, body].concat();
     let len = u16::try_from(packet.len()).unwrap();
     packet[0] = ACCESS_ACCEPT;
     packet[2..4].copy_from_slice(&len.to_be_bytes());
     if is_signed {
-        let tag = Hmac::<Md5>::new_from_slice(SECRET).unwrap().chain_update(&packet).finalize().into_bytes();
+        let tag = Hmac::<Md5>::new_from_slice(SECRET)
+            .unwrap()
+            .chain_update(&packet)
+            .finalize()
+            .into_bytes();
         packet[22..38].copy_from_slice(&tag);
     }
-    let digest = Md5::new().chain_update(&packet).chain_update(SECRET).finalize();
+    let digest = Md5::new()
+        .chain_update(&packet)
+        .chain_update(SECRET)
+        .finalize();
     packet[4..20].copy_from_slice(&digest);
     packet
 }
 
 #[test]
 fn the_example_of_rfc_2865_is_encoded_and_decoded() {
-    assert_eq!(request()[20..22], [80, 18], "Message-Authenticator comes first");
-    assert_eq!(request()[38..], bytes("02120dbe708d93d413ce3196e43f782a0aee"));
-    let response = bytes("0200002686fe220e7624ba2a1005f6bf9b55e0b20606000000010f06000000000e06c0a80103");
+    assert_eq!(
+        request()[20..22],
+        [80, 18],
+        "Message-Authenticator comes first"
+    );
+    assert_eq!(
+        request()[38..],
+        bytes("02120dbe708d93d413ce3196e43f782a0aee")
+    );
+    let response =
+        bytes("0200002686fe220e7624ba2a1005f6bf9b55e0b20606000000010f06000000000e06c0a80103");
     let (code, attributes) = decode(&response, &request(), SECRET, false).unwrap();
-    assert_eq!((code, attributes.len(), &attributes[2]), (ACCESS_ACCEPT, 3, &(14, vec![192, 168, 1, 3])));
-    assert_eq!(decode(&response, &request(), SECRET, true), Err(BadResponse::Unsigned));
-    assert_eq!(decode(&response, &request(), b"another", false), Err(BadResponse::NotAuthentic));
+    assert_eq!(
+        (code, attributes.len(), &attributes[2]),
+        (ACCESS_ACCEPT, 3, &(14, vec![192, 168, 1, 3]))
+    );
+    assert_eq!(
+        decode(&response, &request(), SECRET, true),
+        Err(BadResponse::Unsigned)
+    );
+    assert_eq!(
+        decode(&response, &request(), b"another", false),
+        Err(BadResponse::NotAuthentic)
+    );
 }
 
 #[test]
 fn a_wrong_message_authenticator_is_refused_even_if_none_is_required() {
     let forged = accept(&[&[80, 18][..], &[7; 16]].concat(), false);
-    assert_eq!(decode(&forged, &request(), SECRET, false), Err(BadResponse::NotAuthentic));
+    assert_eq!(
+        decode(&forged, &request(), SECRET, false),
+        Err(BadResponse::NotAuthentic)
+    );
 }
 
 /// Random attributes are signed, so that they reach the parser. `LEASEHOLD_RADIUS_CASES` sets their number.
 #[test]
 fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
-    let cases = std::env::var("LEASEHOLD_RADIUS_CASES").map_or(50_000, |text| text.parse().unwrap());
+    let cases =
+        std::env::var("LEASEHOLD_RADIUS_CASES").map_or(50_000, |text| text.parse().unwrap());
     let (mut rng, request) = (SmallRng::seed_from_u64(2865), request());
-    let network = Network::from_wire(&v1::Network { answer_octets: 1280, ..Default::default() }).unwrap();
+    let network = Network::from_wire(&v1::Network {
+        answer_octets: 1280,
+        ..Default::default()
+    })
+    .unwrap();
     let (mut malformed, mut invalid, mut with_prefixes) = (0, 0, 0);
     for _ in 0..cases {
         let mut body = Vec::new();
         for _ in 0..rng.random_range(0..4) {
-            let kind = [1, 25, 27, 80, 88, 123, 123, 168, 171, rng.random()][rng.random_range(0..10)];
-            let len: u8 = [0, 1, 4, 10, 16, 18, 19, rng.random_range(0..=253)][rng.random_range(0..8)];
-            body.extend([kind, if rng.random_ratio(1, 10) { rng.random() } else { len + 2 }]);
+            let kind =
+                [1, 25, 27, 80, 88, 123, 123, 168, 171, rng.random()][rng.random_range(0..10)];
+            let len: u8 =
+                [0, 1, 4, 10, 16, 18, 19, rng.random_range(0..=253)][rng.random_range(0..8)];
+            body.extend([
+                kind,
+                if rng.random_ratio(1, 10) {
+                    rng.random()
+                } else {
+                    len + 2
+                },
+            ]);
             body.extend((0..len).map(|at| if at < 4 { rng.random::<u8>() } else { 0 }));
         }
         let mut packet = accept(&body, rng.random_ratio(9, 10));
@@ -85,7 +138,15 @@ fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
         } else {
             packet.truncate(at);
         }
-        assert!(decode(&packet, &request, SECRET, false).is_err(), "{}", HEXLOWER.encode(&packet));
+        assert!(
+            decode(&packet, &request, SECRET, false).is_err(),
+            "{}",
+            HEXLOWER.encode(&packet)
+        );
     }
-    assert!([malformed, invalid, with_prefixes].iter().all(|count| *count > cases / 200));
+    assert!(
+        [malformed, invalid, with_prefixes]
+            .iter()
+            .all(|count| *count > cases / 200)
+    );
 }

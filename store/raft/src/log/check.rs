@@ -45,7 +45,10 @@ pub(crate) fn verify(
     mark: SyncedMark,
     mut visit: impl FnMut(u64, usize),
 ) -> Result<LogSummary, OpenLogError> {
-    let damage = |what: String| LogDamage { path: db.path().to_owned(), what };
+    let damage = |what: String| LogDamage {
+        path: db.path().to_owned(),
+        what,
+    };
     let vote = match db.vote()? {
         None => None,
         Some(bytes) => Some(
@@ -68,16 +71,17 @@ pub(crate) fn verify(
     let scanned = db.scan(0, u64::MAX, |index, value| {
         let expected = last.map_or(0, |id| id.index.saturating_add(1));
         problem = match codec::entry_from_bytes(value) {
-            _ if index != expected => {
-                Some(format!("entry {expected} is missing (the next entry is {index})"))
-            }
+            _ if index != expected => Some(format!(
+                "entry {expected} is missing (the next entry is {index})"
+            )),
             Err(error) => Some(format!("entries/{index}: {error}")),
-            Ok(entry) if entry.log_id.index != index => {
-                Some(format!("entries/{index} contains entry {}", entry.log_id.index))
-            }
-            Ok(entry) if last.is_some_and(|last| entry.log_id.leader_id < last.leader_id) => {
-                Some(format!("entries/{index} has an older term than the previous entry"))
-            }
+            Ok(entry) if entry.log_id.index != index => Some(format!(
+                "entries/{index} contains entry {}",
+                entry.log_id.index
+            )),
+            Ok(entry) if last.is_some_and(|last| entry.log_id.leader_id < last.leader_id) => Some(
+                format!("entries/{index} has an older term than the previous entry"),
+            ),
             Ok(entry) => {
                 last = Some(entry.log_id);
                 visit(index, value.len());
@@ -88,7 +92,9 @@ pub(crate) fn verify(
     });
     match scanned {
         Ok(()) => {}
-        Err(DiskError::Damaged { key, detail, .. }) => return Err(damage(format!("{key}: {detail}")).into()),
+        Err(DiskError::Damaged { key, detail, .. }) => {
+            return Err(damage(format!("{key}: {detail}")).into());
+        }
         Err(error) => return Err(error.into()),
     }
     if let Some(what) = problem {

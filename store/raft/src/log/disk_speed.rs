@@ -75,35 +75,62 @@ impl DiskSpeed {
             recent: Mutex::default(),
             is_hung: watch::Sender::new(false),
         };
-        Self { shared: Arc::new(shared) }
+        Self {
+            shared: Arc::new(shared),
+        }
     }
 
     /// Runs and times a write.
     pub(crate) fn time<T>(&self, write: impl FnOnce() -> T) -> T {
         let started = Instant::now();
-        let since = started.saturating_duration_since(self.shared.origin).as_micros();
-        self.shared.started.store(u64::try_from(since).unwrap_or(u64::MAX - 1) + 1, Ordering::Relaxed);
+        let since = started
+            .saturating_duration_since(self.shared.origin)
+            .as_micros();
+        self.shared.started.store(
+            u64::try_from(since).unwrap_or(u64::MAX - 1) + 1,
+            Ordering::Relaxed,
+        );
         let done = write();
         self.shared.started.store(0, Ordering::Relaxed);
-        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).add(started.elapsed());
+        self.shared
+            .recent
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .add(started.elapsed());
         done
     }
 
     /// Recent write latency, excluding outliers.
     pub(crate) fn typical(&self) -> Duration {
-        self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner).typical()
+        self.shared
+            .recent
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .typical()
     }
 
     pub(crate) fn metrics(&self) -> DiskMetrics {
-        let recent = self.shared.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        DiskMetrics { writes: recent.all.clone(), typical: recent.typical(), is_hung: self.is_hung() }
+        let recent = self
+            .shared
+            .recent
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        DiskMetrics {
+            writes: recent.all.clone(),
+            typical: recent.typical(),
+            is_hung: self.is_hung(),
+        }
     }
 
     /// Elapsed time of the current write.
     pub(crate) fn pending(&self) -> Duration {
         match self.shared.started.load(Ordering::Relaxed) {
             0 => Duration::ZERO,
-            started => self.shared.origin.elapsed().saturating_sub(Duration::from_micros(started - 1)),
+            started => self
+                .shared
+                .origin
+                .elapsed()
+                .saturating_sub(Duration::from_micros(started - 1)),
         }
     }
 
@@ -111,7 +138,9 @@ impl DiskSpeed {
     pub(crate) fn check(&self) -> Option<Duration> {
         let pending = self.pending();
         let is_hung = pending > HANG_THRESHOLD.max(self.typical() * HANG_FACTOR);
-        self.shared.is_hung.send_if_modified(|current| std::mem::replace(current, is_hung) != is_hung);
+        self.shared
+            .is_hung
+            .send_if_modified(|current| std::mem::replace(current, is_hung) != is_hung);
         is_hung.then_some(pending)
     }
 
@@ -147,7 +176,11 @@ mod tests {
         recent.add(Duration::from_secs(60));
         assert_eq!(recent.typical(), Duration::from_millis(3));
         (0..WINDOW).for_each(|_| recent.add(Duration::from_millis(200)));
-        assert_eq!(recent.typical(), Duration::from_millis(200), "a disk that became slow");
+        assert_eq!(
+            recent.typical(),
+            Duration::from_millis(200),
+            "a disk that became slow"
+        );
     }
 
     #[tokio::test]
@@ -163,7 +196,10 @@ mod tests {
         });
         let started = Instant::now();
         while disk_speed.check().is_none() {
-            assert!(started.elapsed() < HANG_THRESHOLD * 10, "the hang was not detected");
+            assert!(
+                started.elapsed() < HANG_THRESHOLD * 10,
+                "the hang was not detected"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         assert!(started.elapsed() > HANG_THRESHOLD / 2 && disk_speed.is_hung());

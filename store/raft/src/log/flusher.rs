@@ -82,10 +82,23 @@ impl Flusher {
     ) -> io::Result<Self> {
         let (sender, receiver) = channel();
         let path = db.path().to_owned();
-        let worker = Worker { db, mark_file, mark, stop, disk_speed, synced, failed: None };
-        let thread =
-            thread::Builder::new().name("log-flusher".into()).spawn(move || worker.run(&receiver))?;
-        Ok(Self { queue: Mutex::new(Some(sender)), thread: Mutex::new(Some(thread)), path })
+        let worker = Worker {
+            db,
+            mark_file,
+            mark,
+            stop,
+            disk_speed,
+            synced,
+            failed: None,
+        };
+        let thread = thread::Builder::new()
+            .name("log-flusher".into())
+            .spawn(move || worker.run(&receiver))?;
+        Ok(Self {
+            queue: Mutex::new(Some(sender)),
+            thread: Mutex::new(Some(thread)),
+            path,
+        })
     }
 
     /// Queues a write.
@@ -111,8 +124,18 @@ impl Flusher {
 
     /// Drains the queue and stops the thread. Blocks.
     pub(crate) fn close(&self) {
-        drop(self.queue.lock().unwrap_or_else(PoisonError::into_inner).take());
-        if let Some(thread) = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take() {
+        drop(
+            self.queue
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .take(),
+        );
+        if let Some(thread) = self
+            .thread
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
             // If the thread panicked, waiters have already seen their senders dropped.
             drop(thread.join());
         }
@@ -120,7 +143,11 @@ impl Flusher {
 
     fn closed(&self) -> DiskError {
         let detail = "the log is closed".to_owned();
-        DiskError::Other { operation: "writing log entries", path: self.path.clone(), detail }
+        DiskError::Other {
+            operation: "writing log entries",
+            path: self.path.clone(),
+            detail,
+        }
     }
 }
 
@@ -194,7 +221,12 @@ impl<F: Fn(u64)> Worker<F> {
         waiting.push(job.completion);
     }
 
-    fn flush(&self, batch: LogBatch, before: SyncedMark, lowest: SyncedMark) -> Result<(), DiskError> {
+    fn flush(
+        &self,
+        batch: LogBatch,
+        before: SyncedMark,
+        lowest: SyncedMark,
+    ) -> Result<(), DiskError> {
         if lowest.next_index < before.next_index {
             self.mark_file.lower(lowest)?;
         }

@@ -46,7 +46,8 @@ pub(crate) struct Flushed(Arc<AtomicU64>);
 impl Flushed {
     pub(crate) fn raise(&self, applied: Option<&LogId>) {
         if let Some(id) = applied {
-            self.0.fetch_max(id.index.saturating_add(1), Ordering::SeqCst);
+            self.0
+                .fetch_max(id.index.saturating_add(1), Ordering::SeqCst);
         }
     }
 
@@ -97,7 +98,9 @@ impl Memory {
     /// Evicts the oldest entries until the cache fits. Entries from `synced` on are not on disk yet and are kept.
     fn shrink(&mut self, synced: u64) {
         while self.bytes > CACHE_BYTES {
-            let Some(first) = self.entries.first_entry() else { break };
+            let Some(first) = self.entries.first_entry() else {
+                break;
+            };
             if *first.key() >= synced {
                 break;
             }
@@ -151,7 +154,9 @@ impl LogStore {
     ) -> Result<OpenedLog, OpenLogError> {
         let (mark_file, mark) = SyncedMarkFile::open(&dir.synced_mark())?;
         let mut segments = Segments::default();
-        let checked = check::verify(&db, mark, |index, bytes| segments.appended(index, bytes, keep_bytes))?;
+        let checked = check::verify(&db, mark, |index, bytes| {
+            segments.appended(index, bytes, keep_bytes)
+        })?;
         let memory = Arc::new(Mutex::new(Memory {
             vote: checked.vote,
             purged: checked.purged,
@@ -166,21 +171,46 @@ impl LogStore {
         let synced = Synced::new(stop.clone());
         synced.raise(mark.next_index);
         let (cache, progress) = (Arc::clone(&memory), synced.clone());
-        let flusher =
-            Flusher::start(Arc::clone(&db), mark_file, mark, stop.clone(), disk_speed.clone(), move |last| {
+        let flusher = Flusher::start(
+            Arc::clone(&db),
+            mark_file,
+            mark,
+            stop.clone(),
+            disk_speed.clone(),
+            move |last| {
                 progress.raise(last.saturating_add(1));
                 lock(&cache).shrink(progress.next_index());
-            })
-            .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
-        let inner = Inner { db: Mutex::new(Some(db)), flusher, memory, flushed, synced, keep_bytes };
-        let store = Self { inner: Arc::new(inner) };
-        Ok(OpenedLog { store, purged: checked.purged, last: checked.last })
+            },
+        )
+        .map_err(|error| DiskError::system("starting the log writer thread", db.path(), &error))?;
+        let inner = Inner {
+            db: Mutex::new(Some(db)),
+            flusher,
+            memory,
+            flushed,
+            synced,
+            keep_bytes,
+        };
+        let store = Self {
+            inner: Arc::new(inner),
+        };
+        Ok(OpenedLog {
+            store,
+            purged: checked.purged,
+            last: checked.last,
+        })
     }
 
     /// Drains queued writes, stops the flusher and releases the database. Blocks.
     pub(crate) fn close(&self) {
         self.inner.flusher.close();
-        drop(self.inner.db.lock().unwrap_or_else(PoisonError::into_inner).take());
+        drop(
+            self.inner
+                .db
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .take(),
+        );
     }
 
     pub(crate) fn synced(&self) -> Synced {
@@ -189,7 +219,8 @@ impl LogStore {
 
     pub(crate) fn db(&self) -> Result<Arc<LogDb>, io::Error> {
         let db = self.inner.db.lock().unwrap_or_else(PoisonError::into_inner);
-        db.clone().ok_or_else(|| io::Error::other("the log is closed"))
+        db.clone()
+            .ok_or_else(|| io::Error::other("the log is closed"))
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -202,10 +233,16 @@ impl LogStore {
         let mut bytes = 0_usize;
         let disk_to = {
             let memory = self.memory();
-            let first = memory.entries.first_key_value().map_or(u64::MAX, |(index, _)| *index);
+            let first = memory
+                .entries
+                .first_key_value()
+                .map_or(u64::MAX, |(index, _)| *index);
             let floor = memory.purged.map_or(0, |id| id.index.saturating_add(1));
             let from = from.max(floor);
-            let end = memory.last.map_or(0, |id| id.index.saturating_add(1)).min(to);
+            let end = memory
+                .last
+                .map_or(0, |id| id.index.saturating_add(1))
+                .min(to);
             if from >= end {
                 return Ok(found);
             }
@@ -291,13 +328,19 @@ impl RaftLogReader<Types> for LogStore {
         // Each iteration reads at least one entry or returns.
         loop {
             let mut chunk = self.read(from, to, READ_BYTES).await?;
-            let Some(last) = chunk.last() else { return Ok(all) };
+            let Some(last) = chunk.last() else {
+                return Ok(all);
+            };
             from = last.log_id.index.saturating_add(1);
             all.append(&mut chunk);
         }
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
+    async fn limited_get_log_entries(
+        &mut self,
+        start: u64,
+        end: u64,
+    ) -> Result<Vec<Entry>, io::Error> {
         self.read(start, end, READ_BYTES).await
     }
 
@@ -338,7 +381,10 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, io::Error> {
         let memory = self.memory();
-        Ok(LogState { last_purged_log_id: memory.purged, last_log_id: memory.last })
+        Ok(LogState {
+            last_purged_log_id: memory.purged,
+            last_log_id: memory.last,
+        })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -347,7 +393,10 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let bytes = codec::vote_to(vote).encode_to_vec();
-        self.inner.flusher.write(Write::Vote(bytes, vote.leader_id.term)).await?;
+        self.inner
+            .flusher
+            .write(Write::Vote(bytes, vote.leader_id.term))
+            .await?;
         self.memory().vote = Some(*vote);
         Ok(())
     }
@@ -358,16 +407,22 @@ impl RaftLogStorage<Types> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let records =
-            entries.iter().map(|entry| (entry.index(), codec::entry_to(entry).encode_to_vec())).collect();
+        let records = entries
+            .iter()
+            .map(|entry| (entry.index(), codec::entry_to(entry).encode_to_vec()))
+            .collect();
         {
             let mut memory = self.memory();
             for entry in entries {
-                memory.segments.appended(entry.index(), weight(&entry), self.inner.keep_bytes);
+                memory
+                    .segments
+                    .appended(entry.index(), weight(&entry), self.inner.keep_bytes);
                 memory.insert(entry);
             }
         }
-        self.inner.flusher.submit(Write::Entries(records), Completion::Raft(callback));
+        self.inner
+            .flusher
+            .submit(Write::Entries(records), Completion::Raft(callback));
         Ok(())
     }
 
@@ -406,7 +461,10 @@ impl RaftLogStorage<Types> for LogStore {
             memory.recount();
         }
         let mark: v1::RaftLogId = codec::log_id_to(&log_id);
-        let write = Write::Purge { upto: log_id.index, mark: mark.encode_to_vec() };
+        let write = Write::Purge {
+            upto: log_id.index,
+            mark: mark.encode_to_vec(),
+        };
         // The purge is not waited for: on a slow disk, votes and heartbeats would have to wait too. If a crash undoes
         // it, the entries are there again, which does no harm.
         self.inner.flusher.submit(write, Completion::Detached);

@@ -20,7 +20,10 @@ pub(crate) struct Synced {
 impl Synced {
     /// Starts with nothing synced. `stop` aborts all waits.
     pub(crate) fn new(stop: Stop) -> Self {
-        Self { next: Arc::new(watch::Sender::new(0)), stop }
+        Self {
+            next: Arc::new(watch::Sender::new(0)),
+            stop,
+        }
     }
 
     /// Records that the entries before `next` are on disk.
@@ -34,7 +37,8 @@ impl Synced {
 
     /// Records that the entries from `next` on were removed.
     pub(crate) fn lower(&self, next: u64) {
-        self.next.send_modify(|current| *current = (*current).min(next));
+        self.next
+            .send_modify(|current| *current = (*current).min(next));
     }
 
     pub(crate) fn next_index(&self) -> u64 {

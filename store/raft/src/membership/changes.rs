@@ -54,11 +54,20 @@ pub enum ChangeError {
 }
 
 /// Advances a change as far as possible. Returns whether anything changed, or would have in a dry run.
-pub(crate) async fn step(inner: &Inner, change: &Change, dry_run: bool) -> (bool, Result<(), ChangeError>) {
+pub(crate) async fn step(
+    inner: &Inner,
+    change: &Change,
+    dry_run: bool,
+) -> (bool, Result<(), ChangeError>) {
     let Ok(_guard) = tokio::time::timeout(LOCK_TIMEOUT, inner.membership_lock.lock()).await else {
         return (false, Err(in_progress()));
     };
-    let mut step = Step { inner, status: metrics::current(&inner.raft), dry_run, changed: false };
+    let mut step = Step {
+        inner,
+        status: metrics::current(&inner.raft),
+        dry_run,
+        changed: false,
+    };
     let result = step.run(change).await;
     (step.changed, result)
 }
@@ -78,7 +87,9 @@ impl Step<'_> {
     async fn run(&mut self, change: &Change) -> Result<(), ChangeError> {
         // A node elected during its own removal briefly remains leader afterwards.
         if self.status.role != NodeRole::Leader || !self.status.is_voter() {
-            return Err(ChangeError::Undecided("this store node has lost leadership".into()));
+            return Err(ChangeError::Undecided(
+                "this store node has lost leadership".into(),
+            ));
         }
         if !metrics::is_settled(&self.inner.raft) {
             return Err(in_progress());
@@ -96,9 +107,15 @@ impl Step<'_> {
 
     async fn add(&mut self, node: &NodeAddress) -> Result<(), ChangeError> {
         let raft_id = self.check_new_node(node, &node.name).await?;
-        let Ok(member) = self.member(&node.name) else { return self.record(raft_id, node).await };
+        let Ok(member) = self.member(&node.name) else {
+            return self.record(raft_id, node).await;
+        };
         let NodeAddress { name, address } = node;
-        if self.incarnations(name).iter().all(|member| member.raft_id != raft_id) {
+        if self
+            .incarnations(name)
+            .iter()
+            .all(|member| member.raft_id != raft_id)
+        {
             return Err(ChangeError::Refused(format!(
                 "another member is already named {name}. If that member is lost, run `leasehold \
                  nodes replace {name} {address}`. Otherwise choose another name for the new node"
@@ -129,7 +146,10 @@ impl Step<'_> {
             return Ok(());
         }
         self.member(name)?;
-        if leaving.iter().any(|member| member.raft_id == self.status.raft_id) {
+        if leaving
+            .iter()
+            .any(|member| member.raft_id == self.status.raft_id)
+        {
             let successors = self.require_quorum(&[], &leaving).await?;
             if let Some(successor) = successors.iter().max_by_key(|member| member.matched) {
                 self.hand_over(successor).await?;
@@ -137,18 +157,28 @@ impl Step<'_> {
             if self.dry_run {
                 return Ok(());
             }
-            return Err(ChangeError::Undecided(format!("{name} has transferred leadership")));
+            return Err(ChangeError::Undecided(format!(
+                "{name} has transferred leadership"
+            )));
         }
         self.set_voters(&[], &leaving).await
     }
 
     async fn replace(&mut self, name: &str, node: &NodeAddress) -> Result<(), ChangeError> {
-        if self.incarnations(name).is_empty() && self.was_removed(name) && self.member(&node.name).is_ok() {
+        if self.incarnations(name).is_empty()
+            && self.was_removed(name)
+            && self.member(&node.name).is_ok()
+        {
             return Ok(());
         }
         self.member(name)?;
         let raft_id = self.check_new_node(node, name).await?;
-        if node.name != name && self.incarnations(&node.name).iter().any(|member| member.raft_id != raft_id) {
+        if node.name != name
+            && self
+                .incarnations(&node.name)
+                .iter()
+                .any(|member| member.raft_id != raft_id)
+        {
             return Err(ChangeError::Refused(format!(
                 "another member is already named {}; choose another name for the new node",
                 node.name
@@ -156,8 +186,11 @@ impl Step<'_> {
         }
         let mut leaving = self.incarnations(name);
         leaving.retain(|member| member.raft_id != raft_id);
-        if let Some(voter) =
-            self.status.members.iter().find(|member| member.raft_id == raft_id && member.voter)
+        if let Some(voter) = self
+            .status
+            .members
+            .iter()
+            .find(|member| member.raft_id == raft_id && member.voter)
         {
             if node.name != name {
                 return Err(ChangeError::Refused(format!(
@@ -179,12 +212,19 @@ impl Step<'_> {
         }
         if !leaving.is_empty() && !self.dry_run {
             // RPCs are routed by name, which may still resolve to the old machine.
-            self.inner.channels.roster().set_observed(&node.name, Some(&node.address));
+            self.inner
+                .channels
+                .roster()
+                .set_observed(&node.name, Some(&node.address));
         }
-        let is_recorded = |member: &&MemberMetrics| member.raft_id == raft_id && member.node == *node;
+        let is_recorded =
+            |member: &&MemberMetrics| member.raft_id == raft_id && member.node == *node;
         let Some(successor) = self.status.members.iter().find(is_recorded).cloned() else {
             self.record(raft_id, node).await?;
-            return Err(ChangeError::Pending(format!("{} is receiving a full copy of the data", node.name)));
+            return Err(ChangeError::Pending(format!(
+                "{} is receiving a full copy of the data",
+                node.name
+            )));
         };
         if leaving.is_empty() {
             return Ok(());
@@ -195,7 +235,8 @@ impl Step<'_> {
         }
         self.require_caught_up(&successor).await?;
         let replaces_voter = leaving.iter().any(|member| member.voter);
-        self.set_voters(replaces_voter.then_some(raft_id).as_slice(), &leaving).await
+        self.set_voters(replaces_voter.then_some(raft_id).as_slice(), &leaving)
+            .await
     }
 
     async fn move_to(&mut self, node: &NodeAddress) -> Result<(), ChangeError> {
@@ -208,7 +249,11 @@ impl Step<'_> {
                  if the directory is lost, run `leasehold nodes replace {name} {address}`"
             )));
         }
-        if member.node == *node { Ok(()) } else { self.record(member.raft_id, node).await }
+        if member.node == *node {
+            Ok(())
+        } else {
+            self.record(member.raft_id, node).await
+        }
     }
 
     async fn lead(&mut self, name: &str) -> Result<(), ChangeError> {
@@ -228,13 +273,25 @@ impl Step<'_> {
 
     /// Adds a node as a learner, or updates a member's address.
     async fn record(&mut self, raft_id: u64, node: &NodeAddress) -> Result<(), ChangeError> {
-        self.commit(ChangeMembers::SetNodes(BTreeMap::from([(raft_id, node.clone())]))).await
+        self.commit(ChangeMembers::SetNodes(BTreeMap::from([(
+            raft_id,
+            node.clone(),
+        )])))
+        .await
     }
 
     /// Promotes learners and removes members, changing the voters in one step.
-    async fn set_voters(&mut self, promoted: &[u64], leaving: &[MemberMetrics]) -> Result<(), ChangeError> {
+    async fn set_voters(
+        &mut self,
+        promoted: &[u64],
+        leaving: &[MemberMetrics],
+    ) -> Result<(), ChangeError> {
         let ids = |voter: bool| -> BTreeSet<u64> {
-            leaving.iter().filter(|member| member.voter == voter).map(|member| member.raft_id).collect()
+            leaving
+                .iter()
+                .filter(|member| member.voter == voter)
+                .map(|member| member.raft_id)
+                .collect()
         };
         let (voters, learners) = (ids(true), ids(false));
         if !promoted.is_empty() || !voters.is_empty() {
@@ -250,7 +307,9 @@ impl Step<'_> {
 
     async fn commit(&mut self, change: ChangeMembers<u64, NodeAddress>) -> Result<(), ChangeError> {
         if !self.dry_run {
-            commit_change(self.inner, change).await.map_err(ChangeError::Undecided)?;
+            commit_change(self.inner, change)
+                .await
+                .map_err(ChangeError::Undecided)?;
         }
         self.changed = true;
         Ok(())
@@ -261,8 +320,12 @@ impl Step<'_> {
             // Fails only if the node is stopping, which also ends its leadership.
             let _ = self.inner.raft.trigger().transfer_leader(to.raft_id).await;
             let mut receiver = self.inner.metrics.clone();
-            let elected =
-                async { receiver.wait_for(|status| status.leader_id == Some(to.raft_id)).await.is_ok() };
+            let elected = async {
+                receiver
+                    .wait_for(|status| status.leader_id == Some(to.raft_id))
+                    .await
+                    .is_ok()
+            };
             if tokio::time::timeout(clock::real(HANDOVER_TIMEOUT), elected).await != Ok(true) {
                 return Err(ChangeError::Undecided(format!(
                     "{} did not become the leader in time",
@@ -280,21 +343,32 @@ impl Step<'_> {
 impl Step<'_> {
     /// All incarnations of a name.
     fn incarnations(&self, name: &str) -> Vec<MemberMetrics> {
-        self.status.members.iter().filter(|member| member.node.name == name).cloned().collect()
+        self.status
+            .members
+            .iter()
+            .filter(|member| member.node.name == name)
+            .cloned()
+            .collect()
     }
 
     /// Finds a member by name, preferring its voting incarnation.
     fn member(&self, name: &str) -> Result<MemberMetrics, ChangeError> {
-        self.incarnations(name).into_iter().max_by_key(|member| member.voter).ok_or_else(|| {
-            let all = names(self.status.members.iter());
-            ChangeError::UnknownMember(format!("unknown store node `{name}`; the members are {all}"))
-        })
+        self.incarnations(name)
+            .into_iter()
+            .max_by_key(|member| member.voter)
+            .ok_or_else(|| {
+                let all = names(self.status.members.iter());
+                ChangeError::UnknownMember(format!(
+                    "unknown store node `{name}`; the members are {all}"
+                ))
+            })
     }
 
     /// The members that have none of these names.
     fn remaining(&self, leaving: &[&str]) -> Vec<NodeAddress> {
         let all = self.status.members.iter().map(|member| member.node.clone());
-        all.filter(|node| !leaving.contains(&node.name.as_str())).collect()
+        all.filter(|node| !leaving.contains(&node.name.as_str()))
+            .collect()
     }
 
     fn was_removed(&self, name: &str) -> bool {
@@ -305,7 +379,12 @@ impl Step<'_> {
     async fn check_new_node(&self, node: &NodeAddress, leaving: &str) -> Result<u64, ChangeError> {
         require_compatible_address(node, &self.remaining(&[leaving, &node.name]), true)?;
         let response = self.verify_node(node).await?;
-        let is_member = |raft_id| self.status.members.iter().any(|member| member.raft_id == raft_id);
+        let is_member = |raft_id| {
+            self.status
+                .members
+                .iter()
+                .any(|member| member.raft_id == raft_id)
+        };
         if response.blank || is_member(response.raft_id) {
             return Ok(response.raft_id);
         }
@@ -376,10 +455,12 @@ impl Step<'_> {
             Err(why) if !member.is_reachable() => Err(ChangeError::Refused(format!(
                 "{name} is unreachable: {why}. Start it, or run `leasehold nodes remove {name}`"
             ))),
-            _ => Err(ChangeError::Pending(match (member.matched, member.lag_entries) {
-                (Some(_), Some(lag)) => format!("{name} is {lag} log entries behind"),
-                _ => format!("{name} is receiving a full copy of the data"),
-            })),
+            _ => Err(ChangeError::Pending(
+                match (member.matched, member.lag_entries) {
+                    (Some(_), Some(lag)) => format!("{name} is {lag} log entries behind"),
+                    _ => format!("{name} is receiving a full copy of the data"),
+                },
+            )),
         }
     }
 
@@ -400,9 +481,16 @@ impl Step<'_> {
         promoted: &[u64],
         leaving: &[MemberMetrics],
     ) -> Result<Vec<MemberMetrics>, ChangeError> {
-        let stays = |member: &&MemberMetrics| leaving.iter().all(|other| other.raft_id != member.raft_id);
+        let stays =
+            |member: &&MemberMetrics| leaving.iter().all(|other| other.raft_id != member.raft_id);
         let votes = |member: &&MemberMetrics| member.voter || promoted.contains(&member.raft_id);
-        let voters: Vec<&MemberMetrics> = self.status.members.iter().filter(stays).filter(votes).collect();
+        let voters: Vec<&MemberMetrics> = self
+            .status
+            .members
+            .iter()
+            .filter(stays)
+            .filter(votes)
+            .collect();
         if voters.is_empty() {
             return Err(ChangeError::Refused(format!(
                 "{} is the only voter and cannot be removed; add another node or promote a learner first",
@@ -416,7 +504,9 @@ impl Step<'_> {
         let (mut ready, mut lagging, mut down) = (Vec::new(), Vec::new(), Vec::new());
         for (member, reached) in voters.iter().zip(futures::future::join_all(probes).await) {
             let group = match reached {
-                Ok(()) if member.raft_id == self.status.raft_id || member.is_caught_up() => &mut ready,
+                Ok(()) if member.raft_id == self.status.raft_id || member.is_caught_up() => {
+                    &mut ready
+                }
                 Err(_) if !member.is_reachable() => &mut down,
                 _ => &mut lagging,
             };
@@ -426,7 +516,10 @@ impl Step<'_> {
         if ready.len() >= needed {
             Ok(ready)
         } else if ready.len() + lagging.len() >= needed {
-            Err(ChangeError::Pending(format!("{} must catch up to preserve quorum", names(lagging.iter()))))
+            Err(ChangeError::Pending(format!(
+                "{} must catch up to preserve quorum",
+                names(lagging.iter())
+            )))
         } else {
             Err(ChangeError::Refused(format!(
                 "the store would lose quorum: it would have {} voters and need {needed}, but {} cannot be \
@@ -452,7 +545,10 @@ fn require_compatible_address(
     others: &[NodeAddress],
     both_ways: bool,
 ) -> Result<(), ChangeError> {
-    match others.iter().find(|other| is_loopback(&other.address) != is_loopback(&node.address)) {
+    match others
+        .iter()
+        .find(|other| is_loopback(&other.address) != is_loopback(&node.address))
+    {
         Some(other) if is_loopback(&node.address) => Err(ChangeError::Refused(format!(
             "{} is a loopback address, which {other} cannot reach; use an address that all other nodes can \
              reach",
@@ -470,7 +566,9 @@ fn require_compatible_address(
 fn is_loopback(address: &str) -> bool {
     match address.parse::<SocketAddr>() {
         Ok(address) => address.ip().to_canonical().is_loopback(),
-        Err(_) => address.rsplit_once(':').is_some_and(|(host, _)| host == "localhost"),
+        Err(_) => address
+            .rsplit_once(':')
+            .is_some_and(|(host, _)| host == "localhost"),
     }
 }
 
@@ -480,13 +578,28 @@ mod tests {
 
     #[test]
     fn only_a_move_off_loopback_may_mix_address_kinds() {
-        let node = |address: &str| NodeAddress { name: "s".into(), address: address.into() };
-        let fits =
-            |new, old, both_ways| require_compatible_address(&node(new), &[node(old)], both_ways).is_ok();
+        let node = |address: &str| NodeAddress {
+            name: "s".into(),
+            address: address.into(),
+        };
+        let fits = |new, old, both_ways| {
+            require_compatible_address(&node(new), &[node(old)], both_ways).is_ok()
+        };
         let remote = "dhcp1.example.net:7547";
-        for loopback in ["[::1]:7547", "127.0.0.2:7547", "localhost:7547", "[::ffff:127.0.0.1]:7547"] {
-            assert!(fits(loopback, "[::1]:1", true) && fits(remote, loopback, false), "{loopback}");
-            assert!(!fits(loopback, remote, false) && !fits(remote, loopback, true), "{loopback}");
+        for loopback in [
+            "[::1]:7547",
+            "127.0.0.2:7547",
+            "localhost:7547",
+            "[::ffff:127.0.0.1]:7547",
+        ] {
+            assert!(
+                fits(loopback, "[::1]:1", true) && fits(remote, loopback, false),
+                "{loopback}"
+            );
+            assert!(
+                !fits(loopback, remote, false) && !fits(remote, loopback, true),
+                "{loopback}"
+            );
         }
     }
 }

@@ -21,7 +21,12 @@ pub(crate) async fn commit_change(
             // Wait for the metrics to catch up, because the next step reads them.
             let mut receiver = inner.metrics.clone();
             let index = Some(response.log_id.index);
-            let is_applied = async { receiver.wait_for(|status| status.applied >= index).await.is_ok() };
+            let is_applied = async {
+                receiver
+                    .wait_for(|status| status.applied >= index)
+                    .await
+                    .is_ok()
+            };
             let _ = tokio::time::timeout(CHANGE_TIMEOUT, is_applied).await;
             update_roster(inner);
             Ok(())
@@ -37,17 +42,34 @@ pub(crate) async fn commit_change(
 
 /// Updates the roster from the committed membership, once that includes this node.
 pub(crate) fn update_roster(inner: &Inner) {
-    let stored = inner.raft.metrics().borrow_watched().committed_membership_config.clone();
+    let stored = inner
+        .raft
+        .metrics()
+        .borrow_watched()
+        .committed_membership_config
+        .clone();
     let membership = stored.membership();
-    let Some(id) = stored.log_id().as_ref() else { return };
+    let Some(id) = stored.log_id().as_ref() else {
+        return;
+    };
     if membership.get_node(&inner.raft_id).is_none() {
         return;
     }
     // Of several incarnations of a name, a voter overrides a learner, and an incoming voter overrides both.
-    let voters = membership.get_joint_config().iter().flatten().filter_map(|id| membership.get_node(id));
+    let voters = membership
+        .get_joint_config()
+        .iter()
+        .flatten()
+        .filter_map(|id| membership.get_node(id));
     let nodes = membership.nodes().map(|(_, node)| node).chain(voters);
-    let members = nodes.map(|node| (node.name.clone(), node.address.clone())).collect();
-    if inner.channels.roster().apply_membership(inner.raft_id, id.index, members) {
+    let members = nodes
+        .map(|node| (node.name.clone(), node.address.clone()))
+        .collect();
+    if inner
+        .channels
+        .roster()
+        .apply_membership(inner.raft_id, id.index, members)
+    {
         inner.channels.save_roster();
     }
 }

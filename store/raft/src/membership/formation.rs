@@ -60,7 +60,11 @@ async fn find_cluster(inner: &Inner) {
     // Deliberately no timeout: a node waits for its cluster indefinitely.
     while !metrics::current(&inner.raft).is_voter() {
         let round = probe_round(inner).await;
-        name_conflicts = if matches!(round, Ok(Round::NameConflict)) { name_conflicts + 1 } else { 0 };
+        name_conflicts = if matches!(round, Ok(Round::NameConflict)) {
+            name_conflicts + 1
+        } else {
+            0
+        };
         match round {
             Ok(Round::NameConflict) if name_conflicts < NAME_CONFLICT_ROUNDS => {}
             Ok(Round::NameConflict) => {
@@ -105,10 +109,18 @@ async fn watch_membership(inner: &Inner) {
             // The missing members may have been restored as a new cluster.
             probe_others(inner).await;
         }
-        let responses =
-            if inner.leader_lost.load(Ordering::Relaxed) { probe_others(inner).await } else { Vec::new() };
-        let received = || responses.iter().filter_map(|(_, response)| response.as_ref().ok());
-        if let Some(leader) = received().find_map(|response| leader_if_removed(&inner.config.name, response))
+        let responses = if inner.leader_lost.load(Ordering::Relaxed) {
+            probe_others(inner).await
+        } else {
+            Vec::new()
+        };
+        let received = || {
+            responses
+                .iter()
+                .filter_map(|(_, response)| response.as_ref().ok())
+        };
+        if let Some(leader) =
+            received().find_map(|response| leader_if_removed(&inner.config.name, response))
             && let Err(reason) = request_join(inner, leader).await
         {
             return inner.stop.trigger(reason);
@@ -116,7 +128,8 @@ async fn watch_membership(inner: &Inner) {
         let replaced = is_replaced(&inner.config.name, inner.raft_id, received());
         rounds = if replaced { rounds + 1 } else { 0 };
         if rounds == REPLACED_ROUNDS {
-            return inner.condemn("this node was replaced by a member with a different data directory");
+            return inner
+                .condemn("this node was replaced by a member with a different data directory");
         }
     }
 }
@@ -127,7 +140,11 @@ async fn probe_others(inner: &Inner) -> ProbeResults {
     let mut responses = query_all(&inner.channels).await;
     let own = inner.lineage().cluster_id;
     for (node, response) in &mut responses {
-        let theirs = response.as_ref().ok().and_then(|response| response.lineage.clone()).unwrap_or_default();
+        let theirs = response
+            .as_ref()
+            .ok()
+            .and_then(|response| response.lineage.clone())
+            .unwrap_or_default();
         if own != 0 && ![0, own].contains(&theirs.cluster_id) {
             *response = Err(Status::unavailable("it belongs to another cluster"));
             if theirs.predecessors.contains(&own) {
@@ -139,10 +156,22 @@ async fn probe_others(inner: &Inner) -> ProbeResults {
 }
 
 /// If `response` claims that `name` was removed, returns the leader, which alone can confirm that.
-fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Option<&'a v1::RaftMember> {
-    let is_member = response.membership.as_ref()?.members.iter().any(|member| member.name == name);
+fn leader_if_removed<'a>(
+    name: &str,
+    response: &'a v1::RaftProbeAnswer,
+) -> Option<&'a v1::RaftMember> {
+    let is_member = response
+        .membership
+        .as_ref()?
+        .members
+        .iter()
+        .any(|member| member.name == name);
     let is_removed = !is_member && response.removed.iter().any(|removed| removed == name);
-    if is_removed { response.leader.as_ref() } else { None }
+    if is_removed {
+        response.leader.as_ref()
+    } else {
+        None
+    }
 }
 
 /// Handles an RPC addressed to an earlier incarnation of this node, which shows that the caller's cluster has a
@@ -150,7 +179,10 @@ fn leader_if_removed<'a>(name: &str, response: &'a v1::RaftProbeAnswer) -> Optio
 pub(crate) fn handle_stale_call(inner: &Inner, call: &v1::RaftCall) {
     let status = metrics::current(&inner.raft);
     if !status.is_voter() {
-        inner.channels.roster().record_caller(&call.from_name, &call.from_address);
+        inner
+            .channels
+            .roster()
+            .record_caller(&call.from_name, &call.from_address);
     } else if status.members.len() == 1 && inner.lineage().predecessors.is_empty() {
         let caller = &call.from_name;
         // Log reference: This node bootstrapped a separate cluster, but another cluster with the same name
@@ -176,11 +208,20 @@ fn is_replaced<'a>(
     let mut votes = 0;
     let mut needed = usize::MAX;
     for response in responses {
-        let Some(membership) = &response.membership else { continue };
-        let Some(voters) = membership.configs.last().map(|voters| &voters.raft_ids) else { continue };
-        let is_listed = membership.members.iter().any(|member| member.raft_id == raft_id);
-        let has_successor =
-            membership.members.iter().any(|member| member.name == name && voters.contains(&member.raft_id));
+        let Some(membership) = &response.membership else {
+            continue;
+        };
+        let Some(voters) = membership.configs.last().map(|voters| &voters.raft_ids) else {
+            continue;
+        };
+        let is_listed = membership
+            .members
+            .iter()
+            .any(|member| member.raft_id == raft_id);
+        let has_successor = membership
+            .members
+            .iter()
+            .any(|member| member.name == name && voters.contains(&member.raft_id));
         if has_successor && !is_listed && voters.contains(&response.raft_id) {
             votes += 1;
             needed = needed.min(voters.len() / 2 + 1);
@@ -201,14 +242,22 @@ async fn probe_round(inner: &Inner) -> Result<Round, String> {
     let refused: Vec<String> = responses
         .iter()
         .filter_map(|(node, response)| match response {
-            Err(status) if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) => {
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::FailedPrecondition | Code::PermissionDenied
+                ) =>
+            {
                 Some(format!("{node} rejected this node: {}", status.message()))
             }
             _ => None,
         })
         .collect();
     // A single refusing node may itself be misconfigured, so give up only if all refuse.
-    let accepted = responses.iter().filter(|(_, response)| response.is_ok()).count();
+    let accepted = responses
+        .iter()
+        .filter(|(_, response)| response.is_ok())
+        .count();
     if accepted == 0
         && let Some(first) = refused.first()
         && refused.len() == responses.len()
@@ -224,12 +273,15 @@ async fn probe_round(inner: &Inner) -> Result<Round, String> {
         }
         _ => !response.blank,
     };
-    let formed = responses.iter().filter_map(|(node, response)| match response {
-        Ok(response) if may_join(response) => Some((node, response)),
-        _ => None,
-    });
+    let formed = responses
+        .iter()
+        .filter_map(|(node, response)| match response {
+            Ok(response) if may_join(response) => Some((node, response)),
+            _ => None,
+        });
     // Prefer a node that has a leader to one that is partitioned.
-    let formed = formed.max_by_key(|(_, response)| (response.leader.is_some(), incarnation_of(response)));
+    let formed =
+        formed.max_by_key(|(_, response)| (response.leader.is_some(), incarnation_of(response)));
     match formed {
         Some((node, response)) => join_existing(inner, node, response).await,
         None => bootstrap_or_wait(inner, &responses, &refused).await,
@@ -243,10 +295,15 @@ async fn join_existing(
     response: &v1::RaftProbeAnswer,
 ) -> Result<Round, String> {
     let membership = response.membership.as_ref();
-    let is_voter = membership
-        .is_some_and(|all| all.configs.iter().any(|voters| voters.raft_ids.contains(&inner.raft_id)));
+    let is_voter = membership.is_some_and(|all| {
+        all.configs
+            .iter()
+            .any(|voters| voters.raft_ids.contains(&inner.raft_id))
+    });
     if is_voter {
-        return Ok(Round::Wait("this node is a member, but the leader has not contacted it yet".into()));
+        return Ok(Round::Wait(
+            "this node is a member, but the leader has not contacted it yet".into(),
+        ));
     }
     let Some(leader) = &response.leader else {
         return Ok(Round::Wait(format!(
@@ -263,12 +320,26 @@ async fn join_existing(
 
 /// Sends a join request to the leader. An error is fatal for this node.
 async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, String> {
-    let leader = NodeAddress { name: leader.name.clone(), address: leader.address.clone() };
-    let (name, address) = (inner.config.name.clone(), inner.channels.inner.address.clone());
+    let leader = NodeAddress {
+        name: leader.name.clone(),
+        address: leader.address.clone(),
+    };
+    let (name, address) = (
+        inner.config.name.clone(),
+        inner.channels.inner.address.clone(),
+    );
     let request = v1::RaftJoinRequest {
         cluster: inner.config.cluster.clone(),
-        node: Some(v1::RaftMember { raft_id: inner.raft_id, name, address }),
-        has_data: inner.raft.is_initialized().await.map_err(|error| error.to_string())?,
+        node: Some(v1::RaftMember {
+            raft_id: inner.raft_id,
+            name,
+            address,
+        }),
+        has_data: inner
+            .raft
+            .is_initialized()
+            .await
+            .map_err(|error| error.to_string())?,
     };
     let response = async {
         let mut client = inner.channels.client(&leader)?;
@@ -289,7 +360,9 @@ async fn request_join(inner: &Inner, leader: &v1::RaftMember) -> Result<Round, S
             Err(StartError::Removed.to_string())
         }
         Ok(Some(Outcome::Retry(reason))) => Ok(Round::Wait(format!("{leader}: {reason}"))),
-        Ok(Some(Outcome::Redirect(_)) | None) => Ok(Round::Wait(format!("{leader} is not the leader"))),
+        Ok(Some(Outcome::Redirect(_)) | None) => {
+            Ok(Round::Wait(format!("{leader} is not the leader")))
+        }
         Err(status) => Ok(Round::Wait(format!("{leader}: {}", status.message()))),
     }
 }
@@ -300,7 +373,11 @@ async fn bootstrap_or_wait(
     responses: &ProbeResults,
     refused: &[String],
 ) -> Result<Round, String> {
-    let initialized = inner.raft.is_initialized().await.map_err(|error| error.to_string())?;
+    let initialized = inner
+        .raft
+        .is_initialized()
+        .await
+        .map_err(|error| error.to_string())?;
     if initialized {
         return Ok(Round::Wait("no other member is reachable".into()));
     }
@@ -318,7 +395,10 @@ async fn bootstrap_or_wait(
             None if is_planned => continue,
             // The address in the node file may be out of date.
             Some(founder) if response.is_err() && founder != node => {
-                inner.channels.detect_move(&founder.name, &founder.address).await;
+                inner
+                    .channels
+                    .detect_move(&founder.name, &founder.address)
+                    .await;
             }
             _ => {}
         }
@@ -338,10 +418,16 @@ async fn bootstrap_or_wait(
             ));
         }
         if response.plan != inner.config.formation.plan() {
-            return Ok(Round::Wait(plans_differ(&inner.config.formation, node, &response.plan)));
+            return Ok(Round::Wait(plans_differ(
+                &inner.config.formation,
+                node,
+                &response.plan,
+            )));
         }
         if !response.blank {
-            return Ok(Round::Wait(format!("{node} has started to bootstrap the cluster")));
+            return Ok(Round::Wait(format!(
+                "{node} has started to bootstrap the cluster"
+            )));
         }
         members.insert(response.raft_id, node.clone());
     }
@@ -354,14 +440,23 @@ async fn bootstrap_or_wait(
         members.insert(inner.raft_id, own.clone());
     }
     if members.len() != founders.len() {
-        return Err("two entries in the list of store nodes refer to the same node; correct the list".into());
+        return Err(
+            "two entries in the list of store nodes refer to the same node; correct the list"
+                .into(),
+        );
     }
-    tracing::info!(event = "founding", members = members.len(), "bootstrapping the cluster");
+    tracing::info!(
+        event = "founding",
+        members = members.len(),
+        "bootstrapping the cluster"
+    );
     match inner.raft.initialize(members).await {
         Ok(()) => Ok(Round::Progress),
         Err(error) => {
             tracing::debug!(%error, "bootstrap failed");
-            Ok(Round::Wait("another node has already bootstrapped the cluster".into()))
+            Ok(Round::Wait(
+                "another node has already bootstrapped the cluster".into(),
+            ))
         }
     }
 }
@@ -372,8 +467,13 @@ fn plans_differ(own: &Formation, node: &NodeAddress, theirs: &str) -> String {
             "{node} has not received the plan for the new cluster. If this persists, run `leasehold recover`"
         );
     }
-    let [ours, theirs] = [own.plan(), theirs]
-        .map(|plan| if plan.is_empty() { "would bootstrap an empty cluster" } else { plan });
+    let [ours, theirs] = [own.plan(), theirs].map(|plan| {
+        if plan.is_empty() {
+            "would bootstrap an empty cluster"
+        } else {
+            plan
+        }
+    });
     format!(
         "this node {ours}, but {node} {theirs}. Start all nodes with the same export and options, or run \
          `leasehold recover`"

@@ -27,7 +27,10 @@ const LIVENESS_WINDOW: Duration = Duration::from_secs(2);
 /// Advances `node` one step towards becoming a voter.
 pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -> Outcome {
     if node.raft_id == 0 {
-        return Outcome::Refused(format!("the join request from `{}` has no Raft ID", node.name));
+        return Outcome::Refused(format!(
+            "the join request from `{}` has no Raft ID",
+            node.name
+        ));
     }
     if metrics::current(&inner.raft).role != NodeRole::Leader {
         let (_, leader) = metrics::membership_and_leader(&inner.raft);
@@ -46,7 +49,12 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
     let status = metrics::current(&inner.raft);
     let was_removed = inner.channels.roster().removed().contains(&node.name);
     let is_invited = inner.config.is_listed(&node.name) && !was_removed || has_invitation;
-    if !is_invited && status.members.iter().all(|member| member.node.name != node.name) {
+    if !is_invited
+        && status
+            .members
+            .iter()
+            .all(|member| member.node.name != node.name)
+    {
         return reject_non_member(inner, node, was_removed, has_data).await;
     }
     let earlier: Vec<_> = status
@@ -71,26 +79,44 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
             Liveness::Dead => {}
         }
     }
-    let known = status.members.iter().find(|member| member.raft_id == node.raft_id);
+    let known = status
+        .members
+        .iter()
+        .find(|member| member.raft_id == node.raft_id);
     if earlier.is_empty() && known.is_some_and(|member| member.voter) {
         return Outcome::Joined(v1::RaftJoined {});
     }
     let Some(known) = known else {
-        let mut member = NodeAddress { name: node.name.clone(), address: node.address.clone() };
+        let mut member = NodeAddress {
+            name: node.name.clone(),
+            address: node.address.clone(),
+        };
         if !earlier.is_empty() {
             // A new address in the membership overrides all node files, so it must be reachable by other nodes.
             inner.channels.detect_move(&node.name, &node.address).await;
             member = inner.channels.resolve(&member);
         }
-        tracing::info!(event = "node_joins", "{} is joining and must catch up before it can vote", node.name);
-        let added =
-            commit_change(inner, ChangeMembers::AddNodes(BTreeMap::from([(node.raft_id, member)]))).await;
+        tracing::info!(
+            event = "node_joins",
+            "{} is joining and must catch up before it can vote",
+            node.name
+        );
+        let added = commit_change(
+            inner,
+            ChangeMembers::AddNodes(BTreeMap::from([(node.raft_id, member)])),
+        )
+        .await;
         let entries_behind = status.last_log.map_or(0, |index| index.saturating_add(1));
-        return added
-            .map_or_else(Outcome::Retry, |()| Outcome::Learning(v1::RaftLearning { entries_behind }));
+        return added.map_or_else(Outcome::Retry, |()| {
+            Outcome::Learning(v1::RaftLearning { entries_behind })
+        });
     };
     let ids = |voter: bool| -> BTreeSet<u64> {
-        earlier.iter().filter(|member| member.voter == voter).map(|member| member.raft_id).collect()
+        earlier
+            .iter()
+            .filter(|member| member.voter == voter)
+            .map(|member| member.raft_id)
+            .collect()
     };
     let (old_voters, old_learners) = (ids(true), ids(false));
     if !old_learners.is_empty()
@@ -108,8 +134,16 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
         let entries_behind = known.lag_entries.or(status.last_log).unwrap_or(0);
         return Outcome::Learning(v1::RaftLearning { entries_behind });
     }
-    let suffix = if old_voters.is_empty() { "" } else { ", replacing its previous instance" };
-    tracing::info!(event = "node_votes", "{} has caught up and is becoming a voter{suffix}", node.name);
+    let suffix = if old_voters.is_empty() {
+        ""
+    } else {
+        ", replacing its previous instance"
+    };
+    tracing::info!(
+        event = "node_votes",
+        "{} has caught up and is becoming a voter{suffix}",
+        node.name
+    );
     let swap = vec![
         ChangeMembers::AddVoterIds(BTreeSet::from([node.raft_id])),
         ChangeMembers::RemoveVoters(old_voters),
@@ -138,8 +172,14 @@ async fn reject_non_member(
         };
     }
     let (name, address) = (&node.name, &node.address);
-    let what = if was_removed { "was removed from the store" } else { "is not a member" };
-    Outcome::Retry(format!("`{name}` {what}; to add it, run `leasehold nodes add {name} {address}`"))
+    let what = if was_removed {
+        "was removed from the store"
+    } else {
+        "is not a member"
+    };
+    Outcome::Retry(format!(
+        "`{name}` {what}; to add it, run `leasehold nodes add {name} {address}`"
+    ))
 }
 
 enum Liveness {

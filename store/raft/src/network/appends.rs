@@ -46,7 +46,9 @@ impl InFlight {
                     return Some(response);
                 }
                 Err(_) if was_pending => {
-                    return Some(Err(Status::deadline_exceeded("no response to an append request")));
+                    return Some(Err(Status::deadline_exceeded(
+                        "no response to an append request",
+                    )));
                 }
                 // A request may have been sent at any point during the wait, so restart the timeout.
                 Err(_) => was_pending = self.has_pending(),
@@ -83,7 +85,10 @@ pub(crate) fn messages(
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
     requests.map(move |request| {
         let message = v1::RaftAppendRequest {
-            call: Some(v1::RaftCall { slowest_write_ms: scaler.slowest_ms(), ..call.clone() }),
+            call: Some(v1::RaftCall {
+                slowest_write_ms: scaler.slowest_ms(),
+                ..call.clone()
+            }),
             ballot: Some(codec::vote_to(&request.vote)),
             previous: request.prev_log_id.as_ref().map(codec::log_id_to),
             entries: request.entries.iter().map(codec::entry_to).collect(),
@@ -97,12 +102,15 @@ pub(crate) fn messages(
 
 pub(crate) fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
     let invalid = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
-    match response.result.ok_or_else(|| Status::internal("empty response"))? {
+    match response
+        .result
+        .ok_or_else(|| Status::internal("empty response"))?
+    {
         AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
         AppendResult::Conflict(id) => Ok(Err(StreamAppendError::Conflict(codec::log_id_from(&id)))),
-        AppendResult::Higher(ballot) => {
-            Ok(Err(StreamAppendError::HigherVote(codec::vote_from(Some(&ballot)).map_err(invalid)?)))
-        }
+        AppendResult::Higher(ballot) => Ok(Err(StreamAppendError::HigherVote(
+            codec::vote_from(Some(&ballot)).map_err(invalid)?,
+        ))),
     }
 }
 
@@ -130,10 +138,20 @@ mod tests {
         let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
         let in_flight = Arc::new(InFlight::default());
         let requests = stream::iter([request(), request()]);
-        let call = v1::RaftCall { from_name: "store-1".to_owned(), ..v1::RaftCall::default() };
-        let mut sent = messages(requests, call, Arc::clone(&scaler), false, Arc::clone(&in_flight));
-        let latency_ms =
-            |message: Option<v1::RaftAppendRequest>| message.unwrap().call.unwrap().slowest_write_ms;
+        let call = v1::RaftCall {
+            from_name: "store-1".to_owned(),
+            ..v1::RaftCall::default()
+        };
+        let mut sent = messages(
+            requests,
+            call,
+            Arc::clone(&scaler),
+            false,
+            Arc::clone(&in_flight),
+        );
+        let latency_ms = |message: Option<v1::RaftAppendRequest>| {
+            message.unwrap().call.unwrap().slowest_write_ms
+        };
         assert_eq!(latency_ms(sent.next().await), 0);
         scaler.record_response("store-2", 300);
         assert_eq!(latency_ms(sent.next().await), 300);
@@ -171,8 +189,10 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(300)).await;
             sender.send(Ok(())).await.unwrap();
         };
-        let (response, ()) =
-            tokio::join!(in_flight.next_response(&mut responses, Duration::from_millis(10)), exchange);
+        let (response, ()) = tokio::join!(
+            in_flight.next_response(&mut responses, Duration::from_millis(10)),
+            exchange
+        );
         assert!(matches!(response, Some(Ok(()))), "{response:?}");
     }
 }

@@ -64,7 +64,10 @@ impl NodeChannels {
                 cluster: config.cluster.clone(),
                 name: config.name.clone(),
                 raft_id,
-                address: config.own_address().map(|own| own.address.clone()).unwrap_or_default(),
+                address: config
+                    .own_address()
+                    .map(|own| own.address.clone())
+                    .unwrap_or_default(),
                 roster: Roster::open(config),
                 connector,
                 channels: Mutex::default(),
@@ -87,7 +90,10 @@ impl NodeChannels {
     }
 
     pub(crate) fn election(&self) -> MutexGuard<'_, Election> {
-        self.inner.election.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner
+            .election
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn roster(&self) -> &Roster {
@@ -119,11 +125,19 @@ impl NodeChannels {
     /// Checks the address that a node reports for itself. The node has moved only if it listens there and not at its
     /// known address, because a node behind NAT reports an address that is unusable from here.
     pub(crate) async fn detect_move(&self, name: &str, address: &str) {
-        let has_moved = match self.roster().address_of(name).filter(|known| known != address) {
+        let has_moved = match self
+            .roster()
+            .address_of(name)
+            .filter(|known| known != address)
+        {
             Some(known) => has_moved(&known, address).await,
             None => false,
         };
-        if self.roster().set_observed(name, has_moved.then_some(address)) && has_moved {
+        if self
+            .roster()
+            .set_observed(name, has_moved.then_some(address))
+            && has_moved
+        {
             tracing::info!(
                 event = "node_moved",
                 "{name} has moved to {address}; run `leasehold nodes move` to save the new address \
@@ -135,7 +149,12 @@ impl NodeChannels {
     /// Replaces the addresses in `metrics` with current ones. The membership has the address at which a node joined,
     /// which may be stale.
     pub(crate) fn resolve_all(&self, mut metrics: NodeMetrics) -> NodeMetrics {
-        for node in metrics.members.iter_mut().map(|member| &mut member.node).chain(&mut metrics.leader) {
+        for node in metrics
+            .members
+            .iter_mut()
+            .map(|member| &mut member.node)
+            .chain(&mut metrics.leader)
+        {
             *node = self.resolve(node);
         }
         metrics
@@ -143,7 +162,11 @@ impl NodeChannels {
 
     pub(crate) fn channel(&self, node: &NodeAddress, purpose: Purpose) -> Result<Channel, Status> {
         let node = &self.resolve(node);
-        let mut channels = self.inner.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self
+            .inner
+            .channels
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let key = (node.name.clone(), purpose);
         if let Some((address, channel)) = channels.get(&key)
             && address == node
@@ -174,7 +197,10 @@ async fn has_moved(listed: &str, reported: &str) -> bool {
 
 async fn is_listening(address: &str) -> bool {
     let connecting = tokio::net::TcpStream::connect(address);
-    matches!(tokio::time::timeout(Duration::from_secs(2), connecting).await, Ok(Ok(_)))
+    matches!(
+        tokio::time::timeout(Duration::from_secs(2), connecting).await,
+        Ok(Ok(_))
+    )
 }
 
 pub(crate) fn client_of(channel: Channel) -> RaftClient<Channel> {
@@ -190,12 +216,16 @@ mod tests {
     #[tokio::test]
     async fn node_reachable_at_its_listed_address_has_not_moved() {
         let listeners = [(); 3].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let [one, other, unused] =
-            listeners.each_ref().map(|listener| listener.local_addr().unwrap().to_string());
+        let [one, other, unused] = listeners
+            .each_ref()
+            .map(|listener| listener.local_addr().unwrap().to_string());
         let [_one, _other, closed] = listeners;
         drop(closed);
         assert!(!has_moved(&one, &unused).await, "it is behind NAT");
-        assert!(!has_moved(&one, &other).await, "its private address belongs to another machine here");
+        assert!(
+            !has_moved(&one, &other).await,
+            "its private address belongs to another machine here"
+        );
         assert!(has_moved(&unused, &one).await);
     }
 }

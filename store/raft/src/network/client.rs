@@ -16,8 +16,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
 use openraft::{OptionalSend, StorageError};
@@ -56,11 +56,18 @@ pub(crate) struct Peer {
 
 impl Peer {
     fn new(channels: NodeChannels, target: u64, node: &NodeAddress, purpose: Purpose) -> Self {
-        Self { channels, target, node: node.clone(), purpose }
+        Self {
+            channels,
+            target,
+            node: node.clone(),
+            purpose,
+        }
     }
 
     fn client(&self) -> Result<RaftClient<Channel>, Status> {
-        self.channels.channel(&self.node, self.purpose).map(client_of)
+        self.channels
+            .channel(&self.node, self.purpose)
+            .map(client_of)
     }
 
     fn call(&self) -> v1::RaftCall {
@@ -81,14 +88,20 @@ impl Peer {
     ) -> Result<T, Status> {
         match tokio::time::timeout(limit, call).await {
             Ok(response) => response.map(tonic::Response::into_inner),
-            Err(_) => Err(Status::deadline_exceeded(format!("no response within {} ms", limit.as_millis()))),
+            Err(_) => Err(Status::deadline_exceeded(format!(
+                "no response within {} ms",
+                limit.as_millis()
+            ))),
         }
     }
 
     fn unreachable(&self, error: &Status) -> Unreachable<Types> {
         let why = reason_of(error);
         let text = format!("{}: {:?}: {why}", self.node, error.code());
-        self.channels.inner.peers.record_failure(&self.node.name, why);
+        self.channels
+            .inner
+            .peers
+            .record_failure(&self.node.name, why);
         Unreachable::from_string(text)
     }
 
@@ -117,16 +130,26 @@ impl Peer {
         };
         let work = async {
             let mut client = self.client()?;
-            let response = self.with_timeout(clock::real(option.soft_ttl()), client.vote(message)).await?;
-            self.channels.inner.scaler.record_response(&self.node.name, response.write_ms);
+            let response = self
+                .with_timeout(clock::real(option.soft_ttl()), client.vote(message))
+                .await?;
+            self.channels
+                .inner
+                .scaler
+                .record_response(&self.node.name, response.write_ms);
             let vote = codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))?;
             let last = response.last.as_ref().map(codec::log_id_from);
             let mut election = self.channels.election();
             election.record_peer(self.target, last, response.committed);
-            Ok(VoteResponse::new(vote, last, response.granted && election.allows(request.last_log_id)))
+            Ok(VoteResponse::new(
+                vote,
+                last,
+                response.granted && election.allows(request.last_log_id),
+            ))
         };
-        work.await.map_err(|error: Status| self.unreachable(&error).into())
+        work.await
+            .map_err(|error: Status| self.unreachable(&error).into())
     }
 }
 
@@ -141,7 +164,8 @@ impl RaftNetworkV2<Types> for Peer {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         // openraft 0.10 appends only through streams, so wrap the request in one.
-        let mut responses = RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
+        let mut responses =
+            RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
         match responses.next().await {
             Some(response) => Ok(response?.into()),
             None => Err(NetworkError::from_string("the stream ended without a response").into()),
@@ -163,25 +187,40 @@ impl RaftNetworkV2<Types> for Peer {
         let too_slow = shared.peers.too_slow.subscribe();
         let mut commits = CommitNotifications::default();
         let is_watched = Arc::clone(&commits.is_watched);
-        let input =
-            input.filter(move |request| ready(!request.entries.is_empty() || commits.admit(Instant::now())));
+        let input = input.filter(move |request| {
+            ready(!request.entries.is_empty() || commits.admit(Instant::now()))
+        });
         let input = input.inspect(move |request| {
-            let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+            let last = request
+                .entries
+                .last()
+                .map(|entry| entry.log_id)
+                .or(request.prev_log_id);
             shared.peers.record_sent(request.vote.leader_id.term, last);
         });
-        let requests = appends::messages(input, self.call(), scaler, heartbeat, Arc::clone(&in_flight));
+        let requests = appends::messages(
+            input,
+            self.call(),
+            scaler,
+            heartbeat,
+            Arc::clone(&in_flight),
+        );
         // End the request stream when the responses are dropped. Otherwise the connection would keep sending entries.
         let cancel = CancellationToken::new();
         let requests = requests.take_until(cancel.clone().cancelled_owned());
         let cancel = cancel.drop_guard();
         Box::pin(async move {
             let opened = match self.client() {
-                Ok(mut client) => self.with_timeout(OPEN_TIMEOUT, client.append(requests)).await,
+                Ok(mut client) => {
+                    self.with_timeout(OPEN_TIMEOUT, client.append(requests))
+                        .await
+                }
                 Err(error) => Err(error),
             };
             let responses = match opened {
-                Ok(responses) => responses
-                    .inspect_ok(move |response| is_watched.store(response.is_watched, Ordering::Relaxed)),
+                Ok(responses) => responses.inspect_ok(move |response| {
+                    is_watched.store(response.is_watched, Ordering::Relaxed)
+                }),
                 Err(error) => {
                     tokio::time::sleep(OPEN_RETRY_DELAY).await;
                     return Err(self.unreachable(&error).into());
@@ -198,9 +237,13 @@ impl RaftNetworkV2<Types> for Peer {
                     };
                     let result = response.and_then(|response| {
                         let shared = &peer.channels.inner;
-                        shared.scaler.record_response(&peer.node.name, response.write_ms);
+                        shared
+                            .scaler
+                            .record_response(&peer.node.name, response.write_ms);
                         shared.peers.set_format(peer.target, response.format);
-                        shared.peers.set_process(&peer.node.name, response.process.as_ref());
+                        shared
+                            .peers
+                            .set_process(&peer.node.name, response.process.as_ref());
                         if let Some(last) = &response.last {
                             shared.peers.check_remembered(codec::log_id_from(last))?;
                         }
@@ -245,7 +288,10 @@ impl RaftNetworkV2<Types> for Peer {
             return Err(NetworkError::from_string("only a local checkpoint can be sent").into());
         };
         let fetch = Arc::new(OnceLock::new());
-        self.channels.inner.peers.record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
+        self.channels
+            .inner
+            .peers
+            .record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
         let outgoing = transfer::send(checkpoint, self.call(), &vote);
         let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
         let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
@@ -253,7 +299,9 @@ impl RaftNetworkV2<Types> for Peer {
         });
         let work = async {
             let mut client = self.client()?;
-            let response = self.with_timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks)).await?;
+            let response = self
+                .with_timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks))
+                .await?;
             codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))
         };
@@ -264,9 +312,11 @@ impl RaftNetworkV2<Types> for Peer {
         // An error while reading the snapshot explains why the other node refused it as incomplete.
         if let Ok(Err(error)) = outgoing.read.await {
             let error = openraft::AnyError::new(&error);
-            return Err(
-                StorageError::read_snapshot(None, openraft::errors::ErrorSource::from_error(&error)).into()
-            );
+            return Err(StorageError::read_snapshot(
+                None,
+                openraft::errors::ErrorSource::from_error(&error),
+            )
+            .into());
         }
         match response {
             Ok(peer_vote) => {
@@ -304,7 +354,11 @@ impl RaftNetworkV2<Types> for Peer {
         };
         let work = async {
             let mut client = self.client()?;
-            self.with_timeout(clock::real(option.soft_ttl()), client.transfer_leader(message)).await
+            self.with_timeout(
+                clock::real(option.soft_ttl()),
+                client.transfer_leader(message),
+            )
+            .await
         };
         match work.await {
             Ok(response) if response.refused.is_empty() => Ok(Ok(())),
@@ -342,18 +396,36 @@ mod tests {
     #[tokio::test]
     async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
         // A closed port, on an address where no test listens.
-        let address = std::net::TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap().to_string();
+        let address = std::net::TcpListener::bind("127.0.0.3:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .to_string();
         let config = NodeConfig::new("test", "store-1", Vec::new(), "data".into());
         let scaler = Arc::new(TimeoutScaler::new(config.timing));
-        let channels =
-            NodeChannels::new(&config, 1, connector("test".into(), Security::InsecureLoopback), scaler);
-        let mut peer =
-            Peer::new(channels, 2, &NodeAddress { name: "store-2".to_owned(), address }, Purpose::Log);
+        let channels = NodeChannels::new(
+            &config,
+            1,
+            connector("test".into(), Security::InsecureLoopback),
+            scaler,
+        );
+        let mut peer = Peer::new(
+            channels,
+            2,
+            &NodeAddress {
+                name: "store-2".to_owned(),
+                address,
+            },
+            Purpose::Log,
+        );
         let mut refused = 0;
         let dialling = async {
             loop {
-                let nothing: BoxStream<'static, AppendEntriesRequest<Types>> = Box::pin(stream::pending());
-                let opened = peer.stream_append(nothing, RPCOption::new(OPEN_TIMEOUT)).await;
+                let nothing: BoxStream<'static, AppendEntriesRequest<Types>> =
+                    Box::pin(stream::pending());
+                let opened = peer
+                    .stream_append(nothing, RPCOption::new(OPEN_TIMEOUT))
+                    .await;
                 assert!(opened.is_err());
                 refused += 1;
             }

@@ -25,8 +25,15 @@ pub(super) struct CommitNotifications {
 impl CommitNotifications {
     /// Whether to send a notification. The first is always sent, since it may be a probe that needs a response.
     pub(super) fn admit(&mut self, now: Instant) -> bool {
-        let continues = self.last.replace(now).is_some_and(|last| now < last + SERIES_GAP);
-        self.in_series = if continues { self.in_series.saturating_add(1) } else { 0 };
+        let continues = self
+            .last
+            .replace(now)
+            .is_some_and(|last| now < last + SERIES_GAP);
+        self.in_series = if continues {
+            self.in_series.saturating_add(1)
+        } else {
+            0
+        };
         self.in_series < SENT_PER_SERIES || self.is_watched.load(Ordering::Relaxed)
     }
 }

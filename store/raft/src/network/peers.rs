@@ -58,7 +58,10 @@ impl Peers {
     }
 
     pub(crate) fn set_format(&self, raft_id: u64, format: u32) {
-        self.formats.lock().unwrap_or_else(PoisonError::into_inner).insert(raft_id, format);
+        self.formats
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(raft_id, format);
     }
 
     /// The newest payload format that a node supports; 0 if it has not responded yet or its release does not report
@@ -69,7 +72,10 @@ impl Peers {
     }
 
     pub(crate) fn set_process(&self, name: &str, reported: Option<&ProcessInfo>) {
-        let mut processes = self.processes.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut processes = self
+            .processes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         if reported.is_none() || processes.get(name) != reported {
             processes.insert(name.to_owned(), ProcessInfo::sanitized(reported));
         }
@@ -77,7 +83,10 @@ impl Peers {
 
     /// The last reported process information, by node name.
     pub(crate) fn processes(&self) -> BTreeMap<String, ProcessInfo> {
-        self.processes.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.processes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     pub(crate) fn record_failure(&self, name: &str, why: String) {
@@ -88,8 +97,12 @@ impl Peers {
     /// Recent RPC errors, by node name.
     pub(crate) fn failures(&self) -> BTreeMap<String, String> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
-        let fresh = failures.iter().filter(|(_, (_, at))| at.elapsed() < clock::real(ERROR_TTL));
-        fresh.map(|(name, (why, _))| (name.clone(), why.clone())).collect()
+        let fresh = failures
+            .iter()
+            .filter(|(_, (_, at))| at.elapsed() < clock::real(ERROR_TTL));
+        fresh
+            .map(|(name, (why, _))| (name.clone(), why.clone()))
+            .collect()
     }
 }
 

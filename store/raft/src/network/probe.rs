@@ -30,12 +30,19 @@ pub(crate) async fn query_at(channels: &NodeChannels, node: &NodeAddress) -> Pro
 
 /// Probes all other known nodes and adds the members that they report to the roster.
 pub(crate) async fn query_all(channels: &NodeChannels) -> ProbeResults {
-    let probes = channels.roster().others().into_iter().map(|node| async move {
-        let response = query(channels, &node).await;
-        (node, response)
-    });
+    let probes = channels
+        .roster()
+        .others()
+        .into_iter()
+        .map(|node| async move {
+            let response = query(channels, &node).await;
+            (node, response)
+        });
     let responses = futures::future::join_all(probes).await;
-    let received: Vec<_> = responses.iter().filter_map(|(_, response)| response.as_ref().ok()).collect();
+    let received: Vec<_> = responses
+        .iter()
+        .filter_map(|(_, response)| response.as_ref().ok())
+        .collect();
     if channels.roster().merge_reports(&received) {
         channels.save_roster();
     }

@@ -61,11 +61,20 @@ impl Roster {
     /// Loads the saved roster, ignoring a missing or unreadable file.
     pub(crate) fn open(config: &NodeConfig) -> Self {
         let file = config.data_dir.join(ROSTER);
-        let saved = fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let saved = fs::read(&file)
+            .ok()
+            .and_then(|text| serde_json::from_slice(&text).ok());
         Self {
             own: config.name.clone(),
-            listed: config.members.iter().map(|node| (node.name.clone(), node.address.clone())).collect(),
-            state: Mutex::new(State { saved: saved.unwrap_or_default(), ..State::default() }),
+            listed: config
+                .members
+                .iter()
+                .map(|node| (node.name.clone(), node.address.clone()))
+                .collect(),
+            state: Mutex::new(State {
+                saved: saved.unwrap_or_default(),
+                ..State::default()
+            }),
             file: Mutex::new(file),
         }
     }
@@ -92,12 +101,19 @@ impl Roster {
             let state = self.state();
             let mut all = state.reported.clone();
             all.extend(state.saved.members.clone());
-            all.extend(state.callers.iter().map(|(name, (address, _))| (name.clone(), address.clone())));
+            all.extend(
+                state
+                    .callers
+                    .iter()
+                    .map(|(name, (address, _))| (name.clone(), address.clone())),
+            );
             all
         };
         all.extend(self.listed.clone());
         all.remove(&self.own);
-        all.into_iter().map(|(name, address)| self.resolve(&NodeAddress { name, address })).collect()
+        all.into_iter()
+            .map(|(name, address)| self.resolve(&NodeAddress { name, address }))
+            .collect()
     }
 
     /// Whether a node is listed, or a known node has reported it as a member.
@@ -109,19 +125,28 @@ impl Roster {
     pub(crate) fn resolve(&self, node: &NodeAddress) -> NodeAddress {
         let observed = self.state().observed.get(&node.name).cloned();
         let address = observed.or_else(|| self.address_of(&node.name));
-        NodeAddress { name: node.name.clone(), address: address.unwrap_or_else(|| node.address.clone()) }
+        NodeAddress {
+            name: node.name.clone(),
+            address: address.unwrap_or_else(|| node.address.clone()),
+        }
     }
 
     /// A node's expected address. The node file overrides the membership, since a node behind NAT has several
     /// addresses.
     pub(crate) fn address_of(&self, name: &str) -> Option<String> {
         let state = self.state();
-        let SavedRoster { outdated, former, .. } = &state.saved;
-        let is_stale =
-            |at| outdated.get(name) == Some(at) || former.get(name).is_some_and(|all| all.contains(at));
+        let SavedRoster {
+            outdated, former, ..
+        } = &state.saved;
+        let is_stale = |at| {
+            outdated.get(name) == Some(at) || former.get(name).is_some_and(|all| all.contains(at))
+        };
         let listed = self.listed.get(name).filter(|listed| !is_stale(*listed));
         let called = state.callers.get(name).map(|(address, _)| address);
-        listed.or(called).or_else(|| state.saved.members.get(name)).cloned()
+        listed
+            .or(called)
+            .or_else(|| state.saved.members.get(name))
+            .cloned()
     }
 
     /// Overrides a node's expected address, or clears the override with `None`. Returns whether anything changed.
@@ -137,7 +162,9 @@ impl Roster {
     /// Records a node that called while this one is not a member.
     pub(crate) fn record_caller(&self, name: &str, address: &str) {
         if !address.is_empty() && name != self.own {
-            self.state().callers.insert(name.to_owned(), (address.to_owned(), Instant::now()));
+            self.state()
+                .callers
+                .insert(name.to_owned(), (address.to_owned(), Instant::now()));
         }
     }
 
@@ -149,13 +176,22 @@ impl Roster {
     /// Merges the members reported by other nodes. Returns whether the roster must be saved.
     pub(crate) fn merge_reports(&self, responses: &[&v1::RaftProbeAnswer]) -> bool {
         let mut state = self.state();
-        let members = responses.iter().flat_map(|response| &response.membership).flat_map(|all| &all.members);
-        let members: BTreeMap<_, _> = members.map(|m| (m.name.clone(), m.address.clone())).collect();
+        let members = responses
+            .iter()
+            .flat_map(|response| &response.membership)
+            .flat_map(|all| &all.members);
+        let members: BTreeMap<_, _> = members
+            .map(|m| (m.name.clone(), m.address.clone()))
+            .collect();
         if !members.is_empty() {
             state.reported = members;
         }
         let before = state.saved.removed.len();
-        state.saved.removed.extend(responses.iter().flat_map(|response| response.removed.iter().cloned()));
+        state.saved.removed.extend(
+            responses
+                .iter()
+                .flat_map(|response| response.removed.iter().cloned()),
+        );
         state.saved.removed.len() > before
     }
 
@@ -167,17 +203,32 @@ impl Roster {
         members: BTreeMap<String, String>,
     ) -> bool {
         let mut state = self.state();
-        let State { saved, reported, callers, observed } = &mut *state;
+        let State {
+            saved,
+            reported,
+            callers,
+            observed,
+        } = &mut *state;
         // Raft replays earlier memberships after a restart.
         if saved.raft_id == raft_id && index <= saved.index {
             return false;
         }
-        for (name, address) in
-            saved.members.iter().filter(|(name, address)| members.get(*name) != Some(*address))
+        for (name, address) in saved
+            .members
+            .iter()
+            .filter(|(name, address)| members.get(*name) != Some(*address))
         {
-            saved.former.entry(name.clone()).or_default().insert(address.clone());
+            saved
+                .former
+                .entry(name.clone())
+                .or_default()
+                .insert(address.clone());
         }
-        for name in saved.members.keys().filter(|name| !members.contains_key(*name)) {
+        for name in saved
+            .members
+            .keys()
+            .filter(|name| !members.contains_key(*name))
+        {
             saved.removed.insert(name.clone());
             reported.remove(name);
             observed.remove(name);
@@ -189,7 +240,11 @@ impl Roster {
             };
             if has_moved {
                 observed.remove(name);
-                saved.outdated.extend(self.listed.get(name).map(|listed| (name.clone(), listed.clone())));
+                saved.outdated.extend(
+                    self.listed
+                        .get(name)
+                        .map(|listed| (name.clone(), listed.clone())),
+                );
             }
         }
         callers.clear();
@@ -211,17 +266,31 @@ mod tests {
     #[test]
     fn moves_and_removals_persist_and_an_edited_node_file_wins() {
         let dir = tempfile::tempdir().unwrap();
-        let node = |name: &str, address: &str| NodeAddress { name: name.into(), address: address.into() };
+        let node = |name: &str, address: &str| NodeAddress {
+            name: name.into(),
+            address: address.into(),
+        };
         let open = |b: &str| {
             let listed = vec![node("a", "a:1"), node("b", b), node("c", "c:1")];
             Roster::open(&NodeConfig::new("home", "a", listed, dir.path().to_owned()))
         };
-        let members =
-            |all: &[(&str, &str)]| all.iter().map(|(name, at)| ((*name).into(), (*at).into())).collect();
+        let members = |all: &[(&str, &str)]| {
+            all.iter()
+                .map(|(name, at)| ((*name).into(), (*at).into()))
+                .collect()
+        };
         let roster = open("b:1");
-        assert!(roster.apply_membership(7, 1, members(&[("a", "a:1"), ("b", "private:1"), ("c", "c:1")])));
+        assert!(roster.apply_membership(
+            7,
+            1,
+            members(&[("a", "a:1"), ("b", "private:1"), ("c", "c:1")])
+        ));
         assert_eq!(roster.address_of("b").unwrap(), "b:1", "it is behind NAT");
-        assert!(roster.apply_membership(7, 9, members(&[("a", "a:1"), ("b", "b:2"), ("d", "d:1")])));
+        assert!(roster.apply_membership(
+            7,
+            9,
+            members(&[("a", "a:1"), ("b", "b:2"), ("d", "d:1")])
+        ));
         roster.save().unwrap();
 
         let roster = open("b:1");
@@ -230,11 +299,18 @@ mod tests {
             "an earlier membership, read again"
         );
         assert_eq!(roster.removed(), BTreeSet::from(["c".to_owned()]));
-        assert_eq!(roster.others(), [node("b", "b:2"), node("c", "c:1"), node("d", "d:1")]);
+        assert_eq!(
+            roster.others(),
+            [node("b", "b:2"), node("c", "c:1"), node("d", "d:1")]
+        );
         assert_eq!(open("b:3").address_of("b").unwrap(), "b:3");
 
         // The node file is updated while the node runs. Then b moves again, and this node restarts.
-        assert!(roster.apply_membership(7, 12, members(&[("a", "a:1"), ("b", "b:4"), ("d", "d:1")])));
+        assert!(roster.apply_membership(
+            7,
+            12,
+            members(&[("a", "a:1"), ("b", "b:4"), ("d", "d:1")])
+        ));
         roster.save().unwrap();
         assert_eq!(open("b:2").address_of("b").unwrap(), "b:4");
     }

@@ -49,7 +49,10 @@ fn millis(latency: Duration) -> u32 {
 
 impl TimeoutScaler {
     pub(crate) fn new(timing: Timing) -> Self {
-        Self { timing, speeds: Mutex::default() }
+        Self {
+            timing,
+            speeds: Mutex::default(),
+        }
     }
 
     /// This node's write latency, sent in responses.
@@ -100,7 +103,10 @@ impl TimeoutScaler {
         let mut speeds = self.speeds();
         speeds.own = disk_speed.typical();
         percent_for(
-            speeds.own.max(slowest(&speeds.from_responses)).max(slowest(&speeds.from_requests)),
+            speeds
+                .own
+                .max(slowest(&speeds.from_responses))
+                .max(slowest(&speeds.from_requests)),
             self.timing,
         )
     }
@@ -109,7 +115,11 @@ impl TimeoutScaler {
     fn log_slow_disk(&self, target_percent: u32) {
         let mut speeds = self.speeds();
         let own = percent_for(speeds.own, self.timing);
-        if own > clock::NORMAL && speeds.warned_at.is_none_or(|at| at.elapsed() > WARN_INTERVAL) {
+        if own > clock::NORMAL
+            && speeds
+                .warned_at
+                .is_none_or(|at| at.elapsed() > WARN_INTERVAL)
+        {
             speeds.warned_at = Some(Instant::now());
             let (write_ms, silence) = (speeds.own.as_millis(), self.timing.silence);
             // Log reference: Disk writes are slow enough to delay the replacement of a failed leader. Move
@@ -123,9 +133,14 @@ impl TimeoutScaler {
                 (silence * target_percent / clock::NORMAL).as_millis(),
                 silence.as_millis(),
             );
-        } else if own == clock::NORMAL && speeds.warned_at.is_some_and(|at| at.elapsed() > REPORT_TTL) {
+        } else if own == clock::NORMAL
+            && speeds.warned_at.is_some_and(|at| at.elapsed() > REPORT_TTL)
+        {
             speeds.warned_at = None;
-            tracing::info!(event = "disk_fast_again", "the data directory's disk is fast enough again");
+            tracing::info!(
+                event = "disk_fast_again",
+                "the data directory's disk is fast enough again"
+            );
         }
     }
 
@@ -145,7 +160,9 @@ impl Timing {
 fn percent_for(write: Duration, timing: Timing) -> u32 {
     let allowed = timing.max_write_latency().as_micros().max(1);
     let percent = write.as_micros().saturating_mul(clock::NORMAL.into()) / allowed;
-    u32::try_from(percent).unwrap_or(MAX_PERCENT).clamp(clock::NORMAL, MAX_PERCENT)
+    u32::try_from(percent)
+        .unwrap_or(MAX_PERCENT)
+        .clamp(clock::NORMAL, MAX_PERCENT)
 }
 
 #[cfg(test)]
@@ -157,11 +174,17 @@ mod tests {
         let timing = Timing::default();
         let percent = |ms| percent_for(Duration::from_millis(ms), timing);
         assert_eq!((percent(0), percent(3), percent(50)), (100, 100, 100));
-        assert_eq!((percent(100), percent(400), percent(60_000)), (200, 800, MAX_PERCENT));
+        assert_eq!(
+            (percent(100), percent(400), percent(60_000)),
+            (200, 800, MAX_PERCENT)
+        );
         for ms in [60, 112, 300, 700] {
             // openraft times out RPCs after three quarters of their limit.
             let vote = timing.vote() * 3 / 4 * percent(ms) / clock::NORMAL;
-            assert!(vote >= Duration::from_millis(ms * 2), "two writes of {ms} ms fit into a vote: {vote:?}");
+            assert!(
+                vote >= Duration::from_millis(ms * 2),
+                "two writes of {ms} ms fit into a vote: {vote:?}"
+            );
         }
     }
 

@@ -56,14 +56,25 @@ impl Slots {
             oldest.cancel();
         }
         streams.push((number, cancel.clone()));
-        Slot { slots: self.clone(), key, number, cancel }
+        Slot {
+            slots: self.clone(),
+            key,
+            number,
+            cancel,
+        }
     }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut guard = self.slots.open.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(streams) = guard.1.get_mut(&self.key) else { return };
+        let mut guard = self
+            .slots
+            .open
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let Some(streams) = guard.1.get_mut(&self.key) else {
+            return;
+        };
         streams.retain(|(number, _)| *number != self.number);
         if streams.is_empty() {
             guard.1.remove(&self.key);
@@ -78,14 +89,17 @@ mod tests {
     #[test]
     fn stream_limit_per_caller_cancels_the_oldest() {
         let slots = Slots::default();
-        let mut taken: Vec<Slot> =
-            (0..StreamKind::Append.limit()).map(|_| slots.acquire("b", StreamKind::Append)).collect();
+        let mut taken: Vec<Slot> = (0..StreamKind::Append.limit())
+            .map(|_| slots.acquire("b", StreamKind::Append))
+            .collect();
         assert!(taken.iter().all(|slot| !slot.cancel.is_cancelled()));
         // An ended stream frees its slot. Each caller and kind has a separate limit.
         drop(taken.remove(3));
         taken.push(slots.acquire("b", StreamKind::Append));
-        let (other, snapshot) =
-            (slots.acquire("c", StreamKind::Append), slots.acquire("b", StreamKind::Snapshot));
+        let (other, snapshot) = (
+            slots.acquire("c", StreamKind::Append),
+            slots.acquire("b", StreamKind::Snapshot),
+        );
         assert!(taken.iter().all(|slot| !slot.cancel.is_cancelled()));
         let newest = slots.acquire("b", StreamKind::Append);
         assert!(taken[0].cancel.is_cancelled() && !taken[1].cancel.is_cancelled());

@@ -61,7 +61,12 @@ fn send_chunks(
     let mut put = |part: Part| {
         let body = v1::RaftSnapshotBody { part: Some(part) }.encode_to_vec();
         let checksum = crc32fast::hash(&body);
-        let chunk = v1::RaftSnapshotChunk { format: CHUNK_FORMAT, number, checksum, body };
+        let chunk = v1::RaftSnapshotChunk {
+            format: CHUNK_FORMAT,
+            number,
+            checksum,
+            body,
+        };
         number += 1;
         sender.blocking_send(chunk).is_ok()
     };
@@ -73,11 +78,16 @@ fn send_chunks(
     let mut reader = db.rows()?;
     while is_open && let Some((key, value)) = reader.read()? {
         bytes = bytes.saturating_add(key.len()).saturating_add(value.len());
-        rows.push(v1::RaftSnapshotRow { key: key.to_vec(), value: value.to_vec() });
+        rows.push(v1::RaftSnapshotRow {
+            key: key.to_vec(),
+            value: value.to_vec(),
+        });
         count += 1;
         if bytes >= CHUNK_BYTES {
             bytes = 0;
-            is_open = put(Part::Rows(v1::RaftSnapshotRows { rows: std::mem::take(&mut rows) }));
+            is_open = put(Part::Rows(v1::RaftSnapshotRows {
+                rows: std::mem::take(&mut rows),
+            }));
         }
     }
     if is_open && (rows.is_empty() || put(Part::Rows(v1::RaftSnapshotRows { rows }))) {
@@ -107,8 +117,12 @@ pub(crate) async fn receive(
     };
     check(header.call.as_ref())?;
     let vote = codec::vote_from(header.ballot.as_ref()).map_err(damaged)?;
-    let last_membership = codec::stored_membership_from(header.membership.as_ref()).map_err(damaged)?;
-    let meta = SnapshotMeta { last_log_id: header.last.as_ref().map(codec::log_id_from), last_membership };
+    let last_membership =
+        codec::stored_membership_from(header.membership.as_ref()).map_err(damaged)?;
+    let meta = SnapshotMeta {
+        last_log_id: header.last.as_ref().map(codec::log_id_from),
+        last_membership,
+    };
     let path = dir.new_state();
     let mut staging = blocking(stop, move || StagingDb::create(path, &limits)).await?;
     let (mut count, mut last_key) = (0_u64, None::<Vec<u8>>);
@@ -126,8 +140,19 @@ pub(crate) async fn receive(
                 }
                 staging = blocking(stop, move || staging.add(rows.rows).map(|()| staging)).await?;
             }
-            Part::End(end) if end.rows == count => return Ok(Incoming { vote, meta, staging }),
-            Part::End(end) => return Err(bad(&format!("received {count} rows, expected {}", end.rows))),
+            Part::End(end) if end.rows == count => {
+                return Ok(Incoming {
+                    vote,
+                    meta,
+                    staging,
+                });
+            }
+            Part::End(end) => {
+                return Err(bad(&format!(
+                    "received {count} rows, expected {}",
+                    end.rows
+                )));
+            }
         }
     }
 }
@@ -141,17 +166,27 @@ async fn next(
         .map_err(|_| Status::deadline_exceeded("no snapshot data received for 30 seconds"))?
         .ok_or_else(|| bad("unexpected end of stream"))??;
     if chunk.format != CHUNK_FORMAT {
-        return Err(bad(&format!("unsupported chunk format {}, expected {CHUNK_FORMAT}", chunk.format)));
+        return Err(bad(&format!(
+            "unsupported chunk format {}, expected {CHUNK_FORMAT}",
+            chunk.format
+        )));
     }
     if chunk.number != *number {
-        return Err(bad(&format!("received chunk {}, expected {number}", chunk.number)));
+        return Err(bad(&format!(
+            "received chunk {}, expected {number}",
+            chunk.number
+        )));
     }
     let computed = crc32fast::hash(&chunk.body);
     if chunk.checksum != computed {
-        return Err(damaged(CodecError::Checksum { found: chunk.checksum, computed }));
+        return Err(damaged(CodecError::Checksum {
+            found: chunk.checksum,
+            computed,
+        }));
     }
     *number += 1;
-    let body = v1::RaftSnapshotBody::decode(chunk.body.as_slice()).map_err(|error| damaged(error.into()))?;
+    let body = v1::RaftSnapshotBody::decode(chunk.body.as_slice())
+        .map_err(|error| damaged(error.into()))?;
     body.part.ok_or_else(|| bad("empty chunk"))
 }
 

@@ -37,10 +37,14 @@ impl DataDir {
     pub fn open(root: &Path) -> Result<Self, DiskError> {
         let fail = |error: io::Error| DiskError::system("opening the data directory", root, &error);
         make_private(root).map_err(fail)?;
-        let dir = Self { root: root.to_owned(), next: AtomicU64::new(1) };
+        let dir = Self {
+            root: root.to_owned(),
+            next: AtomicU64::new(1),
+        };
         for entry in fs::read_dir(root).map_err(fail)? {
             if let Some(number) = number_of(&entry.map_err(fail)?.file_name().to_string_lossy()) {
-                dir.next.fetch_max(number.saturating_add(1), Ordering::Relaxed);
+                dir.next
+                    .fetch_max(number.saturating_add(1), Ordering::Relaxed);
             }
         }
         Ok(dir)
@@ -49,7 +53,8 @@ impl DataDir {
     /// Removes unused snapshot and state directories. Call it only once the log database is open, since its lock
     /// excludes other processes. A failed removal is logged and retried at the next start.
     pub fn clean(&self) -> Result<(), DiskError> {
-        let fail = |error: io::Error| DiskError::system("listing the data directory", &self.root, &error);
+        let fail =
+            |error: io::Error| DiskError::system("listing the data directory", &self.root, &error);
         let current = self.current_name()?;
         for entry in fs::read_dir(&self.root).map_err(fail)? {
             let entry = entry.map_err(fail)?;
@@ -92,19 +97,30 @@ impl DataDir {
     /// Returns an unused path for a state directory.
     #[must_use]
     pub(crate) fn new_state(&self) -> PathBuf {
-        self.root.join(format!("state-{}", self.next.fetch_add(1, Ordering::Relaxed)))
+        self.root.join(format!(
+            "state-{}",
+            self.next.fetch_add(1, Ordering::Relaxed)
+        ))
     }
 
     /// Returns an unused path for a snapshot directory.
     #[must_use]
     pub(crate) fn new_snapshot(&self) -> PathBuf {
-        self.root.join(format!("snapshot-{}", self.next.fetch_add(1, Ordering::Relaxed)))
+        self.root.join(format!(
+            "snapshot-{}",
+            self.next.fetch_add(1, Ordering::Relaxed)
+        ))
     }
 
     /// Makes `state` the active state directory, durably and atomically. On error, the previous one stays active.
     pub fn switch_to(&self, state: &Path) -> Result<(), DiskError> {
-        let fail = |error: io::Error| DiskError::system("switching the state directory", &self.root, &error);
-        let name = state.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        let fail = |error: io::Error| {
+            DiskError::system("switching the state directory", &self.root, &error)
+        };
+        let name = state
+            .file_name()
+            .map(|name| name.to_string_lossy().into_owned())
+            .unwrap_or_default();
         let temp = self.root.join("state.next");
         let mut file = File::create(&temp).map_err(fail)?;
         file.write_all(name.as_bytes()).map_err(fail)?;
@@ -141,9 +157,12 @@ impl DataDir {
     /// Records why the databases must not be used, even though they are readable.
     pub(crate) fn condemn(&self, why: &str) -> Result<(), DiskError> {
         let path = self.root.join(CONDEMNED);
-        let fail = |error: io::Error| DiskError::system("marking the data directory", &path, &error);
+        let fail =
+            |error: io::Error| DiskError::system("marking the data directory", &path, &error);
         let mut file = File::create(&path).map_err(fail)?;
-        file.write_all(why.as_bytes()).and_then(|()| file.sync_all()).map_err(fail)?;
+        file.write_all(why.as_bytes())
+            .and_then(|()| file.sync_all())
+            .map_err(fail)?;
         sync_dir(&self.root).map_err(fail)
     }
 
@@ -157,11 +176,17 @@ impl DataDir {
         let path = self.root.join(CURRENT);
         match fs::read_to_string(&path) {
             Ok(name) if name.starts_with("state-") && !name.contains('/') => Ok(Some(name)),
-            Ok(name) => {
-                Err(DiskError::damaged(&path, CURRENT, format!("invalid state directory name {name:?}")))
-            }
+            Ok(name) => Err(DiskError::damaged(
+                &path,
+                CURRENT,
+                format!("invalid state directory name {name:?}"),
+            )),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(DiskError::system("reading the state directory name", &path, &error)),
+            Err(error) => Err(DiskError::system(
+                "reading the state directory name",
+                &path,
+                &error,
+            )),
         }
     }
 }
@@ -183,10 +208,14 @@ pub fn leave_cluster(root: &Path, limits: &DiskLimits) -> Result<Option<PathBuf>
     let fail = |error: io::Error| DiskError::system("setting old data aside", root, &error);
     let (log, temp) = (root.join("log"), root.join("replaced.tmp"));
     // Every member has saved a vote. A log that cannot be read is kept.
-    let is_unused = log.exists() && matches!(LogDb::open(&log, limits).and_then(|db| db.vote()), Ok(None));
+    let is_unused =
+        log.exists() && matches!(LogDb::open(&log, limits).and_then(|db| db.vote()), Ok(None));
     move_databases(root, &temp, &[ROSTER]).map_err(fail)?;
     let target = (!is_unused).then(|| unused_path(root, "replaced"));
-    let done = target.as_ref().map_or_else(|| fs::remove_dir_all(&temp), |target| fs::rename(&temp, target));
+    let done = target.as_ref().map_or_else(
+        || fs::remove_dir_all(&temp),
+        |target| fs::rename(&temp, target),
+    );
     done.and_then(|()| sync_dir(root)).map_err(fail)?;
     Ok(target)
 }
@@ -201,7 +230,10 @@ fn move_databases(root: &Path, target: &Path, other_files: &[&str]) -> io::Resul
     let mut names: Vec<String> = Vec::new();
     for entry in fs::read_dir(root)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
-        let is_single = ["log", "tide", CONDEMNED].iter().chain(other_files).any(|file| *file == name);
+        let is_single = ["log", "tide", CONDEMNED]
+            .iter()
+            .chain(other_files)
+            .any(|file| *file == name);
         if is_single || name.starts_with("state") || name.starts_with("snapshot-") {
             names.push(name);
         }
@@ -228,13 +260,22 @@ fn chown_recursive(dir: &Path, user: u32, group: u32) -> io::Result<()> {
 
 /// Parses the number of a state or snapshot directory, including a snapshot left incomplete by a crash.
 fn number_of(name: &str) -> Option<u64> {
-    let number = name.strip_prefix("state-").or_else(|| name.strip_prefix("snapshot-"))?;
-    number.strip_suffix(TEMP_SUFFIX).unwrap_or(number).parse().ok()
+    let number = name
+        .strip_prefix("state-")
+        .or_else(|| name.strip_prefix("snapshot-"))?;
+    number
+        .strip_suffix(TEMP_SUFFIX)
+        .unwrap_or(number)
+        .parse()
+        .ok()
 }
 
 /// Creates the directory with mode 0700. If it exists and others have access, restricts it and logs a warning.
 fn make_private(root: &Path) -> io::Result<()> {
-    if let Some(parent) = root.parent().filter(|parent| !parent.as_os_str().is_empty()) {
+    if let Some(parent) = root
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty())
+    {
         fs::create_dir_all(parent)?;
     }
     match DirBuilder::new().mode(OWNER_ONLY).create(root) {
@@ -325,7 +366,13 @@ mod tests {
     #[test]
     fn incomplete_snapshot_is_removed_and_its_number_not_reused() {
         let root = tempfile::tempdir().unwrap();
-        for name in ["state-3", "snapshot-4", "snapshot-7.tmp", "damaged-1", "log"] {
+        for name in [
+            "state-3",
+            "snapshot-4",
+            "snapshot-7.tmp",
+            "damaged-1",
+            "log",
+        ] {
             fs::create_dir(root.path().join(name)).unwrap();
             fs::write(root.path().join(name).join("file"), "").unwrap();
         }
@@ -351,7 +398,11 @@ mod tests {
         let file = dir.log().join("000001.log");
         fs::write(&file, "").unwrap();
         dir.restore_ownership();
-        assert_eq!(fs::metadata(&file).unwrap().uid(), 0, "the directory is owned by root");
+        assert_eq!(
+            fs::metadata(&file).unwrap().uid(),
+            0,
+            "the directory is owned by root"
+        );
         lchown(root.path(), Some(OWNER), Some(OWNER)).unwrap();
         dir.restore_ownership();
         assert_eq!(fs::metadata(&file).unwrap().uid(), OWNER);

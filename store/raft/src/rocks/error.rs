@@ -15,7 +15,11 @@ pub enum DiskError {
          committed data was lost",
         path.display()
     )]
-    Full { operation: &'static str, path: PathBuf, detail: String },
+    Full {
+        operation: &'static str,
+        path: PathBuf,
+        detail: String,
+    },
     #[error("damaged data in {} at {key}: {detail}", path.display())]
     Damaged {
         path: PathBuf,
@@ -28,13 +32,21 @@ pub enum DiskError {
         "{} has format {found}, but this binary reads format {wanted}; use the version that wrote it",
         path.display()
     )]
-    Format { path: PathBuf, found: String, wanted: String },
+    Format {
+        path: PathBuf,
+        found: String,
+        wanted: String,
+    },
     /// The directory belongs to another node or cluster.
     #[error(
         "{} belongs to {found}, but the node file specifies {wanted}; correct the names or the path",
         path.display()
     )]
-    Foreign { path: PathBuf, found: String, wanted: String },
+    Foreign {
+        path: PathBuf,
+        found: String,
+        wanted: String,
+    },
     /// Another process has the databases open.
     #[error("data directory {} is in use by a running store node; stop it first", path.display())]
     InUse {
@@ -48,41 +60,72 @@ pub enum DiskError {
     )]
     Denied { path: PathBuf, user: String },
     #[error("{operation} in {}: {detail}", path.display())]
-    Other { operation: &'static str, path: PathBuf, detail: String },
+    Other {
+        operation: &'static str,
+        path: PathBuf,
+        detail: String,
+    },
 }
 
 impl DiskError {
     pub(crate) fn rocks(operation: &'static str, path: &Path, error: &rocksdb::Error) -> Self {
         let detail = error.to_string();
         if is_full(&detail) {
-            return Self::Full { operation, path: path.to_owned(), detail };
+            return Self::Full {
+                operation,
+                path: path.to_owned(),
+                detail,
+            };
         }
         if detail.contains("Permission denied") {
-            return Self::Denied { path: path.to_owned(), user: user() };
+            return Self::Denied {
+                path: path.to_owned(),
+                user: user(),
+            };
         }
         if LOCKED.iter().any(|pattern| detail.contains(pattern)) {
             // Each database is a subdirectory of the data directory.
-            return Self::InUse { path: path.parent().unwrap_or(path).to_owned() };
+            return Self::InUse {
+                path: path.parent().unwrap_or(path).to_owned(),
+            };
         }
         if error.kind() == rocksdb::ErrorKind::Corruption {
-            return Self::Damaged { path: path.to_owned(), key: format!("(while {operation})"), detail };
+            return Self::Damaged {
+                path: path.to_owned(),
+                key: format!("(while {operation})"),
+                detail,
+            };
         }
-        Self::Other { operation, path: path.to_owned(), detail }
+        Self::Other {
+            operation,
+            path: path.to_owned(),
+            detail,
+        }
     }
 
     pub fn system(operation: &'static str, path: &Path, error: &io::Error) -> Self {
         let (path, detail) = (path.to_owned(), error.to_string());
         match error.kind() {
-            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-                Self::Full { operation, path, detail }
-            }
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::Full {
+                operation,
+                path,
+                detail,
+            },
             io::ErrorKind::PermissionDenied => Self::Denied { path, user: user() },
-            _ => Self::Other { operation, path, detail },
+            _ => Self::Other {
+                operation,
+                path,
+                detail,
+            },
         }
     }
 
     pub(crate) fn damaged(path: &Path, key: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self::Damaged { path: path.to_owned(), key: key.into(), detail: detail.into() }
+        Self::Damaged {
+            path: path.to_owned(),
+            key: key.into(),
+            detail: detail.into(),
+        }
     }
 
     /// Whether the error goes away when space is freed.
@@ -118,9 +161,14 @@ fn user() -> String {
 /// Whether a RocksDB message indicates a full disk: it contains the system's text for ENOSPC or EDQUOT, or RocksDB's
 /// own text after an earlier failure.
 fn is_full(detail: &str) -> bool {
-    ["No space left on device", "Disk quota exceeded", "NoSpace", "SpaceLimit"]
-        .iter()
-        .any(|pattern| detail.contains(pattern))
+    [
+        "No space left on device",
+        "Disk quota exceeded",
+        "NoSpace",
+        "SpaceLimit",
+    ]
+    .iter()
+    .any(|pattern| detail.contains(pattern))
 }
 
 #[cfg(test)]
@@ -130,9 +178,16 @@ mod tests {
     #[test]
     fn permission_error_includes_user_path_and_remedy() {
         let denied = io::Error::from(io::ErrorKind::PermissionDenied);
-        let message =
-            DiskError::system("creating the directory", Path::new("/var/lib/leasehold"), &denied).to_string();
+        let message = DiskError::system(
+            "creating the directory",
+            Path::new("/var/lib/leasehold"),
+            &denied,
+        )
+        .to_string();
         let prefix = format!("user {} cannot write to /var/lib/leasehold; ", user());
-        assert!(message.starts_with(&prefix) && message.contains("chown"), "{message}");
+        assert!(
+            message.starts_with(&prefix) && message.contains("chown"),
+            "{message}"
+        );
     }
 }

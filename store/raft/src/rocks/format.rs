@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use rocksdb::{Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteOptions};
+use rocksdb::{
+    Cache, ColumnFamilyDescriptor, DB, DEFAULT_COLUMN_FAMILY_NAME, Options, WriteOptions,
+};
 
 use super::error::DiskError;
 use super::options;
@@ -37,11 +39,18 @@ pub(crate) fn open(
         .map_err(|error| DiskError::rocks("opening the database", path, &error))?;
     let wanted = format!("{kind}/{FORMAT_VERSION}");
     let meta = column(&db, META, path)?;
-    match db.get_cf(meta, FORMAT_KEY).map_err(|error| DiskError::rocks("reading the format", path, &error))? {
+    match db
+        .get_cf(meta, FORMAT_KEY)
+        .map_err(|error| DiskError::rocks("reading the format", path, &error))?
+    {
         Some(found) if found == wanted.as_bytes() => {}
         Some(found) => {
             let found = String::from_utf8_lossy(&found).into_owned();
-            return Err(DiskError::Format { path: path.to_owned(), found, wanted });
+            return Err(DiskError::Format {
+                path: path.to_owned(),
+                found,
+                wanted,
+            });
         }
         None => {
             let rows = column(&db, rows, path)?;
@@ -70,5 +79,6 @@ pub(crate) fn column<'a>(
     name: &str,
     path: &Path,
 ) -> Result<&'a rocksdb::ColumnFamily, DiskError> {
-    db.cf_handle(name).ok_or_else(|| DiskError::damaged(path, name, "missing column family"))
+    db.cf_handle(name)
+        .ok_or_else(|| DiskError::damaged(path, name, "missing column family"))
 }

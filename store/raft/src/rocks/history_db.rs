@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use rocksdb::{
-    Cache, ColumnFamily, DB, Direction, IteratorMode, Options, PrefixRange, ReadOptions, WriteBatch,
-    WriteOptions,
+    Cache, ColumnFamily, DB, Direction, IteratorMode, Options, PrefixRange, ReadOptions,
+    WriteBatch, WriteOptions,
 };
 
 use super::error::DiskError;
@@ -44,24 +44,42 @@ impl HistoryDb {
     /// Opens or creates the database.
     pub fn open(path: &Path) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(CACHE_BYTES);
-        let db = format::open(path, "history", (CHANGES, configure_changes), BUFFER_BYTES, &cache, 0)?;
-        Ok(Self { db, path: path.to_owned() })
+        let db = format::open(
+            path,
+            "history",
+            (CHANGES, configure_changes),
+            BUFFER_BYTES,
+            &cache,
+            0,
+        )?;
+        Ok(Self {
+            db,
+            path: path.to_owned(),
+        })
     }
 
     /// The column for rows that are written once and kept.
     pub fn changes(&self) -> Result<HistoryColumn<'_>, DiskError> {
-        Ok(HistoryColumn { history: self, handle: format::column(&self.db, CHANGES, &self.path)? })
+        Ok(HistoryColumn {
+            history: self,
+            handle: format::column(&self.db, CHANGES, &self.path)?,
+        })
     }
 
     /// The column for rows that are soon replaced or deleted.
     pub fn meta(&self) -> Result<HistoryColumn<'_>, DiskError> {
-        Ok(HistoryColumn { history: self, handle: format::column(&self.db, META, &self.path)? })
+        Ok(HistoryColumn {
+            history: self,
+            handle: format::column(&self.db, META, &self.path)?,
+        })
     }
 
     pub fn write(&self, batch: HistoryBatch, sync: bool) -> Result<(), DiskError> {
         let mut options = WriteOptions::default();
         options.set_sync(sync);
-        self.db.write_opt(batch.0, &options).map_err(|error| self.write_error(&error))
+        self.db
+            .write_opt(batch.0, &options)
+            .map_err(|error| self.write_error(&error))
     }
 
     /// A number that increases with every write.
@@ -74,7 +92,9 @@ impl HistoryDb {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         let files = std::fs::read_dir(&self.path).into_iter().flatten();
-        files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
+        files
+            .filter_map(|file| Some(file.ok()?.metadata().ok()?.len()))
+            .sum()
     }
 
     /// The error for a row that cannot be decoded.
@@ -94,11 +114,18 @@ impl HistoryDb {
 
 impl<'a> HistoryColumn<'a> {
     pub fn get(self, key: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
-        self.history.db.get_cf(self.handle, key).map_err(|error| self.history.read_error(&error))
+        self.history
+            .db
+            .get_cf(self.handle, key)
+            .map_err(|error| self.history.read_error(&error))
     }
 
     /// The rows whose key starts with `prefix`, from key `from` on.
-    pub fn rows(self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = Result<Row, DiskError>> + use<'a> {
+    pub fn rows(
+        self,
+        prefix: &[u8],
+        from: &[u8],
+    ) -> impl Iterator<Item = Result<Row, DiskError>> + use<'a> {
         let mut options = ReadOptions::default();
         options.set_iterate_range(PrefixRange(prefix));
         let start = IteratorMode::From(from.max(prefix), Direction::Forward);
@@ -109,7 +136,8 @@ impl<'a> HistoryColumn<'a> {
     /// Deletes the rows before key `end`, and frees their space.
     pub fn delete_before(self, end: &[u8]) -> Result<(), DiskError> {
         let (db, first) = (&self.history.db, &[0][..]);
-        db.delete_range_cf(self.handle, first, end).map_err(|error| self.history.write_error(&error))?;
+        db.delete_range_cf(self.handle, first, end)
+            .map_err(|error| self.history.write_error(&error))?;
         db.compact_range_cf(self.handle, Some(first), Some(end));
         Ok(())
     }

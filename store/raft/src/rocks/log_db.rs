@@ -79,12 +79,17 @@ impl LogDb {
             path,
             "log",
             // Most entries are purged without ever being read.
-            (ENTRIES, |column| column.set_compression_type(DBCompressionType::None)),
+            (ENTRIES, |column| {
+                column.set_compression_type(DBCompressionType::None)
+            }),
             limits.log_buffer_bytes,
             &cache,
             options::RECYCLED_LOGS,
         )?;
-        Ok(Self { db, path: path.to_owned() })
+        Ok(Self {
+            db,
+            path: path.to_owned(),
+        })
     }
 
     #[must_use]
@@ -94,7 +99,9 @@ impl LogDb {
 
     /// The node that owns this database; `None` before [`Self::claim`].
     pub fn identity(&self) -> Result<Option<RaftDiskIdentity>, DiskError> {
-        let Some(bytes) = self.meta(IDENTITY_KEY)? else { return Ok(None) };
+        let Some(bytes) = self.meta(IDENTITY_KEY)? else {
+            return Ok(None);
+        };
         RaftDiskIdentity::decode(bytes.as_slice())
             .map(Some)
             .map_err(|error| DiskError::damaged(&self.path, "meta/identity", error.to_string()))
@@ -154,14 +161,19 @@ impl LogDb {
         rows.seek(from.to_be_bytes());
         while let Some((key, value)) = rows.item() {
             let index = key.try_into().map(u64::from_be_bytes).map_err(|_| {
-                DiskError::damaged(&self.path, format!("entries/{key:02x?}"), "the key is not 8 bytes")
+                DiskError::damaged(
+                    &self.path,
+                    format!("entries/{key:02x?}"),
+                    "the key is not 8 bytes",
+                )
             })?;
             if index >= to || !visit(index, value)? {
                 break;
             }
             rows.next();
         }
-        rows.status().map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))
+        rows.status()
+            .map_err(|error| DiskError::rocks("reading log entries", &self.path, &error))
     }
 
     fn meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {

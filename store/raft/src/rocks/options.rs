@@ -5,8 +5,8 @@
 //! a crash.
 
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode, MemtableFactory, Options,
-    ReadOptions, UniversalCompactOptions,
+    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode,
+    MemtableFactory, Options, ReadOptions, UniversalCompactOptions,
 };
 
 const MIB: usize = 1 << 20;
@@ -25,7 +25,11 @@ pub struct DiskLimits {
 
 impl Default for DiskLimits {
     fn default() -> Self {
-        Self { log_buffer_bytes: 16 * MIB, state_buffer_bytes: 16 * MIB, block_cache_bytes: 4 * MIB }
+        Self {
+            log_buffer_bytes: 16 * MIB,
+            state_buffer_bytes: 16 * MIB,
+            block_cache_bytes: 4 * MIB,
+        }
     }
 }
 
@@ -46,7 +50,11 @@ pub(crate) fn database(buffer_bytes: usize, cache: &Cache, recycled_logs: usize)
     // There is only one writer thread.
     options.set_allow_concurrent_memtable_write(false);
     options.set_db_write_buffer_size(buffer_bytes);
-    options.set_max_total_wal_size(u64::try_from(buffer_bytes).unwrap_or(u64::MAX).saturating_mul(2));
+    options.set_max_total_wal_size(
+        u64::try_from(buffer_bytes)
+            .unwrap_or(u64::MAX)
+            .saturating_mul(2),
+    );
     options.set_max_background_jobs(2);
     options.set_max_open_files(512);
     options.set_max_file_opening_threads(1);

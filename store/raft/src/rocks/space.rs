@@ -21,7 +21,10 @@ impl Space {
     pub fn of(dir: &Path) -> Option<Self> {
         let stats = statvfs(dir).ok()?;
         let bytes = |blocks: u64| blocks.saturating_mul(stats.fragment_size());
-        Some(Self { bytes: bytes(stats.blocks()), free_bytes: bytes(stats.blocks_available()) })
+        Some(Self {
+            bytes: bytes(stats.blocks()),
+            free_bytes: bytes(stats.blocks_available()),
+        })
     }
 
     /// Whether the remaining space should be reserved for the log.

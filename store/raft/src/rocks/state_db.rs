@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    Cache, ColumnFamily, DB, DBRawIterator, FlushOptions, IngestExternalFileOptions, Options, SstFileWriter,
-    WriteBatch,
+    Cache, ColumnFamily, DB, DBRawIterator, FlushOptions, IngestExternalFileOptions, Options,
+    SstFileWriter, WriteBatch,
 };
 
 use super::error::DiskError;
@@ -43,7 +43,14 @@ impl StateDb {
     /// Opens or creates the database.
     pub fn open(path: &Path, limits: &DiskLimits) -> Result<Self, DiskError> {
         Self::open_with(path, limits, |cache| {
-            format::open(path, "state", (ROWS, options::write_heavy), limits.state_buffer_bytes, cache, 0)
+            format::open(
+                path,
+                "state",
+                (ROWS, options::write_heavy),
+                limits.state_buffer_bytes,
+                cache,
+                0,
+            )
         })
     }
 
@@ -90,9 +97,9 @@ impl StateDb {
     }
 
     fn read_mark(&self, column: &str, key: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
-        self.db
-            .get_cf(self.column(column)?, key)
-            .map_err(|error| DiskError::rocks("reading the last applied log position", &self.path, &error))
+        self.db.get_cf(self.column(column)?, key).map_err(|error| {
+            DiskError::rocks("reading the last applied log position", &self.path, &error)
+        })
     }
 
     /// Writes changed rows and their mark atomically, but not always durably. For duplicate keys, the last row wins.
@@ -102,7 +109,10 @@ impl StateDb {
         mark: &'r [u8],
     ) -> Result<(), DiskError> {
         let rows = latest_in_key_order(rows);
-        let bytes: usize = rows.iter().map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len)).sum();
+        let bytes: usize = rows
+            .iter()
+            .map(|(key, value)| key.len() + value.map_or(0, <[u8]>::len))
+            .sum();
         // A file takes several syncs, and small ones have to be compacted more often.
         if bytes > self.batch_bytes / 4 {
             return self.ingest([(MARK_ROW, Some(mark))].into_iter().chain(rows));
@@ -116,20 +126,31 @@ impl StateDb {
             }
         }
         writes.put_cf(self.column(META)?, MARK_KEY, mark);
-        self.db.write(writes).map_err(|error| self.write_error(&error))?;
+        self.db
+            .write(writes)
+            .map_err(|error| self.write_error(&error))?;
         // RocksDB flushes a full memtable only at the next write, which on an idle node may be long after a burst.
-        self.db.write(WriteBatch::default()).map_err(|error| self.write_error(&error))
+        self.db
+            .write(WriteBatch::default())
+            .map_err(|error| self.write_error(&error))
     }
 
     /// Durably adds at least one row as a table file. Keys must increase. RocksDB first flushes a memtable that
     /// overlaps the file, and every batch touches [`MARK_ROW`], so no batch becomes durable before an earlier one.
-    pub(crate) fn ingest<'r>(&self, mut rows: impl Iterator<Item = ChangedRow<'r>>) -> Result<(), DiskError> {
+    pub(crate) fn ingest<'r>(
+        &self,
+        mut rows: impl Iterator<Item = ChangedRow<'r>>,
+    ) -> Result<(), DiskError> {
         let (path, fail) = (self.path.join(NEW_FILE), |error| self.write_error(&error));
         // After a crash, this name may still be a hard link to a live table, which must not be overwritten.
         if let Err(error) = std::fs::remove_file(&path)
             && error.kind() != std::io::ErrorKind::NotFound
         {
-            return Err(DiskError::system("removing a temporary file", &path, &error));
+            return Err(DiskError::system(
+                "removing a temporary file",
+                &path,
+                &error,
+            ));
         }
         let mut file = SstFileWriter::create(&self.file_options);
         file.open(&path).map_err(fail)?;
@@ -140,7 +161,9 @@ impl StateDb {
         written.and_then(|()| file.finish()).map_err(fail)?;
         let mut options = IngestExternalFileOptions::default();
         options.set_move_files(true);
-        self.db.ingest_external_file_cf_opts(self.column(ROWS)?, &options, vec![path]).map_err(fail)
+        self.db
+            .ingest_external_file_cf_opts(self.column(ROWS)?, &options, vec![path])
+            .map_err(fail)
     }
 
     /// Makes all previous writes durable.
@@ -151,20 +174,31 @@ impl StateDb {
         let fail = |error| DiskError::rocks("flushing the state database", &self.path, &error);
         let mut wait = FlushOptions::default();
         wait.set_wait(true);
-        self.db.flush_cfs_opt(&[self.column(META)?, self.column(ROWS)?], &wait).map_err(fail)?;
+        self.db
+            .flush_cfs_opt(&[self.column(META)?, self.column(ROWS)?], &wait)
+            .map_err(fail)?;
         self.db.flush_wal(true).map_err(fail)
     }
 
     /// Copies the database to the new directory `target`, using hard links where possible.
     pub fn checkpoint(&self, target: &Path) -> Result<(), DiskError> {
         let fail = |error| DiskError::rocks("creating a state database checkpoint", target, &error);
-        Checkpoint::new(&self.db).map_err(fail)?.create_checkpoint(target).map_err(fail)
+        Checkpoint::new(&self.db)
+            .map_err(fail)?
+            .create_checkpoint(target)
+            .map_err(fail)
     }
 
     /// Returns the current rows, unaffected by later writes.
     pub fn rows(&self) -> Result<RowReader<'_>, DiskError> {
-        let rows = self.db.raw_iterator_cf_opt(self.column(ROWS)?, options::read_once());
-        Ok(RowReader { rows, path: &self.path, has_started: false })
+        let rows = self
+            .db
+            .raw_iterator_cf_opt(self.column(ROWS)?, options::read_once());
+        Ok(RowReader {
+            rows,
+            path: &self.path,
+            has_started: false,
+        })
     }
 
     fn column(&self, name: &str) -> Result<&ColumnFamily, DiskError> {
@@ -224,18 +258,29 @@ mod tests {
     type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
     fn limits() -> DiskLimits {
-        DiskLimits { state_buffer_bytes: 256 << 10, ..DiskLimits::default() }
+        DiskLimits {
+            state_buffer_bytes: 256 << 10,
+            ..DiskLimits::default()
+        }
     }
 
     fn contents(db: &StateDb) -> Model {
         let mut rows = db.rows().unwrap();
-        std::iter::from_fn(|| rows.read().unwrap().map(|(key, value)| (key.to_vec(), value.to_vec())))
-            .collect()
+        std::iter::from_fn(|| {
+            rows.read()
+                .unwrap()
+                .map(|(key, value)| (key.to_vec(), value.to_vec()))
+        })
+        .collect()
     }
 
     fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
-        let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
-        paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect()
+        let paths = std::fs::read_dir(dir)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        paths
+            .filter(|path| path.extension().is_some_and(|found| found == extension))
+            .collect()
     }
 
     #[test]
@@ -253,7 +298,9 @@ mod tests {
             match step {
                 'p' => {
                     drop(db);
-                    files(dir.path(), "log").iter().for_each(|log| std::fs::write(log, "").unwrap());
+                    files(dir.path(), "log")
+                        .iter()
+                        .for_each(|log| std::fs::write(log, "").unwrap());
                     db = StateDb::open(dir.path(), &limits()).unwrap();
                     models.truncate(usize::from(db.mark().unwrap().unwrap()[0]) + 1);
                 }
@@ -261,12 +308,21 @@ mod tests {
                 _ => {
                     // Keys repeat, are prefixes of each other, or differ only after many bytes.
                     let row = |_| {
-                        let key = [vec![1], vec![0; usize::from(random() % 30)], vec![random() % 8]].concat();
+                        let key = [
+                            vec![1],
+                            vec![0; usize::from(random() % 30)],
+                            vec![random() % 8],
+                        ]
+                        .concat();
                         (key, (random() > 50).then(|| vec![random(); 500]))
                     };
                     let rows: Vec<_> = (0..if step == 's' { 20 } else { 300 }).map(row).collect();
                     let mark = [u8::try_from(models.len()).unwrap()];
-                    db.write(rows.iter().map(|(key, value)| (&key[..], value.as_deref())), &mark).unwrap();
+                    db.write(
+                        rows.iter().map(|(key, value)| (&key[..], value.as_deref())),
+                        &mark,
+                    )
+                    .unwrap();
                     let mut model = models.last().cloned().unwrap_or_default();
                     for (key, value) in rows {
                         model.remove(&key);
@@ -275,11 +331,24 @@ mod tests {
                     models.push(model);
                 }
             }
-            assert_eq!(usize::from(db.mark().unwrap().unwrap()[0]) + 1, models.len());
-            assert!(Some(&contents(&db)) == models.last(), "after {} batches", models.len());
-            assert!(step == 'p' || db.read_mark(ROWS, MARK_ROW).unwrap().is_some() == (step == 'l'));
+            assert_eq!(
+                usize::from(db.mark().unwrap().unwrap()[0]) + 1,
+                models.len()
+            );
+            assert!(
+                Some(&contents(&db)) == models.last(),
+                "after {} batches",
+                models.len()
+            );
+            assert!(
+                step == 'p' || db.read_mark(ROWS, MARK_ROW).unwrap().is_some() == (step == 'l')
+            );
         }
-        assert_eq!(models.len(), 10, "only the two small batches before the first power cut are lost");
+        assert_eq!(
+            models.len(),
+            10,
+            "only the two small batches before the first power cut are lost"
+        );
     }
 
     #[test]
@@ -291,6 +360,9 @@ mod tests {
         std::fs::hard_link(&files(dir.path(), "sst")[0], dir.path().join(NEW_FILE)).unwrap();
         add(&[2]);
         let reopened = StateDb::open_read_only(dir.path(), &limits()).unwrap();
-        assert_eq!(contents(&reopened), Model::from([(vec![1], vec![1]), (vec![2], vec![2])]));
+        assert_eq!(
+            contents(&reopened),
+            Model::from([(vec![1], vec![1]), (vec![2], vec![2])])
+        );
     }
 }

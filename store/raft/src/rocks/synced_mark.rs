@@ -49,7 +49,13 @@ impl SyncedMarkFile {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => SyncedMark::default(),
             Err(error) => return Err(fail(error)),
         };
-        Ok((Self { file, path: path.to_owned() }, mark))
+        Ok((
+            Self {
+                file,
+                path: path.to_owned(),
+            },
+            mark,
+        ))
     }
 
     /// Writes the mark without syncing. The log must already be synced up to it.
@@ -84,7 +90,10 @@ fn decode(bytes: &[u8; LENGTH]) -> Option<SyncedMark> {
     if bytes[..8] != *b"LHTIDE01" || crc32fast::hash(&bytes[..24]) != checksum {
         return None;
     }
-    Some(SyncedMark { next_index: number(8)?, vote_term: number(16)? })
+    Some(SyncedMark {
+        next_index: number(8)?,
+        vote_term: number(16)?,
+    })
 }
 
 #[cfg(test)]
@@ -97,12 +106,22 @@ mod tests {
         let path = dir.path().join("tide");
         let (file, none) = SyncedMarkFile::open(&path).unwrap();
         assert_eq!(none, SyncedMark::default());
-        let mark = SyncedMark { next_index: 17, vote_term: 3 };
+        let mark = SyncedMark {
+            next_index: 17,
+            vote_term: 3,
+        };
         file.raise(mark).unwrap();
         assert_eq!(SyncedMarkFile::open(&path).unwrap().1, mark);
-        file.lower(SyncedMark { next_index: 5, vote_term: 3 }).unwrap();
+        file.lower(SyncedMark {
+            next_index: 5,
+            vote_term: 3,
+        })
+        .unwrap();
         assert_eq!(SyncedMarkFile::open(&path).unwrap().1.next_index, 5);
         std::fs::write(&path, b"LHTIDE01 torn").unwrap();
-        assert_eq!(SyncedMarkFile::open(&path).unwrap().1, SyncedMark::default());
+        assert_eq!(
+            SyncedMarkFile::open(&path).unwrap().1,
+            SyncedMark::default()
+        );
     }
 }

@@ -46,7 +46,9 @@ impl Disk {
         let mark = self.writer.checkpoint(&path)?;
         let checkpoint = Arc::new(Checkpoint::new(path, mark, self.limits));
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        let newer = current.as_ref().is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
+        let newer = current
+            .as_ref()
+            .is_none_or(|old| old.meta.last_log_id <= checkpoint.meta.last_log_id);
         let old = newer.then(|| current.replace(Arc::clone(&checkpoint)));
         drop(current);
         // Removes the old directory outside the lock, unless a transfer is still using it.
@@ -76,8 +78,20 @@ impl ReplicatedStateMachine {
         synced: Synced,
         fetches: Arc<Fetches>,
     ) -> Self {
-        let disk = Disk { writer, dir, limits, current: Arc::default() };
-        Self { replica, mark, is_unloaded: false, disk, synced, fetches }
+        let disk = Disk {
+            writer,
+            dir,
+            limits,
+            current: Arc::default(),
+        };
+        Self {
+            replica,
+            mark,
+            is_unloaded: false,
+            disk,
+            synced,
+            fetches,
+        }
     }
 
     /// Frees the state if a snapshot that ends with `last` is newer.
@@ -95,8 +109,9 @@ impl ReplicatedStateMachine {
         if self.is_unloaded {
             let (replica, writer) = (Arc::clone(&self.replica), self.disk.writer.clone());
             let load = move || -> Result<_, io::Error> {
-                let db =
-                    writer.current_db()?.ok_or_else(|| io::Error::other("the state database is closed"))?;
+                let db = writer
+                    .current_db()?
+                    .ok_or_else(|| io::Error::other("the state database is closed"))?;
                 Ok(replica.load(&db)?)
             };
             let state = blocking(load).await?;
@@ -116,7 +131,8 @@ impl ReplicatedStateMachine {
         let received = match data {
             SnapshotData::Received(received) => received,
             SnapshotData::Checkpoint(checkpoint) => {
-                let copy = StagingDb::copy_of(&checkpoint.open()?, disk.dir.new_state(), &disk.limits)?;
+                let copy =
+                    StagingDb::copy_of(&checkpoint.open()?, disk.dir.new_state(), &disk.limits)?;
                 Received::prepare(replica, copy, mark)?
             }
         };
@@ -157,7 +173,9 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
                     (ApplyResponse::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
-                    let applied = self.replica.apply(id.index, id.leader_id.term, &payload.0)?;
+                    let applied = self
+                        .replica
+                        .apply(id.index, id.leader_id.term, &payload.0)?;
                     (applied.outcome, applied.rows)
                 }
             };
@@ -172,11 +190,17 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let is_allowed = force || self.fetches.allow_new(Instant::now());
-        if is_allowed { Some(self.get_snapshot_builder().await) } else { None }
+        if is_allowed {
+            Some(self.get_snapshot_builder().await)
+        } else {
+            None
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        SnapshotBuilder { disk: self.disk.clone() }
+        SnapshotBuilder {
+            disk: self.disk.clone(),
+        }
     }
 
     async fn install_snapshot(
@@ -192,7 +216,11 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<OurSnapshot>, io::Error> {
-        let current = self.disk.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = self
+            .disk
+            .current
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         Ok(current.as_ref().map(snapshot_of))
     }
 }
@@ -212,10 +240,15 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
 }
 
 fn snapshot_of(checkpoint: &Arc<Checkpoint>) -> OurSnapshot {
-    Snapshot { meta: checkpoint.meta.clone(), snapshot: SnapshotData::Checkpoint(Arc::clone(checkpoint)) }
+    Snapshot {
+        meta: checkpoint.meta.clone(),
+        snapshot: SnapshotData::Checkpoint(Arc::clone(checkpoint)),
+    }
 }
 
-async fn blocking<T, E>(work: impl FnOnce() -> Result<T, E> + Send + 'static) -> Result<T, io::Error>
+async fn blocking<T, E>(
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+) -> Result<T, io::Error>
 where
     T: Send + 'static,
     E: Into<io::Error> + Send + 'static,

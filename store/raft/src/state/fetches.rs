@@ -30,13 +30,17 @@ impl Fetches {
     /// snapshots.
     pub(crate) fn start(self: &Arc<Self>) -> Fetch {
         self.state().in_flight += 1;
-        Fetch { fetches: Arc::clone(self), started: Instant::now() }
+        Fetch {
+            fetches: Arc::clone(self),
+            started: Instant::now(),
+        }
     }
 
     /// Whether this node may make a snapshot now.
     pub(crate) fn allow_new(&self, now: Instant) -> bool {
         let state = self.state();
-        let is_log_needed = state.in_flight > 0 || state.catch_up_until.is_some_and(|until| now < until);
+        let is_log_needed =
+            state.in_flight > 0 || state.catch_up_until.is_some_and(|until| now < until);
         !is_log_needed || state.is_log_full
     }
 
@@ -88,7 +92,10 @@ mod tests {
         std::thread::sleep(Duration::from_millis(20));
         fetch.complete();
         drop(fetch);
-        assert!(!fetches.allow_new(Instant::now()), "the node has yet to catch up");
+        assert!(
+            !fetches.allow_new(Instant::now()),
+            "the node has yet to catch up"
+        );
         assert!(fetches.allow_new(Instant::now() + Duration::from_secs(60)));
     }
 }

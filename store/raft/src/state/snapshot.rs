@@ -47,8 +47,12 @@ impl Received {
 impl std::fmt::Debug for SnapshotData {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Checkpoint(checkpoint) => write!(f, "checkpoint in {}", checkpoint.dir.0.display()),
-            Self::Received(received) => write!(f, "received into {}", received.staging.db.path().display()),
+            Self::Checkpoint(checkpoint) => {
+                write!(f, "checkpoint in {}", checkpoint.dir.0.display())
+            }
+            Self::Received(received) => {
+                write!(f, "received into {}", received.staging.db.path().display())
+            }
         }
     }
 }
@@ -64,8 +68,15 @@ pub(crate) struct Checkpoint {
 impl Checkpoint {
     /// Takes ownership of the checkpoint that was made in `path`.
     pub(crate) fn new(path: PathBuf, mark: StateMark, limits: DiskLimits) -> Self {
-        let meta = SnapshotMeta { last_log_id: mark.applied, last_membership: mark.membership };
-        Self { dir: DirGuard(path), limits, meta }
+        let meta = SnapshotMeta {
+            last_log_id: mark.applied,
+            last_membership: mark.membership,
+        };
+        Self {
+            dir: DirGuard(path),
+            limits,
+            meta,
+        }
     }
 
     /// Blocks.
@@ -95,20 +106,33 @@ impl StagingDb {
     }
 
     /// Creates a database with a copy of the rows of `source`. Blocks.
-    pub(crate) fn copy_of(source: &StateDb, path: PathBuf, limits: &DiskLimits) -> Result<Self, DiskError> {
+    pub(crate) fn copy_of(
+        source: &StateDb,
+        path: PathBuf,
+        limits: &DiskLimits,
+    ) -> Result<Self, DiskError> {
         let (mut staging, mut rows) = (Self::create(path, limits)?, source.rows()?);
         while let Some((key, value)) = rows.read()? {
-            staging.add(vec![RaftSnapshotRow { key: key.to_vec(), value: value.to_vec() }])?;
+            staging.add(vec![RaftSnapshotRow {
+                key: key.to_vec(),
+                value: value.to_vec(),
+            }])?;
         }
         Ok(staging)
     }
 
     /// Adds the next rows in key order. Blocks.
     pub(crate) fn add(&mut self, rows: Vec<RaftSnapshotRow>) -> Result<(), DiskError> {
-        self.pending_bytes +=
-            rows.iter().map(|row| size_of_val(row) + row.key.len() + row.value.len()).sum::<usize>();
+        self.pending_bytes += rows
+            .iter()
+            .map(|row| size_of_val(row) + row.key.len() + row.value.len())
+            .sum::<usize>();
         self.pending.extend(rows);
-        if self.pending_bytes < self.db.batch_bytes() { Ok(()) } else { self.write_pending() }
+        if self.pending_bytes < self.db.batch_bytes() {
+            Ok(())
+        } else {
+            self.write_pending()
+        }
     }
 
     fn write_pending(&mut self) -> Result<(), DiskError> {
@@ -116,7 +140,8 @@ impl StagingDb {
             return Ok(());
         }
         let rows = std::mem::take(&mut self.pending);
-        self.db.ingest(rows.iter().map(|row| (&row.key[..], Some(&row.value[..]))))
+        self.db
+            .ingest(rows.iter().map(|row| (&row.key[..], Some(&row.value[..]))))
     }
 
     /// Writes the mark and syncs everything. Blocks.

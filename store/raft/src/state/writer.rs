@@ -70,8 +70,13 @@ impl StateWriter {
             side,
         });
         let worker = Arc::clone(&shared);
-        let thread = thread::Builder::new().name("state-copier".into()).spawn(move || worker.run())?;
-        Ok(Self { shared, thread: Arc::new(Mutex::new(Some(thread))) })
+        let thread = thread::Builder::new()
+            .name("state-copier".into())
+            .spawn(move || worker.run())?;
+        Ok(Self {
+            shared,
+            thread: Arc::new(Mutex::new(Some(thread))),
+        })
     }
 
     /// Queues the rows that one entry changed. Waits while the backlog is full.
@@ -120,7 +125,10 @@ impl StateWriter {
     /// Writes pending rows and returns the database. Blocks.
     pub(crate) fn current_db(&self) -> Result<Option<Arc<StateDb>>, DiskError> {
         let guard = self.shared.db();
-        guard.as_ref().map(|db| self.shared.write_pending(db).map(|()| Arc::clone(db))).transpose()
+        guard
+            .as_ref()
+            .map(|db| self.shared.write_pending(db).map(|()| Arc::clone(db)))
+            .transpose()
     }
 
     /// Replaces the database, discards pending rows and returns the old database. Blocks.
@@ -139,14 +147,26 @@ impl StateWriter {
     pub(crate) fn close(&self) {
         self.shared.pending().closing = true;
         self.shared.wake.notify_one();
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self
+            .thread
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
         let Some(thread) = thread else { return };
         if thread.join().is_err() {
-            self.shared.stop.trigger("the state database writer thread panicked");
+            self.shared
+                .stop
+                .trigger("the state database writer thread panicked");
             return;
         }
-        let Some(db) = self.shared.db().take() else { return };
-        if let Err(error) = self.shared.write_pending(&db).and_then(|()| self.shared.flush(&db)) {
+        let Some(db) = self.shared.db().take() else {
+            return;
+        };
+        if let Err(error) = self
+            .shared
+            .write_pending(&db)
+            .and_then(|()| self.shared.flush(&db))
+        {
             // Log reference: The state database was not fully written at shutdown. The missing updates are in
             // the Raft log. Check the disk and its free space.
             tracing::warn!(
@@ -178,7 +198,10 @@ impl Shared {
             {
                 let mut pending = self.pending();
                 while pending.mark.is_none() && !pending.closing {
-                    pending = self.wake.wait(pending).unwrap_or_else(PoisonError::into_inner);
+                    pending = self
+                        .wake
+                        .wait(pending)
+                        .unwrap_or_else(PoisonError::into_inner);
                 }
                 if pending.closing {
                     return;
@@ -246,6 +269,9 @@ impl Shared {
 
 /// Reads a state database's mark. A new database has the default mark, with no entries applied.
 pub(crate) fn mark_of(db: &StateDb) -> Result<StateMark, DiskError> {
-    let Some(bytes) = db.mark()? else { return Ok(StateMark::default()) };
-    StateMark::decode(&bytes).map_err(|error| DiskError::damaged(db.path(), "meta/mark", error.to_string()))
+    let Some(bytes) = db.mark()? else {
+        return Ok(StateMark::default());
+    };
+    StateMark::decode(&bytes)
+        .map_err(|error| DiskError::damaged(db.path(), "meta/mark", error.to_string()))
 }

@@ -37,7 +37,8 @@ pub(crate) async fn run(inner: Arc<Inner>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         if inner.channels.inner.peers.is_reverted() {
-            return inner.condemn("this machine was reverted to a snapshot taken while it was the leader");
+            return inner
+                .condemn("this machine was reverted to a snapshot taken while it was the leader");
         }
         let hung_for = inner.disk_speed.check();
         log_disk_status(&inner, &mut hung_since, hung_for);
@@ -53,7 +54,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
                 let has_contact = inner.leader_seen.swap(false, Ordering::Relaxed);
                 leader_monitor.check(Instant::now(), has_contact, &inner.channels);
                 leader_monitor.log_blocked(Instant::now(), inner.blocked_election());
-                inner.leader_lost.store(leader_monitor.is_lost(Instant::now()), Ordering::Relaxed);
+                inner
+                    .leader_lost
+                    .store(leader_monitor.is_lost(Instant::now()), Ordering::Relaxed);
             }
             continue;
         }
@@ -76,7 +79,12 @@ pub(crate) fn update_election(inner: &Inner, status: &NodeMetrics) {
     let voters = status.members.iter().filter(|member| member.voter);
     let committed = status.committed.max(status.applied).unwrap_or(0);
     let mut election = inner.channels.election();
-    election.record_own(voters.map(|voter| (voter.raft_id, voter.node.name.clone())).collect(), committed);
+    election.record_own(
+        voters
+            .map(|voter| (voter.raft_id, voter.node.name.clone()))
+            .collect(),
+        committed,
+    );
     if status.role == NodeRole::Leader {
         election.record_leader(committed);
     }
@@ -86,7 +94,11 @@ fn log_disk_status(inner: &Inner, since: &mut Option<Instant>, hung_for: Option<
     let path = inner.dir.root().display();
     match (hung_for, *since) {
         (Some(duration), None) => {
-            *since = Some(Instant::now().checked_sub(duration).unwrap_or_else(Instant::now));
+            *since = Some(
+                Instant::now()
+                    .checked_sub(duration)
+                    .unwrap_or_else(Instant::now),
+            );
             // Log reference: Disk writes are hanging, so the node cannot be the leader or vote. Fix the
             // storage. The node recovers without a restart.
             tracing::error!(
@@ -116,7 +128,9 @@ async fn transfer_leadership(inner: &Inner, status: &NodeMetrics) {
     let target = status
         .members
         .iter()
-        .filter(|member| member.raft_id != inner.raft_id && member.voter && is_recent(member.seen_ago))
+        .filter(|member| {
+            member.raft_id != inner.raft_id && member.voter && is_recent(member.seen_ago)
+        })
         .max_by_key(|member| member.matched);
     let Some(target) = target else { return };
     // Log reference: The leader is transferring leadership because its disk is not responding. Fix the
@@ -141,12 +155,19 @@ async fn settle_members(inner: &Inner, status: &NodeMetrics, stale: BTreeSet<u64
         {
             return;
         }
-        metrics.membership_config.membership().get_joint_config().len() > 1
+        metrics
+            .membership_config
+            .membership()
+            .get_joint_config()
+            .len()
+            > 1
     };
     if !is_joint && stale.is_empty() {
         return;
     }
-    let Ok(_guard) = inner.membership_lock.try_lock() else { return };
+    let Ok(_guard) = inner.membership_lock.try_lock() else {
+        return;
+    };
     let change = if is_joint {
         tracing::info!(
             event = "membership_completed",
@@ -154,7 +175,11 @@ async fn settle_members(inner: &Inner, status: &NodeMetrics, stale: BTreeSet<u64
         );
         ChangeMembers::AddVoterIds(BTreeSet::new())
     } else {
-        for member in status.members.iter().filter(|member| stale.contains(&member.raft_id)) {
+        for member in status
+            .members
+            .iter()
+            .filter(|member| stale.contains(&member.raft_id))
+        {
             tracing::info!(
                 event = "old_incarnation_removed",
                 "{} is a voter; removing its previous instance",
@@ -184,12 +209,19 @@ impl StaleLearners {
                 member.voter && member.node.name == name && is_alive
             })
         };
-        let stale = status.members.iter().filter(|member| !member.voter && is_alive(&member.node.name));
-        let since = stale.map(|m| (m.raft_id, self.since.get(&m.raft_id).copied().unwrap_or(at))).collect();
+        let stale = status
+            .members
+            .iter()
+            .filter(|member| !member.voter && is_alive(&member.node.name));
+        let since = stale
+            .map(|m| (m.raft_id, self.since.get(&m.raft_id).copied().unwrap_or(at)))
+            .collect();
         self.since = since;
         let threshold = clock::real(LIVENESS_WINDOW * 2);
-        let expired =
-            self.since.iter().filter(|(_, since)| at.saturating_duration_since(**since) > threshold);
+        let expired = self
+            .since
+            .iter()
+            .filter(|(_, since)| at.saturating_duration_since(**since) > threshold);
         expired.map(|(raft_id, _)| *raft_id).collect()
     }
 }
@@ -204,7 +236,10 @@ mod tests {
     fn only_a_learner_named_like_a_live_voter_is_stale() {
         let member = |raft_id, name: &str, voter, seen_ms: Option<u64>| MemberMetrics {
             raft_id,
-            node: NodeAddress { name: name.into(), address: "[::1]:1".into() },
+            node: NodeAddress {
+                name: name.into(),
+                address: "[::1]:1".into(),
+            },
             voter,
             matched: None,
             lag_entries: None,
@@ -226,14 +261,20 @@ mod tests {
         status.members.push(member(7, "a", false, None));
         let (start, mut stale) = (Instant::now(), StaleLearners::default());
         assert!(stale.check(start, &status).is_empty());
-        assert_eq!(stale.check(start + LIVENESS_WINDOW * 100, &status), BTreeSet::from([5, 7]));
+        assert_eq!(
+            stale.check(start + LIVENESS_WINDOW * 100, &status),
+            BTreeSet::from([5, 7])
+        );
     }
 
     #[test]
     fn learner_replacing_a_just_lost_voter_is_kept() {
         let member = |raft_id, voter, seen_ms| MemberMetrics {
             raft_id,
-            node: NodeAddress { name: "b".into(), address: "[::1]:1".into() },
+            node: NodeAddress {
+                name: "b".into(),
+                address: "[::1]:1".into(),
+            },
             voter,
             matched: None,
             lag_entries: None,
@@ -243,8 +284,17 @@ mod tests {
         for tenth in 0..100 {
             // The voter was last seen at the start.
             let members = vec![member(2, true, tenth * 100), member(3, false, 20)];
-            let status = NodeMetrics { raft_id: 1, members, ..NodeMetrics::default() };
-            assert!(stale.check(start + Duration::from_millis(tenth * 100), &status).is_empty(), "{tenth}");
+            let status = NodeMetrics {
+                raft_id: 1,
+                members,
+                ..NodeMetrics::default()
+            };
+            assert!(
+                stale
+                    .check(start + Duration::from_millis(tenth * 100), &status)
+                    .is_empty(),
+                "{tenth}"
+            );
         }
     }
 }

@@ -27,7 +27,12 @@ pub(crate) async fn run(
             let metrics = receiver.borrow_watched();
             let mut status = NodeMetrics::of(&metrics);
             if *is_hung.borrow_and_update() && status.role == NodeRole::Leader {
-                status = NodeMetrics { role: NodeRole::Follower, leader_id: None, leader: None, ..status };
+                status = NodeMetrics {
+                    role: NodeRole::Follower,
+                    leader_id: None,
+                    leader: None,
+                    ..status
+                };
             }
             let status = channels.resolve_all(status);
             sender.send_if_modified(|current| {
@@ -51,8 +56,13 @@ pub(crate) async fn run(
 
 /// openraft reports after every tick and message, so the progress of replication alone wakes nobody.
 fn wakes_subscribers(old: &NodeMetrics, new: &NodeMetrics) -> bool {
-    let [old_members, new_members] = [old, new]
-        .map(|status| status.members.iter().map(|member| (member.raft_id, &member.node, member.voter)));
-    let [old, new] = [old, new].map(|status| (status.role, status.term, status.leader_id, status.applied));
+    let [old_members, new_members] = [old, new].map(|status| {
+        status
+            .members
+            .iter()
+            .map(|member| (member.raft_id, &member.node, member.voter))
+    });
+    let [old, new] =
+        [old, new].map(|status| (status.role, status.term, status.leader_id, status.applied));
     old != new || old_members.ne(new_members)
 }

@@ -44,7 +44,11 @@ impl PeerMonitor {
             return;
         }
         let failures = channels.failures();
-        let why = |node: &NodeAddress| failures.get(&node.name).map_or("no response", String::as_str);
+        let why = |node: &NodeAddress| {
+            failures
+                .get(&node.name)
+                .map_or("no response", String::as_str)
+        };
         let (reachable, all) = status.reachable_voters();
         let needed = all / 2 + 1;
         for (node, change) in events {
@@ -85,21 +89,35 @@ impl PeerMonitor {
         // Of several incarnations of a name, use the most recently seen, whatever its address. Earlier ones never
         // return.
         let mut last_seen: BTreeMap<&str, (&NodeAddress, Option<Duration>)> = BTreeMap::new();
-        for member in status.members.iter().filter(|member| member.raft_id != status.raft_id) {
+        for member in status
+            .members
+            .iter()
+            .filter(|member| member.raft_id != status.raft_id)
+        {
             let found = (&member.node, member.seen_ago);
             let known = last_seen.entry(&member.node.name).or_insert(found);
-            if found.1.is_some_and(|ago| known.1.is_none_or(|other| ago < other)) {
+            if found
+                .1
+                .is_some_and(|ago| known.1.is_none_or(|other| ago < other))
+            {
                 *known = found;
             }
         }
-        self.outages.retain(|name, _| last_seen.contains_key(name.as_str()));
+        self.outages
+            .retain(|name, _| last_seen.contains_key(name.as_str()));
         for (name, (node, ago)) in last_seen {
             // A new leader has had no responses yet.
             let silent = ago.unwrap_or_else(|| at.saturating_duration_since(since));
             match self.outages.get_mut(name) {
                 None if silent > threshold => {
                     let down_at = at.checked_sub(silent).unwrap_or(at);
-                    self.outages.insert(name.to_owned(), Outage { since: down_at, logged_at: at });
+                    self.outages.insert(
+                        name.to_owned(),
+                        Outage {
+                            since: down_at,
+                            logged_at: at,
+                        },
+                    );
                     events.push((node.clone(), Event::Down));
                 }
                 Some(outage) if silent <= threshold => {
@@ -109,7 +127,10 @@ impl PeerMonitor {
                 }
                 Some(outage) if at.saturating_duration_since(outage.logged_at) >= LOG_INTERVAL => {
                     outage.logged_at = at;
-                    events.push((node.clone(), Event::StillDown(at.saturating_duration_since(outage.since))));
+                    events.push((
+                        node.clone(),
+                        Event::StillDown(at.saturating_duration_since(outage.since)),
+                    ));
                 }
                 _ => {}
             }
@@ -139,11 +160,19 @@ impl LeaderMonitor {
                 );
             }
             Some(Event::Down | Event::StillDown(_)) => {
-                let silent = at.saturating_duration_since(self.last_seen.unwrap_or(at)).as_secs();
-                let why: Vec<String> =
-                    channels.failures().iter().map(|(name, why)| format!("{name}: {why}")).collect();
-                let why =
-                    if why.is_empty() { "all other nodes are reachable".to_owned() } else { why.join("; ") };
+                let silent = at
+                    .saturating_duration_since(self.last_seen.unwrap_or(at))
+                    .as_secs();
+                let why: Vec<String> = channels
+                    .failures()
+                    .iter()
+                    .map(|(name, why)| format!("{name}: {why}"))
+                    .collect();
+                let why = if why.is_empty() {
+                    "all other nodes are reachable".to_owned()
+                } else {
+                    why.join("; ")
+                };
                 // Log reference: This node has no contact with a leader; the message repeats every minute and
                 // lists the unreachable nodes. Start them, or run `leasehold recover` if their data is lost. If all
                 // nodes are reachable, check disk latency and the Raft timing settings.
@@ -154,8 +183,9 @@ impl LeaderMonitor {
 
     /// Logs a blocked election every minute.
     pub(crate) fn log_blocked(&mut self, at: Instant, blocked: Option<BlockedElection>) {
-        let is_due =
-            self.blocked_logged_at.is_none_or(|last| at.saturating_duration_since(last) >= LOG_INTERVAL);
+        let is_due = self
+            .blocked_logged_at
+            .is_none_or(|last| at.saturating_duration_since(last) >= LOG_INTERVAL);
         if let Some(blocked) = blocked
             && is_due
             && self.is_lost(at)
@@ -170,8 +200,9 @@ impl LeaderMonitor {
 
     /// Whether contact with the last known leader has timed out.
     pub(crate) fn is_lost(&self, at: Instant) -> bool {
-        self.last_seen
-            .is_some_and(|last_seen| at.saturating_duration_since(last_seen) > clock::real(UNREACHABLE_AFTER))
+        self.last_seen.is_some_and(|last_seen| {
+            at.saturating_duration_since(last_seen) > clock::real(UNREACHABLE_AFTER)
+        })
     }
 
     fn evaluate(&mut self, at: Instant, has_contact: bool) -> Option<Event> {
@@ -187,7 +218,11 @@ impl LeaderMonitor {
         };
         due.then(|| {
             let first = self.logged_at.replace(at).is_none();
-            if first { Event::Down } else { Event::StillDown(silent) }
+            if first {
+                Event::Down
+            } else {
+                Event::StillDown(silent)
+            }
         })
     }
 }
@@ -200,14 +235,25 @@ mod tests {
     fn metrics(b: Option<u64>) -> NodeMetrics {
         let member = |raft_id, name: &str, last_seen: Option<u64>| MemberMetrics {
             raft_id,
-            node: NodeAddress { name: name.into(), address: format!("{name}:7547") },
+            node: NodeAddress {
+                name: name.into(),
+                address: format!("{name}:7547"),
+            },
             voter: true,
             matched: None,
             lag_entries: None,
             seen_ago: last_seen.map(Duration::from_millis),
         };
-        let members = vec![member(1, "a", None), member(2, "b", b), member(3, "c", Some(50))];
-        NodeMetrics { raft_id: 1, members, ..NodeMetrics::default() }
+        let members = vec![
+            member(1, "a", None),
+            member(2, "b", b),
+            member(3, "c", Some(50)),
+        ];
+        NodeMetrics {
+            raft_id: 1,
+            members,
+            ..NodeMetrics::default()
+        }
     }
 
     #[test]
@@ -221,9 +267,10 @@ mod tests {
                 0..100 | 1400.. => 20,
                 _ => (tenth - 100) * 100,
             };
-            for (node, change) in
-                monitor.evaluate(start + Duration::from_millis(tenth * 100), &metrics(Some(silent)))
-            {
+            for (node, change) in monitor.evaluate(
+                start + Duration::from_millis(tenth * 100),
+                &metrics(Some(silent)),
+            ) {
                 assert_eq!(node.name, "b");
                 events.push((tenth / 10, change));
             }
@@ -256,7 +303,9 @@ mod tests {
             status.members[3].seen_ago = (tenth >= 30).then_some(Duration::from_millis(20));
             events.extend(monitor.evaluate(start + Duration::from_millis(tenth * 100), &status));
         }
-        let [(_, Event::Down), (back, Event::Up(_))] = &events[..] else { panic!("{events:?}") };
+        let [(_, Event::Down), (back, Event::Up(_))] = &events[..] else {
+            panic!("{events:?}")
+        };
         assert_eq!(back.address, "elsewhere:7547");
         assert_eq!(status.reachable_voters(), (2, 3), "it does not vote yet");
     }
@@ -266,7 +315,11 @@ mod tests {
         let start = Instant::now();
         let mut monitor = PeerMonitor::default();
         assert!(monitor.evaluate(start, &metrics(None)).is_empty());
-        assert!(monitor.evaluate(start + UNREACHABLE_AFTER / 2, &metrics(None)).is_empty());
+        assert!(
+            monitor
+                .evaluate(start + UNREACHABLE_AFTER / 2, &metrics(None))
+                .is_empty()
+        );
         let events = monitor.evaluate(start + UNREACHABLE_AFTER * 2, &metrics(None));
         assert!(matches!(&events[..], [(_, Event::Down)]), "{events:?}");
     }
@@ -277,7 +330,10 @@ mod tests {
         let mut monitor = LeaderMonitor::default();
         let mut events = Vec::new();
         for second in 0..200_u64 {
-            let change = monitor.evaluate(start + Duration::from_secs(second), !(20..150).contains(&second));
+            let change = monitor.evaluate(
+                start + Duration::from_secs(second),
+                !(20..150).contains(&second),
+            );
             events.extend(change.map(|change| (second, change)));
         }
         assert!(!monitor.is_lost(start + Duration::from_secs(200)));

@@ -22,7 +22,9 @@ pub(crate) async fn run(inner: Arc<Inner>) {
             _ => lease_end(&inner, started).await,
         };
         inner.raft.runtime_config().tick(quiet_until.is_none());
-        let pause = quiet_until.map_or(inner.config.timing.heartbeat, |until| until - RaftInstant::now());
+        let pause = quiet_until.map_or(inner.config.timing.heartbeat, |until| {
+            until - RaftInstant::now()
+        });
         if let Ok(Err(_)) = tokio::time::timeout(clock::real(pause), server.changed()).await {
             return;
         }
@@ -35,8 +37,15 @@ async fn heartbeat_if_due(inner: &Inner) -> RaftInstant {
     let oldest = {
         let receiver = inner.raft.metrics();
         let metrics = receiver.borrow_watched();
-        let followers = metrics.heartbeat.iter().flatten().filter(|(id, _)| **id != inner.raft_id);
-        followers.map(|(_, sent_at)| sent_at.as_deref().copied()).min().flatten()
+        let followers = metrics
+            .heartbeat
+            .iter()
+            .flatten()
+            .filter(|(id, _)| **id != inner.raft_id);
+        followers
+            .map(|(_, sent_at)| sent_at.as_deref().copied())
+            .min()
+            .flatten()
     };
     // A heartbeat that is nearly due is not worth another wake-up.
     if let Some(sent_at) = oldest.filter(|sent_at| now - *sent_at < interval * 9 / 10) {
@@ -50,9 +59,13 @@ async fn heartbeat_if_due(inner: &Inner) -> RaftInstant {
 /// When the leader's lease ends, if it is running. The election timeout starts only then. A vote that was loaded from
 /// disk, before `started`, has no lease.
 async fn lease_end(inner: &Inner, started: RaftInstant) -> Option<RaftInstant> {
-    let contact = inner
-        .raft
-        .with_raft_state(|state| if state.vote_ref().committed { state.vote_last_modified() } else { None });
+    let contact = inner.raft.with_raft_state(|state| {
+        if state.vote_ref().committed {
+            state.vote_last_modified()
+        } else {
+            None
+        }
+    });
     let contact = contact.await.ok()?.filter(|at| *at > started)?;
     Some(contact + inner.config.timing.lease()).filter(|end| *end > RaftInstant::now())
 }

@@ -27,8 +27,14 @@ pub(crate) async fn run(inner: Arc<Inner>) {
         if status.snapshot < by_size && by_size <= status.applied {
             let _ = trigger.snapshot().await;
         }
-        let by_count = status.snapshot.and_then(|index| index.checked_sub(inner.config.keep_entries));
-        if let Some(upto) = next_purge(by_size.min(status.snapshot).max(by_count), requested, status.purged) {
+        let by_count = status
+            .snapshot
+            .and_then(|index| index.checked_sub(inner.config.keep_entries));
+        if let Some(upto) = next_purge(
+            by_size.min(status.snapshot).max(by_count),
+            requested,
+            status.purged,
+        ) {
             requested = Some(upto);
             let _ = trigger.purge_log(upto).await;
             if is_full && status.role == NodeRole::Leader {
@@ -40,8 +46,16 @@ pub(crate) async fn run(inner: Arc<Inner>) {
 
 /// Ends the append streams that hold up a purge. Raft then sends those followers a snapshot.
 fn drop_slow_followers(inner: &Inner, status: &NodeMetrics, upto: u64, should_log: bool) {
-    let slow = status.members.iter().filter(|member| member.matched < Some(upto));
-    inner.channels.inner.peers.too_slow.send_replace(slow.clone().map(|member| member.raft_id).collect());
+    let slow = status
+        .members
+        .iter()
+        .filter(|member| member.matched < Some(upto));
+    inner
+        .channels
+        .inner
+        .peers
+        .too_slow
+        .send_replace(slow.clone().map(|member| member.raft_id).collect());
     for member in slow.filter(|member| should_log && member.is_reachable()) {
         // Log reference: The Raft log reached its size limit while a follower still needed the oldest entries. The
         // follower receives a snapshot instead. If this recurs, check its disk and network bandwidth.
@@ -57,7 +71,10 @@ fn drop_slow_followers(inner: &Inner, status: &NodeMetrics, upto: u64, should_lo
 /// therefore kept until it is purged, since a slow follower would never reach a moving target. A leader deposed
 /// meanwhile purges with its next snapshot.
 fn next_purge(wanted: Option<u64>, requested: Option<u64>, purged: Option<u64>) -> Option<u64> {
-    [requested, wanted].into_iter().find(|upto| purged < *upto).flatten()
+    [requested, wanted]
+        .into_iter()
+        .find(|upto| purged < *upto)
+        .flatten()
 }
 
 #[cfg(test)]
@@ -73,7 +90,10 @@ mod tests {
             if requested <= Some(follower) {
                 purged = requested;
             }
-            assert!(last - purged.unwrap_or(0) <= 100, "at {last}, {purged:?} are purged");
+            assert!(
+                last - purged.unwrap_or(0) <= 100,
+                "at {last}, {purged:?} are purged"
+            );
         }
         assert_eq!(next_purge(purged, purged, purged), None);
     }

@@ -10,7 +10,14 @@ use super::support::{Cluster, TIMEOUT, addresses, until};
 impl Cluster {
     /// Starts a cluster with longer timeouts, so that a busy machine does not depose the leader.
     pub(crate) async fn start_steady(names: &[&str]) -> Self {
-        Self::start_timed(names, Timing { silence: Duration::from_millis(1_200), ..Timing::default() }).await
+        Self::start_timed(
+            names,
+            Timing {
+                silence: Duration::from_millis(1_200),
+                ..Timing::default()
+            },
+        )
+        .await
     }
 
     /// Starts an empty node that no other node lists, so it waits to be added.
@@ -22,7 +29,11 @@ impl Cluster {
 
     pub(crate) async fn launch_unlisted(&mut self, node: &NodeAddress) {
         let members = [self.members.clone(), vec![node.clone()]].concat();
-        self.launch_as(NodeConfig { members, ..self.config(&node.name) }).await;
+        self.launch_as(NodeConfig {
+            members,
+            ..self.config(&node.name)
+        })
+        .await;
         until("it listens", || TcpStream::connect(&node.address).is_ok()).await;
     }
 
@@ -31,8 +42,10 @@ impl Cluster {
     pub(crate) async fn complete(&self, change: &Change) -> bool {
         let (started, mut has_changed, mut why) = (Instant::now(), false, "no leader".to_owned());
         while started.elapsed() < TIMEOUT {
-            for (name, running) in
-                self.nodes.iter().filter(|(_, node)| node.metrics().role == NodeRole::Leader)
+            for (name, running) in self
+                .nodes
+                .iter()
+                .filter(|(_, node)| node.metrics().role == NodeRole::Leader)
             {
                 // The service makes the same check first.
                 if running.node.linearizable().await.is_err() {
@@ -65,6 +78,10 @@ impl Cluster {
 
     /// The names of all other running nodes.
     pub(crate) fn others(&self, except: &str) -> Vec<String> {
-        self.nodes.keys().filter(|name| *name != except).cloned().collect()
+        self.nodes
+            .keys()
+            .filter(|name| *name != except)
+            .cloned()
+            .collect()
     }
 }

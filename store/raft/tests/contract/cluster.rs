@@ -18,14 +18,21 @@ async fn committed_entries_survive_leader_failure() {
     let follower = cluster.follower(&leader);
     let refused = cluster.nodes[&follower].node.propose(payload(0)).await;
     let address = cluster.config(&leader).own_address().cloned();
-    assert_eq!(refused, Err(ProposeError::NotLeader { leader: address }), "a follower names the leader");
+    assert_eq!(
+        refused,
+        Err(ProposeError::NotLeader { leader: address }),
+        "a follower names the leader"
+    );
 
     cluster.halt(&leader).await;
     let since = Instant::now();
     for n in 50..100 {
         cluster.propose(n).await;
         if n == 50 {
-            println!("first commit {} ms after the leader was gone", since.elapsed().as_millis());
+            println!(
+                "first commit {} ms after the leader was gone",
+                since.elapsed().as_millis()
+            );
         }
     }
     cluster.launch(&leader).await;
@@ -38,7 +45,10 @@ async fn committed_entries_survive_leader_failure() {
     })
     .await;
     transfer.transfer_leader(&new).await.unwrap();
-    until("the leadership is handed over", || cluster.nodes[&new].metrics().role == NodeRole::Leader).await;
+    until("the leadership is handed over", || {
+        cluster.nodes[&new].metrics().role == NodeRole::Leader
+    })
+    .await;
     cluster.propose(100).await;
     cluster.converged(101).await;
     cluster.stop().await;
@@ -58,13 +68,18 @@ async fn wiped_node_rejoins_under_a_new_id_replacing_the_old() {
     cluster.launch(&wiped).await;
     let new_id = cluster.nodes[&wiped].node.raft_id();
     assert_ne!(old_id, new_id);
-    cluster.nodes[&wiped].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes[&wiped]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.propose(300).await;
     cluster.converged(301).await;
     let leader = cluster.leader().await;
     until("three members, the old id gone", || {
         let members = cluster.nodes[&leader].metrics().members;
-        members.len() == 3 && members.iter().all(|member| member.raft_id != old_id && member.voter)
+        members.len() == 3
+            && members
+                .iter()
+                .all(|member| member.raft_id != old_id && member.voter)
     })
     .await;
     cluster.stop().await;
@@ -91,7 +106,9 @@ async fn wiped_first_node_does_not_bootstrap_a_second_cluster() {
     cluster.halt("a").await;
     std::fs::remove_dir_all(cluster.data_dir("a")).unwrap();
     cluster.launch("a").await;
-    cluster.nodes["a"].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes["a"]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.converged(20).await;
     cluster.stop().await;
 }
@@ -107,7 +124,10 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
         cluster.propose(n).await;
     }
     for node in cluster.nodes.values() {
-        node.until("the log is purged", |node| node.metrics().purged > Some(500)).await;
+        node.until("the log is purged", |node| {
+            node.metrics().purged > Some(500)
+        })
+        .await;
     }
     cluster.launch(&lagging).await;
     cluster.converged(1_000).await;
@@ -125,11 +145,20 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
 async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
     const MISSED: u64 = 24_000;
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
-    let NodeConfig { snapshot_every_entries, keep_entries, .. } =
-        NodeConfig::new("", "", Vec::new(), "".into());
+    let NodeConfig {
+        snapshot_every_entries,
+        keep_entries,
+        ..
+    } = NodeConfig::new("", "", Vec::new(), "".into());
     for name in ["a", "b", "c"] {
         cluster.halt(name).await;
-        cluster.launch_as(NodeConfig { snapshot_every_entries, keep_entries, ..cluster.config(name) }).await;
+        cluster
+            .launch_as(NodeConfig {
+                snapshot_every_entries,
+                keep_entries,
+                ..cluster.config(name)
+            })
+            .await;
     }
     let lagging = cluster.follower(&cluster.leader().await);
     cluster.halt(&lagging).await;
@@ -143,8 +172,14 @@ async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
         }
     }
     cluster.launch(&lagging).await;
-    cluster.nodes[&lagging].until("it has caught up", |node| node.total() >= MISSED).await;
-    assert_eq!(cluster.nodes[&lagging].counter.lock().unwrap().restores, 1, "only at its start");
+    cluster.nodes[&lagging]
+        .until("it has caught up", |node| node.total() >= MISSED)
+        .await;
+    assert_eq!(
+        cluster.nodes[&lagging].counter.lock().unwrap().restores,
+        1,
+        "only at its start"
+    );
     cluster.stop().await;
 }
 
@@ -162,7 +197,8 @@ async fn a_log_of_few_large_entries_is_purged_by_its_size() {
         cluster.propose(n).await;
     }
     for node in cluster.nodes.values() {
-        node.until("the log is purged", |node| node.metrics().purged > Some(60)).await;
+        node.until("the log is purged", |node| node.metrics().purged > Some(60))
+            .await;
         assert!(
             node.metrics().purged.map(|purged| purged + 5) < node.metrics().last_log,
             "the last entries stay"
@@ -199,11 +235,18 @@ async fn the_log_stays_bounded_behind_a_slow_follower() {
         cluster.commit(entry.clone()).await;
         longest = longest.max(length());
         // Purging is periodic. If it waited for the follower, this would slow the test down to that node's pace.
-        cluster.nodes[&leader].until("the log is purged", |_| length() < 9 * SEGMENT_ENTRIES as u64).await;
+        cluster.nodes[&leader]
+            .until("the log is purged", |_| {
+                length() < 9 * SEGMENT_ENTRIES as u64
+            })
+            .await;
     }
     let received = cluster.nodes[&slow].counter.lock().unwrap().bulk.len();
     println!("the log had up to {longest} entries, and the follower received {received} of 300");
-    assert!(received < 300 - 10 * SEGMENT_ENTRIES, "the leader waited for the follower");
+    assert!(
+        received < 300 - 10 * SEGMENT_ENTRIES,
+        "the leader waited for the follower"
+    );
     cluster.network.set_slow(None);
     cluster.propose(1).await;
     cluster.converged(2).await;
@@ -217,16 +260,27 @@ async fn unreadable_snapshot_stops_the_node_with_a_reason() {
     let leader = cluster.leader().await;
     let old = cluster.follower(&leader);
     cluster.halt(&old).await;
-    cluster.nodes[&leader].node.propose(FROM_NEWER_RELEASE.to_vec().into()).await.unwrap();
+    cluster.nodes[&leader]
+        .node
+        .propose(FROM_NEWER_RELEASE.to_vec().into())
+        .await
+        .unwrap();
     for n in 2..600 {
         cluster.propose(n).await;
     }
-    cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    cluster.nodes[&leader]
+        .until("the log is purged", |node| {
+            node.metrics().purged > Some(300)
+        })
+        .await;
     cluster.launch(&old).await;
     let stopped = cluster.nodes[&old].node.stopped();
     until("the node stops", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("format 4") && reason.contains("Install the same release"), "{reason}");
+    assert!(
+        reason.contains("format 4") && reason.contains("Install the same release"),
+        "{reason}"
+    );
     cluster.stop().await;
 }
 
@@ -241,7 +295,10 @@ async fn damaged_node_starts_only_with_rejoin() {
     let old_id = cluster.nodes[&damaged].node.raft_id();
     cluster.halt(&damaged).await;
     let log = cluster.data_dir(&damaged).join("log");
-    until("the log can be opened", || LogDb::open(&log, &DiskLimits::default()).is_ok()).await;
+    until("the log can be opened", || {
+        LogDb::open(&log, &DiskLimits::default()).is_ok()
+    })
+    .await;
     {
         let db = LogDb::open(&log, &DiskLimits::default()).unwrap();
         let mut batch = LogBatch::default();
@@ -249,15 +306,30 @@ async fn damaged_node_starts_only_with_rejoin() {
         db.write(batch).unwrap();
     }
     let mut config = cluster.config(&damaged);
-    let error = start(config.clone()).await.err().expect("it must not start").to_string();
-    assert!(error.contains("entries/9") && error.contains("cannot vote"), "{error}");
+    let error = start(config.clone())
+        .await
+        .err()
+        .expect("it must not start")
+        .to_string();
+    assert!(
+        error.contains("entries/9") && error.contains("cannot vote"),
+        "{error}"
+    );
     config.on_damage = OnDamage::Rejoin;
     let running = start(config).await.unwrap();
     assert_ne!(running.node.raft_id(), old_id);
     cluster.nodes.insert(damaged.clone(), running);
-    cluster.nodes[&damaged].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes[&damaged]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.converged(40).await;
-    assert!(cluster.data_dir(&damaged).join("damaged-1").join("log").is_dir());
+    assert!(
+        cluster
+            .data_dir(&damaged)
+            .join("damaged-1")
+            .join("log")
+            .is_dir()
+    );
     cluster.stop().await;
 }
 
@@ -268,17 +340,30 @@ async fn node_without_its_state_db_starts_only_with_rejoin() {
         cluster.propose(n).await;
     }
     let damaged = cluster.follower(&cluster.leader().await);
-    cluster.nodes[&damaged].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    cluster.nodes[&damaged]
+        .until("the log is purged", |node| {
+            node.metrics().purged > Some(300)
+        })
+        .await;
     cluster.halt(&damaged).await;
     let dir = cluster.data_dir(&damaged);
     let state = std::fs::read_to_string(dir.join("state.current")).unwrap();
     std::fs::remove_dir_all(dir.join(state.trim())).unwrap();
     let mut config = cluster.config(&damaged);
-    let error = start(config.clone()).await.err().expect("it must not start").to_string();
-    assert!(error.contains("the entries in between are lost") && error.contains("--rejoin"), "{error}");
+    let error = start(config.clone())
+        .await
+        .err()
+        .expect("it must not start")
+        .to_string();
+    assert!(
+        error.contains("the entries in between are lost") && error.contains("--rejoin"),
+        "{error}"
+    );
     config.on_damage = OnDamage::Rejoin;
     cluster.launch_as(config).await;
-    cluster.nodes[&damaged].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes[&damaged]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.converged(600).await;
     cluster.stop().await;
 }
@@ -314,18 +399,26 @@ async fn a_name_in_use_and_a_wrong_cluster_are_refused_with_the_reason() {
     // A second `c`, at another address.
     let mut members = cluster.members.clone();
     members[2].address.clone_from(&spare);
-    let second = start(config("c", &members, &cluster.dir.path().join("second"))).await.unwrap();
+    let second = start(config("c", &members, &cluster.dir.path().join("second")))
+        .await
+        .unwrap();
     let stopped = second.node.stopped();
     until("the second `c` is refused", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("`c` is in use by a running node"), "{reason}");
+    assert!(
+        reason.contains("`c` is in use by a running node"),
+        "{reason}"
+    );
     second.stop().await;
 
     let mut wrong = config("c", &members, &cluster.dir.path().join("wrong"));
     wrong.cluster = "hamburg".into();
     let wrong = start(wrong).await.unwrap();
     let stopped = wrong.node.stopped();
-    until("the other cluster's node is refused", || stopped.borrow().is_some()).await;
+    until("the other cluster's node is refused", || {
+        stopped.borrow().is_some()
+    })
+    .await;
     let reason = stopped.borrow().clone().unwrap();
     assert!(reason.contains("belongs to cluster `berlin`"), "{reason}");
     wrong.stop().await;

@@ -34,9 +34,11 @@ pub(crate) struct Counter {
 }
 
 pub(crate) fn chained(chain: u64, payload: &[u8]) -> u64 {
-    payload.iter().fold(chain ^ 0xcbf2_9ce4_8422_2325, |sum, byte| {
-        (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-    })
+    payload
+        .iter()
+        .fold(chain ^ 0xcbf2_9ce4_8422_2325, |sum, byte| {
+            (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+        })
 }
 
 /// The `n`th test payload, counting from 0.
@@ -53,7 +55,12 @@ impl Counter {
         assert_eq!(self.chain, chain, "the chain of {} entries", self.total);
         for slot in 0..SLOTS.min(self.total) {
             let last = (0..self.total).rev().find(|n| n % SLOTS == slot);
-            assert_eq!(self.slots.get(&slot).copied(), last, "slot {slot} of {}", self.total);
+            assert_eq!(
+                self.slots.get(&slot).copied(),
+                last,
+                "slot {slot} of {}",
+                self.total
+            );
         }
     }
 }
@@ -77,8 +84,14 @@ impl Replicated for Counter {
         if payload.starts_with(BULK) {
             let key = [BULK, &log_index.to_be_bytes()].concat();
             self.bulk.insert(key.clone(), payload.to_vec());
-            let rows = vec![Row { key, value: Some(payload.to_vec()) }];
-            return AppliedEntry { outcome: self.total, rows: rows.into() };
+            let rows = vec![Row {
+                key,
+                value: Some(payload.to_vec()),
+            }];
+            return AppliedEntry {
+                outcome: self.total,
+                rows: rows.into(),
+            };
         }
         let slot = self.total % SLOTS;
         self.slots.insert(slot, self.total);
@@ -90,11 +103,20 @@ impl Replicated for Counter {
         self.total += 1;
         let mut total = self.total.to_be_bytes().to_vec();
         total.extend(self.chain.to_be_bytes());
-        rows.push(Row { key: b"total".to_vec(), value: Some(total) });
+        rows.push(Row {
+            key: b"total".to_vec(),
+            value: Some(total),
+        });
         if payload == FROM_NEWER_RELEASE {
-            rows.push(Row { key: b"unknown".to_vec(), value: Some(Vec::new()) });
+            rows.push(Row {
+                key: b"unknown".to_vec(),
+                value: Some(Vec::new()),
+            });
         }
-        AppliedEntry { outcome: self.total, rows: rows.into() }
+        AppliedEntry {
+            outcome: self.total,
+            rows: rows.into(),
+        }
     }
 
     fn load(state: &mut Self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
@@ -102,13 +124,19 @@ impl Replicated for Counter {
         state.last_loaded = key.to_vec();
         let number = |at: usize| u64::from_be_bytes(value[at..at + 8].try_into().unwrap());
         if key == b"unknown" {
-            return Err(RowError { key: key.to_vec(), detail: "format 4 is not this program's 3".into() });
+            return Err(RowError {
+                key: key.to_vec(),
+                detail: "format 4 is not this program's 3".into(),
+            });
         } else if key == b"total" {
             (state.total, state.chain) = (number(0), number(8));
         } else if key.starts_with(BULK) {
             state.bulk.insert(key.to_vec(), value.to_vec());
         } else {
-            state.slots.insert(str::from_utf8(&key[5..]).unwrap().parse().unwrap(), number(0));
+            state.slots.insert(
+                str::from_utf8(&key[5..]).unwrap().parse().unwrap(),
+                number(0),
+            );
         }
         Ok(())
     }
@@ -123,7 +151,13 @@ impl Replicated for Counter {
 
     fn unload(&mut self) -> Option<Self> {
         let restores = self.restores;
-        Some(std::mem::replace(self, Self { restores, ..Self::default() }))
+        Some(std::mem::replace(
+            self,
+            Self {
+                restores,
+                ..Self::default()
+            },
+        ))
     }
 
     fn replace(&mut self, state: Self) -> Self {

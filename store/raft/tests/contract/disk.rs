@@ -20,7 +20,11 @@ fn single_node() -> Vec<NodeAddress> {
 }
 
 async fn wait_for_leader(running: &TestNode) {
-    running.until("it leads", |node| node.metrics().leader_id.is_some() && node.metrics().is_voter()).await;
+    running
+        .until("it leads", |node| {
+            node.metrics().leader_id.is_some() && node.metrics().is_voter()
+        })
+        .await;
 }
 
 async fn propose(running: &TestNode, numbers: std::ops::Range<u64>) {
@@ -34,7 +38,10 @@ async fn write_and_stop(data: &Path, entries: u64) {
     wait_for_leader(&running).await;
     propose(&running, 0..entries).await;
     running.stop().await;
-    until("the log can be opened", || LogDb::open(&data.join("log"), &DiskLimits::default()).is_ok()).await;
+    until("the log can be opened", || {
+        LogDb::open(&data.join("log"), &DiskLimits::default()).is_ok()
+    })
+    .await;
 }
 
 fn change_log(data: &Path, change: impl FnOnce(&LogDb, &mut LogBatch)) {
@@ -57,11 +64,20 @@ async fn a_restart_keeps_everything() {
     let mut id = None;
     // Spans several snapshots and purges.
     for round in 0..3 {
-        let running = start(config("a", &single_node(), data.path())).await.unwrap();
-        assert!(id.is_none_or(|id| id == running.node.raft_id()), "the incarnation stays");
+        let running = start(config("a", &single_node(), data.path()))
+            .await
+            .unwrap();
+        assert!(
+            id.is_none_or(|id| id == running.node.raft_id()),
+            "the incarnation stays"
+        );
         id = Some(running.node.raft_id());
         wait_for_leader(&running).await;
-        running.until("everything is applied again", |node| node.total() == round * 300).await;
+        running
+            .until("everything is applied again", |node| {
+                node.total() == round * 300
+            })
+            .await;
         running.counter.lock().unwrap().check();
         propose(&running, round * 300..(round + 1) * 300).await;
         running.stop().await;
@@ -71,7 +87,9 @@ async fn a_restart_keeps_everything() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_proposals_are_applied_in_order() {
     let data = tempfile::tempdir().unwrap();
-    let running = start(config("a", &single_node(), data.path())).await.unwrap();
+    let running = start(config("a", &single_node(), data.path()))
+        .await
+        .unwrap();
     wait_for_leader(&running).await;
     // As in the leader task, the first poll fixes a proposal's position, provided that tokio's cooperative budget
     // does not cut it short.
@@ -80,7 +98,10 @@ async fn concurrent_proposals_are_applied_in_order() {
     assert_eq!(results, (1..=500).map(Ok).collect::<Vec<_>>());
     running.counter.lock().unwrap().check();
     let huge = vec![0; 40 << 20].into();
-    assert!(matches!(running.node.propose(huge).await, Err(ProposeError::TooLarge { .. })));
+    assert!(matches!(
+        running.node.propose(huge).await,
+        Err(ProposeError::TooLarge { .. })
+    ));
     running.stop().await;
 }
 
@@ -99,7 +120,10 @@ async fn flipped_bit_is_detected_at_startup() {
         .unwrap();
     });
     let what = damage_of(data.path()).await;
-    assert!(what.contains("entries/12") && what.contains("checksum"), "{what}");
+    assert!(
+        what.contains("entries/12") && what.contains("checksum"),
+        "{what}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -128,7 +152,10 @@ async fn lost_acknowledged_tail_is_detected_at_startup() {
     write_and_stop(data.path(), 30).await;
     change_log(data.path(), |_, batch| batch.remove_from(25));
     let what = damage_of(data.path()).await;
-    assert!(what.contains("ends before entry 25") && what.contains("are lost"), "{what}");
+    assert!(
+        what.contains("ends before entry 25") && what.contains("are lost"),
+        "{what}"
+    );
     // Without the synced mark, the state database still reveals the loss.
     fs::remove_file(data.path().join("tide")).unwrap();
     let what = damage_of(data.path()).await;
@@ -140,8 +167,15 @@ async fn data_dir_of_another_node_is_refused() {
     let data = tempfile::tempdir().unwrap();
     write_and_stop(data.path(), 1).await;
     let members = addresses(&["a", "b"]);
-    let error = start(config("b", &members, data.path())).await.err().expect("it must not start").to_string();
-    assert!(error.contains("belongs to node `a` of cluster `berlin`"), "{error}");
+    let error = start(config("b", &members, data.path()))
+        .await
+        .err()
+        .expect("it must not start")
+        .to_string();
+    assert!(
+        error.contains("belongs to node `a` of cluster `berlin`"),
+        "{error}"
+    );
 }
 
 /// The test that runs [`child`] instead of itself when [`CHILD`] is set.
@@ -197,7 +231,9 @@ fn incompressible(n: u64) -> Vec<u8> {
 
 fn child_command(data: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([CHILD_ENTRY, "--nocapture", "--test-threads=1"]).env(CHILD, data);
+    command
+        .args([CHILD_ENTRY, "--nocapture", "--test-threads=1"])
+        .env(CHILD, data);
     command
 }
 
@@ -226,8 +262,17 @@ fn state_logs(data: &Path) -> Vec<PathBuf> {
     let mut logs: Vec<PathBuf> = fs::read_dir(data)
         .unwrap()
         .map(|entry| entry.unwrap().path())
-        .filter(|path| path.file_name().unwrap().to_string_lossy().starts_with("state-"))
-        .flat_map(|state| fs::read_dir(state).unwrap().map(|entry| entry.unwrap().path()))
+        .filter(|path| {
+            path.file_name()
+                .unwrap()
+                .to_string_lossy()
+                .starts_with("state-")
+        })
+        .flat_map(|state| {
+            fs::read_dir(state)
+                .unwrap()
+                .map(|entry| entry.unwrap().path())
+        })
         .filter(|path| path.extension().is_some_and(|extension| extension == "log"))
         .collect();
     logs.sort();
@@ -243,8 +288,9 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
     let mut seen = Vec::new();
     for round in 1..=3_u64 {
         let source = data.path().to_owned();
-        let acknowledged =
-            tokio::task::spawn_blocking(move || run_and_kill(&source, round * 350)).await.unwrap();
+        let acknowledged = tokio::task::spawn_blocking(move || run_and_kill(&source, round * 350))
+            .await
+            .unwrap();
         // A power cut can lose any unsynced data, so truncate the write-ahead log at several points.
         for cut in 0..6_u64 {
             let copy = tempfile::tempdir().unwrap();
@@ -252,13 +298,24 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
             if let Some(log) = state_logs(copy.path()).last() {
                 let length = fs::metadata(log).unwrap().len();
                 let keep = length * cut / 5;
-                fs::OpenOptions::new().write(true).open(log).unwrap().set_len(keep).unwrap();
+                fs::OpenOptions::new()
+                    .write(true)
+                    .open(log)
+                    .unwrap()
+                    .set_len(keep)
+                    .unwrap();
             }
             // `Counter::finish_loading` checks that the rows match a log prefix.
-            let running = start(config("a", &single_node(), copy.path())).await.unwrap();
+            let running = start(config("a", &single_node(), copy.path()))
+                .await
+                .unwrap();
             let restored = running.counter.lock().unwrap().restored;
             wait_for_leader(&running).await;
-            running.until("the rest of the log is replayed", |node| node.total() >= acknowledged).await;
+            running
+                .until("the rest of the log is replayed", |node| {
+                    node.total() >= acknowledged
+                })
+                .await;
             running.counter.lock().unwrap().check();
             seen.push((acknowledged, restored));
             running.stop().await;
@@ -266,7 +323,8 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
     }
     println!("(acknowledged, restored from the copy): {seen:?}");
     assert!(
-        seen.iter().any(|(acknowledged, restored)| restored < acknowledged),
+        seen.iter()
+            .any(|(acknowledged, restored)| restored < acknowledged),
         "no truncation lost any data"
     );
 }
@@ -288,14 +346,23 @@ fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
         mount = mount.display(),
         exe = exe.display(),
     );
-    let output = Command::new("unshare").args(["--mount", "--", "sh", "-c", &script]).output().unwrap();
+    let output = Command::new("unshare")
+        .args(["--mount", "--", "sh", "-c", &script])
+        .output()
+        .unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     let number = |label: &str| -> Option<u64> {
-        let line = text.lines().rev().find_map(|line| line.split(label).nth(1))?;
+        let line = text
+            .lines()
+            .rev()
+            .find_map(|line| line.split(label).nth(1))?;
         line.split_whitespace().next()?.parse().ok()
     };
-    let stopped = text.lines().find_map(|line| line.split("stopped ").nth(1)).unwrap_or_default();
+    let stopped = text
+        .lines()
+        .find_map(|line| line.split("stopped ").nth(1))
+        .unwrap_or_default();
     println!("stop reason: {stopped}");
     assert!(stopped.starts_with("disk full: "), "{text}{errors}");
     let acknowledged = number("acknowledged ").unwrap();

@@ -24,8 +24,8 @@ fn spawn_change(cluster: &Cluster, name: &str, change: &Change) -> JoinHandle<()
             match result {
                 (false, Err(ChangeError::Pending(_))) => {}
                 // A leader appends nothing while its quorum is late.
-                (_, Err(ChangeError::Undecided(_))) if metrics.last_log == before && metrics.has_quorum() => {
-                }
+                (_, Err(ChangeError::Undecided(_)))
+                    if metrics.last_log == before && metrics.has_quorum() => {}
                 (_, Err(ChangeError::Refused(why) | ChangeError::UnknownMember(why))) => {
                     panic!("{change:?}: {why}")
                 }
@@ -39,21 +39,42 @@ fn spawn_change(cluster: &Cluster, name: &str, change: &Change) -> JoinHandle<()
 /// The number of voter sets in a node's membership: 2 during joint consensus.
 async fn voter_sets(cluster: &Cluster, name: &str) -> usize {
     let address = cluster.config(name).own_address().unwrap().address.clone();
-    let mut client = RaftClient::connect(format!("http://{address}")).await.unwrap();
-    let request = v1::RaftProbeRequest { cluster: "berlin".into(), name: "a".into(), ..Default::default() };
-    client.probe(request).await.unwrap().into_inner().membership.unwrap().configs.len()
+    let mut client = RaftClient::connect(format!("http://{address}"))
+        .await
+        .unwrap();
+    let request = v1::RaftProbeRequest {
+        cluster: "berlin".into(),
+        name: "a".into(),
+        ..Default::default()
+    };
+    client
+        .probe(request)
+        .await
+        .unwrap()
+        .into_inner()
+        .membership
+        .unwrap()
+        .configs
+        .len()
 }
 
 /// Makes the leader commit payload `n` and the first entry of a change, then die before responding to either. A
 /// second entry, if any, reaches only the leader's disk. Returns the number of voter sets on the other nodes, or
 /// `None` if the leader was deposed too early.
-async fn kill_leader_during(cluster: &mut Cluster, leader: &str, change: &Change, n: u64) -> Option<usize> {
+async fn kill_leader_during(
+    cluster: &mut Cluster,
+    leader: &str,
+    change: &Change,
+    n: u64,
+) -> Option<usize> {
     let (running, mut names) = (&cluster.nodes[leader], cluster.others(leader));
     names.retain(|name| cluster.nodes[name].metrics().is_voter());
     let others = || names.iter().map(|name| &cluster.nodes[name]);
     let term = running.metrics().term;
-    let is_deposed =
-        || running.metrics().role != NodeRole::Leader || others().any(|node| node.metrics().term > term);
+    let is_deposed = || {
+        running.metrics().role != NodeRole::Leader
+            || others().any(|node| node.metrics().term > term)
+    };
     // A leader that is blocked in `apply` still commits, but takes no second step.
     let (resume, pause) = mpsc::channel();
     running.counter.lock().unwrap().pause = Some(pause);
@@ -63,21 +84,33 @@ async fn kill_leader_during(cluster: &mut Cluster, leader: &str, change: &Change
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }));
-    until("the others have the payload", || is_deposed() || others().all(|node| node.total() > n)).await;
+    until("the others have the payload", || {
+        is_deposed() || others().all(|node| node.total() > n)
+    })
+    .await;
     proposal.abort();
     let first = running.node.metrics_now().last_log.map(|index| index + 1);
     let call = spawn_change(cluster, leader, change);
     let is_disturbed = || is_deposed() || call.is_finished();
     let has_committed = |node: &TestNode| node.metrics().committed >= first;
-    until("the first entry is committed", || is_disturbed() || others().all(has_committed)).await;
+    until("the first entry is committed", || {
+        is_disturbed() || others().all(has_committed)
+    })
+    .await;
     let sets = voter_sets(cluster, &names[0]).await;
     if is_disturbed() {
         call.abort();
         return None;
     }
-    cluster.others(leader).iter().for_each(|name| cluster.network.cut(leader, name));
+    cluster
+        .others(leader)
+        .iter()
+        .for_each(|name| cluster.network.cut(leader, name));
     drop(resume);
-    until("the leader continues alone", || call.is_finished() || running.metrics().last_log > first).await;
+    until("the leader continues alone", || {
+        call.is_finished() || running.metrics().last_log > first
+    })
+    .await;
     call.abort();
     cluster.halt(leader).await;
     Some(sets)
@@ -108,8 +141,13 @@ async fn heal_and_restart(cluster: &mut Cluster, name: &str) {
 /// Checks that the running nodes are the voters, have all `total` payloads and accept another, and that the change is
 /// complete.
 async fn check_complete(cluster: &Cluster, change: &Change, total: u64) {
-    cluster.wait_for_voters(&cluster.nodes.keys().map(String::as_str).collect::<Vec<_>>()).await;
-    assert!(!cluster.complete(change).await, "{change:?} is made a second time");
+    cluster
+        .wait_for_voters(&cluster.nodes.keys().map(String::as_str).collect::<Vec<_>>())
+        .await;
+    assert!(
+        !cluster.complete(change).await,
+        "{change:?} is made a second time"
+    );
     cluster.propose(total).await;
     cluster.converged(total + 1).await;
 }
@@ -142,7 +180,9 @@ async fn a_node_that_only_the_dead_leader_had_added_is_added_again() {
         let others = cluster.others(&leader);
         let add = Change::Add(cluster.launch_new_node("d").await);
         let knows_d = |node: &TestNode| node.metrics().members.len() == 4;
-        others.iter().for_each(|name| cluster.network.cut(&leader, name));
+        others
+            .iter()
+            .for_each(|name| cluster.network.cut(&leader, name));
         let call = spawn_change(cluster, &leader, &add);
         until("the leader replicates to d, or gives up", || {
             knows_d(&cluster.nodes["d"]) || call.is_finished()
@@ -150,7 +190,8 @@ async fn a_node_that_only_the_dead_leader_had_added_is_added_again() {
         .await;
         call.abort();
         cluster.halt(&leader).await;
-        if !knows_d(&cluster.nodes["d"]) || others.iter().any(|name| knows_d(&cluster.nodes[name])) {
+        if !knows_d(&cluster.nodes["d"]) || others.iter().any(|name| knows_d(&cluster.nodes[name]))
+        {
             return None;
         }
         cluster.complete(&add).await;
@@ -167,17 +208,23 @@ async fn a_node_that_only_the_dead_leader_had_added_is_added_again() {
 async fn a_node_is_removed_though_the_leader_dies_in_the_joint_configuration() {
     for leaving_leads in [false, true] {
         run_scenario(&["a", "b", "c", "d"], async |cluster, leader| {
-            let [leaving, one, two] = &cluster.others(&leader)[..] else { panic!("four nodes run") };
+            let [leaving, one, two] = &cluster.others(&leader)[..] else {
+                panic!("four nodes run")
+            };
             let remove = Change::Remove(leaving.clone());
             // Only a node that reaches both others can be elected.
-            cluster.network.cut(two, if leaving_leads { one } else { leaving });
+            cluster
+                .network
+                .cut(two, if leaving_leads { one } else { leaving });
             assert_eq!(kill_leader_during(cluster, &leader, &remove, 1).await?, 2);
             if leaving_leads {
                 let id = cluster.nodes[leaving].node.raft_id();
                 let has_led = |node: &TestNode| {
                     node.metrics().leader_id == Some(id) || node.metrics().members.len() == 3
                 };
-                cluster.nodes[one].until("the leaving node is elected", has_led).await;
+                cluster.nodes[one]
+                    .until("the leaving node is elected", has_led)
+                    .await;
                 cluster.network.heal();
             }
             cluster.complete(&remove).await;

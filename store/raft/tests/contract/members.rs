@@ -33,9 +33,15 @@ async fn leader_failure_in_joint_consensus_leaves_three_members() {
         fs::remove_dir_all(cluster.data_dir(&wiped)).unwrap();
         let mut receiver = cluster.nodes[&leader].node.metrics();
         cluster.launch(&wiped).await;
-        receiver.wait_for(|metrics| voters(metrics) == 4).await.unwrap();
+        receiver
+            .wait_for(|metrics| voters(metrics) == 4)
+            .await
+            .unwrap();
         cluster.halt(&leader).await;
-        halted_between = cluster.nodes.values().any(|node| voters(&node.metrics()) == 4);
+        halted_between = cluster
+            .nodes
+            .values()
+            .any(|node| voters(&node.metrics()) == 4);
         cluster.launch(&leader).await;
         for node in cluster.nodes.values() {
             node.until("three members, all of them voters", |node| {
@@ -48,7 +54,10 @@ async fn leader_failure_in_joint_consensus_leaves_three_members() {
             break;
         }
     }
-    assert!(halted_between, "the leader was never halted between the two steps");
+    assert!(
+        halted_between,
+        "the leader was never halted between the two steps"
+    );
     // Any two nodes are a quorum again.
     let leader = cluster.leader().await;
     cluster.halt(&leader).await;
@@ -63,7 +72,9 @@ async fn three_of_five_elect_a_leader_while_one_still_reaches_the_old() {
     cluster.propose(0).await;
     let old = cluster.leader().await;
     let others: Vec<&String> = cluster.nodes.keys().filter(|name| **name != old).collect();
-    let [bridge, one, two, isolated] = others[..] else { panic!("{others:?}") };
+    let [bridge, one, two, isolated] = others[..] else {
+        panic!("{others:?}")
+    };
     for name in [one, two, isolated] {
         cluster.network.cut(&old, name);
     }
@@ -71,11 +82,14 @@ async fn three_of_five_elect_a_leader_while_one_still_reaches_the_old() {
         cluster.network.cut(isolated, name);
     }
     until("one of the three leads", || {
-        [bridge, one, two].iter().any(|name| cluster.nodes[*name].metrics().role == NodeRole::Leader)
+        [bridge, one, two]
+            .iter()
+            .any(|name| cluster.nodes[*name].metrics().role == NodeRole::Leader)
     })
     .await;
-    let new =
-        [bridge, one, two].into_iter().find(|name| cluster.nodes[*name].metrics().role == NodeRole::Leader);
+    let new = [bridge, one, two]
+        .into_iter()
+        .find(|name| cluster.nodes[*name].metrics().role == NodeRole::Leader);
     let new = &cluster.nodes[new.unwrap()].node;
     assert!(new.linearizable().await.is_ok());
     cluster.stop().await;
@@ -88,11 +102,16 @@ async fn replaced_node_with_its_old_disk_stops_and_suggests_rejoin() {
     cluster.propose(0).await;
     let leader = cluster.leader().await;
     let replaced = cluster.follower(&leader);
-    let (data, aside) = (cluster.data_dir(&replaced), cluster.dir.path().join("aside"));
+    let (data, aside) = (
+        cluster.data_dir(&replaced),
+        cluster.dir.path().join("aside"),
+    );
     cluster.halt(&replaced).await;
     fs::rename(&data, &aside).unwrap();
     cluster.launch(&replaced).await;
-    cluster.nodes[&replaced].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes[&replaced]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.settled().await;
     cluster.propose(1).await;
     cluster.converged(2).await;
@@ -103,12 +122,17 @@ async fn replaced_node_with_its_old_disk_stops_and_suggests_rejoin() {
     let stopped = cluster.nodes[&replaced].node.stopped();
     until("the node stops", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains("was replaced") && reason.contains("--rejoin"), "{reason}");
+    assert!(
+        reason.contains("was replaced") && reason.contains("--rejoin"),
+        "{reason}"
+    );
     cluster.nodes.remove(&replaced).unwrap().stop().await;
     let mut config = cluster.config(&replaced);
     config.on_damage = OnDamage::Rejoin;
     cluster.launch_as(config).await;
-    cluster.nodes[&replaced].until("it votes again", |node| node.metrics().is_voter()).await;
+    cluster.nodes[&replaced]
+        .until("it votes again", |node| node.metrics().is_voter())
+        .await;
     cluster.propose(2).await;
     cluster.converged(3).await;
     cluster.stop().await;
@@ -127,12 +151,23 @@ async fn moved_node_is_reached_despite_stale_node_files() {
             fs::remove_dir_all(cluster.data_dir(&moved)).unwrap();
         }
         let new_address = addresses(&[&moved]).remove(0);
-        *cluster.members.iter_mut().find(|member| member.name == moved).unwrap() = new_address;
+        *cluster
+            .members
+            .iter_mut()
+            .find(|member| member.name == moved)
+            .unwrap() = new_address;
         cluster.launch(&moved).await;
-        cluster.nodes[&moved].until("it votes", |node| node.metrics().is_voter()).await;
+        cluster.nodes[&moved]
+            .until("it votes", |node| node.metrics().is_voter())
+            .await;
         cluster.settled().await;
         // With the other follower down, quorum depends on the moved node.
-        let other = cluster.nodes.keys().find(|name| **name != leader && **name != moved).unwrap().clone();
+        let other = cluster
+            .nodes
+            .keys()
+            .find(|name| **name != leader && **name != moved)
+            .unwrap()
+            .clone();
         cluster.halt(&other).await;
         cluster.propose(1).await;
         cluster.converged(2).await;
@@ -146,7 +181,11 @@ async fn moved_leader_is_reported_at_its_new_address() {
     cluster.propose(0).await;
     let moved = cluster.leader().await;
     let new_address = addresses(&[&moved]).remove(0);
-    *cluster.members.iter_mut().find(|member| member.name == moved).unwrap() = new_address.clone();
+    *cluster
+        .members
+        .iter_mut()
+        .find(|member| member.name == moved)
+        .unwrap() = new_address.clone();
     for name in ["a", "b", "c"] {
         cluster.halt(name).await;
         cluster.launch(name).await;
@@ -154,15 +193,24 @@ async fn moved_leader_is_reported_at_its_new_address() {
     }
     let leader = cluster.leader().await;
     if leader != moved {
-        cluster.nodes[&leader].node.transfer_leader(&moved).await.unwrap();
+        cluster.nodes[&leader]
+            .node
+            .transfer_leader(&moved)
+            .await
+            .unwrap();
     }
     for node in cluster.nodes.values() {
         let mut receiver = node.node.metrics();
-        receiver.wait_for(|metrics| metrics.leader.as_ref() == Some(&new_address)).await.unwrap();
+        receiver
+            .wait_for(|metrics| metrics.leader.as_ref() == Some(&new_address))
+            .await
+            .unwrap();
     }
     let follower = &cluster.nodes[&cluster.follower(&moved)].node;
     let refused = follower.linearizable().await.unwrap_err();
-    assert!(matches!(refused, ReadError::NotLeader { leader: Some(leader) } if leader == new_address));
+    assert!(
+        matches!(refused, ReadError::NotLeader { leader: Some(leader) } if leader == new_address)
+    );
     cluster.stop().await;
 }
 
@@ -177,17 +225,32 @@ async fn node_votes_while_loading_a_large_snapshot() {
     for n in 1..600 {
         cluster.propose(n).await;
     }
-    cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    cluster.nodes[&leader]
+        .until("the log is purged", |node| {
+            node.metrics().purged > Some(300)
+        })
+        .await;
     let _slow_load = SLOW_LOAD.lock().await;
-    LOAD_DELAY_MS.store(LOAD_DELAY.as_millis().try_into().unwrap(), Ordering::Relaxed);
+    LOAD_DELAY_MS.store(
+        LOAD_DELAY.as_millis().try_into().unwrap(),
+        Ordering::Relaxed,
+    );
     cluster.launch(&lagging).await;
     let target = &cluster.nodes[&lagging];
-    let address = cluster.config(&lagging).own_address().unwrap().address.clone();
+    let address = cluster
+        .config(&lagging)
+        .own_address()
+        .unwrap()
+        .address
+        .clone();
     let mut client = until_connected(&address).await;
     let mut longest = Duration::ZERO;
     while target.total() < 600 {
         let started = Instant::now();
-        client.vote(vote(target.node.raft_id(), &leader)).await.unwrap();
+        client
+            .vote(vote(target.node.raft_id(), &leader))
+            .await
+            .unwrap();
         longest = longest.max(started.elapsed());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -209,12 +272,18 @@ async fn entries_written_during_a_snapshot_transfer_are_retained() {
     for n in 1..600 {
         cluster.propose(n).await;
     }
-    cluster.nodes[&leader].until("the log is purged", |node| node.metrics().purged > Some(300)).await;
+    cluster.nodes[&leader]
+        .until("the log is purged", |node| {
+            node.metrics().purged > Some(300)
+        })
+        .await;
     let _slow_load = SLOW_LOAD.lock().await;
     LOAD_DELAY_MS.store(2_000, Ordering::Relaxed);
     cluster.launch(&lagging).await;
     // New snapshots are postponed only once the transfer has started. The node then unloads its single entry.
-    cluster.nodes[&lagging].until("the transfer starts", |node| node.total() != 1).await;
+    cluster.nodes[&lagging]
+        .until("the transfer starts", |node| node.total() != 1)
+        .await;
     let restores = |cluster: &Cluster| cluster.nodes[&lagging].counter.lock().unwrap().restores;
     let mut written = 600;
     // This is enough for at least two more snapshots.
@@ -223,7 +292,11 @@ async fn entries_written_during_a_snapshot_transfer_are_retained() {
         written += 1;
     }
     cluster.converged(written).await;
-    assert_eq!(restores(&cluster), 2, "once at the start, once by the one snapshot");
+    assert_eq!(
+        restores(&cluster),
+        2,
+        "once at the start, once by the one snapshot"
+    );
     LOAD_DELAY_MS.store(0, Ordering::Relaxed);
     // Purging resumes once the node has had time to catch up.
     for n in written..written + 5_000 {
@@ -247,14 +320,24 @@ pub(crate) async fn until_connected(address: &str) -> RaftClient<Channel> {
 
 pub(crate) fn call(to_raft_id: u64, name: &str) -> v1::RaftCall {
     let cluster = "berlin".to_owned();
-    v1::RaftCall { cluster, to_raft_id, from_raft_id: 7, from_name: name.to_owned(), ..Default::default() }
+    v1::RaftCall {
+        cluster,
+        to_raft_id,
+        from_raft_id: 7,
+        from_name: name.to_owned(),
+        ..Default::default()
+    }
 }
 
 /// A pre-vote request from an unknown candidate, which has no effect on the receiver.
 fn vote(to_raft_id: u64, name: &str) -> v1::RaftVoteRequest {
     v1::RaftVoteRequest {
         call: Some(call(to_raft_id, name)),
-        ballot: Some(v1::RaftBallot { term: 1, raft_id: 7, committed: false }),
+        ballot: Some(v1::RaftBallot {
+            term: 1,
+            raft_id: 7,
+            committed: false,
+        }),
         pre_vote: true,
         ..Default::default()
     }
@@ -270,11 +353,24 @@ async fn only_listed_nodes_and_members_are_admitted() {
     assert!(client.vote(vote(target, "a")).await.is_ok());
     let refused = client.vote(vote(target, "d")).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    assert!(refused.message().contains("`d` is not a member known to"), "{refused}");
-    let append =
-        v1::RaftAppendRequest { call: Some(call(target, "d")), heartbeat: true, ..Default::default() };
-    let mut responses = client.append(tokio_stream::iter([append])).await.unwrap().into_inner();
-    assert_eq!(responses.message().await.unwrap_err().code(), Code::PermissionDenied);
+    assert!(
+        refused.message().contains("`d` is not a member known to"),
+        "{refused}"
+    );
+    let append = v1::RaftAppendRequest {
+        call: Some(call(target, "d")),
+        heartbeat: true,
+        ..Default::default()
+    };
+    let mut responses = client
+        .append(tokio_stream::iter([append]))
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!(
+        responses.message().await.unwrap_err().code(),
+        Code::PermissionDenied
+    );
 
     // `d` is listed by `a` and `c`, but not yet by `b`, which must still accept it.
     let spare = addresses(&["d"]);
@@ -286,13 +382,25 @@ async fn only_listed_nodes_and_members_are_admitted() {
     cluster.leader().await;
     if cluster.nodes["b"].metrics().role == NodeRole::Leader {
         cluster.nodes["b"].node.transfer_leader("a").await.unwrap();
-        cluster.nodes["b"].until("another leads", |node| node.metrics().role == NodeRole::Follower).await;
+        cluster.nodes["b"]
+            .until("another leads", |node| {
+                node.metrics().role == NodeRole::Follower
+            })
+            .await;
     }
     cluster.launch("d").await;
-    cluster.nodes["d"].until("it votes", |node| node.metrics().is_voter()).await;
+    cluster.nodes["d"]
+        .until("it votes", |node| node.metrics().is_voter())
+        .await;
     let leader = cluster.leader().await;
-    cluster.nodes[&leader].node.transfer_leader("d").await.unwrap();
-    cluster.nodes["d"].until("it leads", |node| node.metrics().role == NodeRole::Leader).await;
+    cluster.nodes[&leader]
+        .node
+        .transfer_leader("d")
+        .await
+        .unwrap();
+    cluster.nodes["d"]
+        .until("it leads", |node| node.metrics().role == NodeRole::Leader)
+        .await;
     cluster.propose(1).await;
     cluster.converged(2).await;
     cluster.stop().await;

@@ -58,13 +58,25 @@ impl TestNetwork {
     pub(crate) fn connector(&self, from: &str) -> Connector {
         let (network, from) = (self.clone(), from.to_owned());
         Arc::new(move |node: &NodeAddress| {
-            let endpoint = Endpoint::from_shared(format!("http://{}", node.address))
-                .map_err(|error| ConnectError { node: node.clone(), detail: error.to_string() })?;
+            let endpoint =
+                Endpoint::from_shared(format!("http://{}", node.address)).map_err(|error| {
+                    ConnectError {
+                        node: node.clone(),
+                        detail: error.to_string(),
+                    }
+                })?;
             let (network, address) = (network.clone(), node.address.clone());
             let route = (from.clone(), node.name.clone());
             let connect = tower::service_fn(move |_| {
-                let (mut cut, address, route) = (network.cut.subscribe(), address.clone(), route.clone());
-                let limit = network.limits.lock().unwrap().get(&route.1).copied().unwrap_or(u64::MAX);
+                let (mut cut, address, route) =
+                    (network.cut.subscribe(), address.clone(), route.clone());
+                let limit = network
+                    .limits
+                    .lock()
+                    .unwrap()
+                    .get(&route.1)
+                    .copied()
+                    .unwrap_or(u64::MAX);
                 let (exhausted, slow) = (Arc::clone(&network.exhausted), Arc::clone(&network.slow));
                 async move {
                     if cut.borrow().contains(&route) {
@@ -75,14 +87,16 @@ impl TestNetwork {
                     let (near, middle) = tokio::io::duplex(1 << 16);
                     tokio::spawn(async move {
                         let (sent, mut responses) = tokio::io::split(middle);
-                        let (mut sent, (mut from_far, mut to_far)) = (sent.take(limit), far.split());
+                        let (mut sent, (mut from_far, mut to_far)) =
+                            (sent.take(limit), far.split());
                         let forward = async {
                             let mut buffer = [0; 8192];
                             while let Ok(length @ 1..) = sent.read(&mut buffer).await
                                 && to_far.write_all(&buffer[..length]).await.is_ok()
                             {
                                 if slow.lock().unwrap().as_ref() == Some(&route.1) {
-                                    tokio::time::sleep(Duration::from_nanos(2_500 * length as u64)).await;
+                                    tokio::time::sleep(Duration::from_nanos(2_500 * length as u64))
+                                        .await;
                                 }
                             }
                         };
@@ -96,7 +110,9 @@ impl TestNetwork {
                     Ok(TokioIo::new(near))
                 }
             });
-            Ok(endpoint.connect_timeout(Duration::from_secs(1)).connect_with_connector_lazy(connect))
+            Ok(endpoint
+                .connect_timeout(Duration::from_secs(1))
+                .connect_with_connector_lazy(connect))
         })
     }
 }

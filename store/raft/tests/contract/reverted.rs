@@ -12,7 +12,10 @@ use super::support::{Cluster, copy_dir, until};
 
 async fn take_copy(cluster: &mut Cluster, name: &str) {
     cluster.halt(name).await;
-    copy_dir(&cluster.data_dir(name), &cluster.data_dir(name).with_extension("copy"));
+    copy_dir(
+        &cluster.data_dir(name),
+        &cluster.data_dir(name).with_extension("copy"),
+    );
     cluster.launch(name).await;
 }
 
@@ -46,26 +49,40 @@ async fn only_a_is_current() -> (Cluster, u64) {
 /// Starts `b` and `c`, and reports the commit index only to `b`.
 async fn block(cluster: &mut Cluster, committed: u64) {
     cluster.launch("b").await;
-    cluster.nodes["b"].node.record_witness("fe-a", committed, BTreeSet::new());
+    cluster.nodes["b"]
+        .node
+        .record_witness("fe-a", committed, BTreeSet::new());
     cluster.launch("c").await;
-    cluster.nodes["c"].node.record_witness("fe-b", 0, BTreeSet::new());
+    cluster.nodes["c"]
+        .node
+        .record_witness("fe-b", 0, BTreeSet::new());
     for running in cluster.nodes.values() {
         running
             .until("a blocked election", |running| {
                 let blocked = running.node.metrics_now().blocked;
-                blocked.is_some_and(|blocked| blocked.committed == committed && blocked.missing == ["a"])
+                blocked.is_some_and(|blocked| {
+                    blocked.committed == committed && blocked.missing == ["a"]
+                })
             })
             .await;
     }
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(cluster.nodes.values().all(|node| node.metrics().role != NodeRole::Leader));
+    assert!(
+        cluster
+            .nodes
+            .values()
+            .all(|node| node.metrics().role != NodeRole::Leader)
+    );
 }
 
 async fn expect_stop(cluster: &Cluster, name: &str, expected: &str) {
     let stopped = cluster.nodes[name].node.stopped();
     until("the node stops", || stopped.borrow().is_some()).await;
     let reason = stopped.borrow().clone().unwrap();
-    assert!(reason.contains(expected) && reason.contains("--rejoin"), "{reason}");
+    assert!(
+        reason.contains(expected) && reason.contains("--rejoin"),
+        "{reason}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -75,7 +92,12 @@ async fn r11_the_election_waits_for_the_node_with_the_committed_entries() {
     cluster.launch("a").await;
     cluster.propose(20).await;
     cluster.converged(21).await;
-    assert!(cluster.nodes.values().all(|running| running.node.metrics_now().blocked.is_none()));
+    assert!(
+        cluster
+            .nodes
+            .values()
+            .all(|running| running.node.metrics_now().blocked.is_none())
+    );
     cluster.stop().await;
 }
 
@@ -89,7 +111,11 @@ async fn r11_a_peer_that_cannot_win_still_blocks_an_outdated_candidate() {
     cluster.launch_as(config).await;
     cluster.launch("b").await;
     cluster.launch("c").await;
-    cluster.nodes["c"].until("a blocked election", |c| c.node.metrics_now().blocked.is_some()).await;
+    cluster.nodes["c"]
+        .until("a blocked election", |c| {
+            c.node.metrics_now().blocked.is_some()
+        })
+        .await;
     cluster.halt("a").await;
     cluster.network.heal();
     cluster.launch("a").await;
@@ -125,7 +151,10 @@ async fn r11_a_node_stops_if_the_others_have_overwritten_its_committed_entries()
         if cluster.nodes[&leader].metrics().term > term {
             break;
         }
-        let _ = cluster.nodes[&leader].node.transfer_leader(&cluster.follower(&leader)).await;
+        let _ = cluster.nodes[&leader]
+            .node
+            .transfer_leader(&cluster.follower(&leader))
+            .await;
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     cluster.propose(2).await;
@@ -171,10 +200,22 @@ async fn r11_a_leader_reverted_with_its_memory_stops() {
             checksum: 0,
         };
         entry.checksum = crc32fast::hash(&prost::Message::encode_to_vec(&entry));
-        let follower = own.members.iter().find(|member| member.node.name != leader).unwrap();
+        let follower = own
+            .members
+            .iter()
+            .find(|member| member.node.name != leader)
+            .unwrap();
         // A successor would send the entry to the old leader instead.
-        let old = own.members.iter().find(|member| member.node.name == leader).unwrap();
-        let (from, to) = if is_deposed { (follower, old) } else { (old, follower) };
+        let old = own
+            .members
+            .iter()
+            .find(|member| member.node.name == leader)
+            .unwrap();
+        let (from, to) = if is_deposed {
+            (follower, old)
+        } else {
+            (old, follower)
+        };
         let request = v1::RaftAppendRequest {
             call: Some(call(to.raft_id, &from.node.name)),
             ballot: Some(v1::RaftBallot {

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use leasehold_proto_grpc::identity::{Caller, PeerInfo};
 use leasehold_proto_grpc::tls::Security;
 use leasehold_store_raft::{
-    Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode, StartError, Timing,
-    connector,
+    Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode, StartError,
+    Timing, connector,
 };
 use tokio::runtime::Runtime;
 use tonic::service::interceptor::InterceptedService;
@@ -67,16 +67,25 @@ async fn wait_for<T>(what: &str, find: impl Fn() -> Option<T>) -> T {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, waiting).await.unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
+    tokio::time::timeout(TIMEOUT, waiting)
+        .await
+        .unwrap_or_else(|_| panic!("timed out waiting for: {what}"))
 }
 
 /// Starts a node. Startup waits for an earlier instance to close its databases.
 pub(crate) async fn start(config: NodeConfig) -> Result<TestNode, StartError> {
-    start_with(config, connector("berlin".into(), Security::InsecureLoopback)).await
+    start_with(
+        config,
+        connector("berlin".into(), Security::InsecureLoopback),
+    )
+    .await
 }
 
 /// Like `start`, with a custom connector.
-pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Result<TestNode, StartError> {
+pub(crate) async fn start_with(
+    config: NodeConfig,
+    connector: Connector,
+) -> Result<TestNode, StartError> {
     let address: SocketAddr = config.own_address().unwrap().address.parse().unwrap();
     let counter = Arc::new(Mutex::new(Counter::default()));
     let node = RaftNode::start(config, connector, Arc::clone(&counter)).await?;
@@ -89,7 +98,11 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
         });
         Ok(request)
     });
-    let server = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
+    let server = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .unwrap();
     server.spawn(async move {
         let mut tries = 0;
         let incoming = loop {
@@ -102,9 +115,17 @@ pub(crate) async fn start_with(config: NodeConfig, connector: Connector) -> Resu
                 Err(error) => panic!("{address}: {error}"),
             }
         };
-        Server::builder().add_service(service).serve_with_incoming(incoming).await.unwrap();
+        Server::builder()
+            .add_service(service)
+            .serve_with_incoming(incoming)
+            .await
+            .unwrap();
     });
-    Ok(TestNode { node, counter, server })
+    Ok(TestNode {
+        node,
+        counter,
+        server,
+    })
 }
 
 /// A configuration with small limits, so that snapshots and purges happen within a test.
@@ -149,13 +170,20 @@ impl Cluster {
     pub(crate) async fn start_timed(names: &[&str], timing: Timing) -> Self {
         let members = addresses(names);
         let dir = tempfile::tempdir().unwrap();
-        let mut cluster =
-            Self { network: TestNetwork::default(), timing, members, dir, nodes: BTreeMap::new() };
+        let mut cluster = Self {
+            network: TestNetwork::default(),
+            timing,
+            members,
+            dir,
+            nodes: BTreeMap::new(),
+        };
         for name in names {
             cluster.launch(name).await;
         }
         for running in cluster.nodes.values() {
-            running.until("every node votes", |node| node.metrics().is_voter()).await;
+            running
+                .until("every node votes", |node| node.metrics().is_voter())
+                .await;
         }
         cluster
     }
@@ -165,7 +193,10 @@ impl Cluster {
     }
 
     pub(crate) fn config(&self, name: &str) -> NodeConfig {
-        NodeConfig { timing: self.timing, ..config(name, &self.members, &self.data_dir(name)) }
+        NodeConfig {
+            timing: self.timing,
+            ..config(name, &self.members, &self.data_dir(name))
+        }
     }
 
     pub(crate) async fn launch(&mut self, name: &str) {
@@ -174,7 +205,9 @@ impl Cluster {
 
     pub(crate) async fn launch_as(&mut self, config: NodeConfig) {
         let name = config.name.clone();
-        let running = start_with(config, self.network.connector(&name)).await.unwrap();
+        let running = start_with(config, self.network.connector(&name))
+            .await
+            .unwrap();
         self.nodes.insert(name, running);
     }
 
@@ -185,20 +218,34 @@ impl Cluster {
     /// Waits until all running nodes agree on a leader and returns its name.
     pub(crate) async fn leader(&self) -> String {
         let agreed = || {
-            let leader = self.nodes.iter().find(|(_, node)| node.metrics().role == NodeRole::Leader)?;
+            let leader = self
+                .nodes
+                .iter()
+                .find(|(_, node)| node.metrics().role == NodeRole::Leader)?;
             let id = leader.1.node.raft_id();
-            self.nodes.values().all(|node| node.metrics().leader_id == Some(id)).then(|| leader.0.clone())
+            self.nodes
+                .values()
+                .all(|node| node.metrics().leader_id == Some(id))
+                .then(|| leader.0.clone())
         };
         wait_for("a leader", agreed).await
     }
 
     pub(crate) fn follower(&self, leader: &str) -> String {
-        self.nodes.keys().find(|name| *name != leader).unwrap().clone()
+        self.nodes
+            .keys()
+            .find(|name| *name != leader)
+            .unwrap()
+            .clone()
     }
 
     /// Commits payload `n` and asserts that it was applied exactly once.
     pub(crate) async fn propose(&self, n: u64) {
-        assert_eq!(self.commit(payload(n)).await, n + 1, "applied once and in order");
+        assert_eq!(
+            self.commit(payload(n)).await,
+            n + 1,
+            "applied once and in order"
+        );
     }
 
     /// Retries a proposal until a leader accepts it, and returns its outcome.
@@ -209,10 +256,15 @@ impl Cluster {
             let leader = self.leader().await;
             match self.nodes[&leader].node.propose(payload.clone()).await {
                 Ok(total) => return total,
-                Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(5)).await,
+                Err(ProposeError::NotLeader { .. }) => {
+                    tokio::time::sleep(Duration::from_millis(5)).await
+                }
                 Err(error) => panic!("proposal failed: {error}"),
             }
-            assert!(tokio::time::Instant::now() < deadline, "no leader accepted the proposal");
+            assert!(
+                tokio::time::Instant::now() < deadline,
+                "no leader accepted the proposal"
+            );
         }
     }
 
@@ -220,14 +272,19 @@ impl Cluster {
     /// consensus.
     pub(crate) async fn settled(&self) {
         for node in self.nodes.values() {
-            node.until("one member for each name", |node| node.metrics().members.len() == self.members.len())
-                .await;
+            node.until("one member for each name", |node| {
+                node.metrics().members.len() == self.members.len()
+            })
+            .await;
         }
     }
 
     pub(crate) async fn converged(&self, total: u64) {
         for (name, node) in &self.nodes {
-            node.until(&format!("{name} has applied {total}"), |node| node.total() == total).await;
+            node.until(&format!("{name} has applied {total}"), |node| {
+                node.total() == total
+            })
+            .await;
             node.counter.lock().unwrap().check();
         }
     }
@@ -243,8 +300,12 @@ impl Cluster {
 pub(crate) fn addresses(names: &[&str]) -> Vec<NodeAddress> {
     let of = |name: &&str| {
         let [b, c, ..] = getrandom::u32().unwrap().to_le_bytes();
-        let listener = std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, b, c, 2), 0)).unwrap();
-        NodeAddress { name: (*name).to_owned(), address: listener.local_addr().unwrap().to_string() }
+        let listener =
+            std::net::TcpListener::bind((std::net::Ipv4Addr::new(127, b, c, 2), 0)).unwrap();
+        NodeAddress {
+            name: (*name).to_owned(),
+            address: listener.local_addr().unwrap().to_string(),
+        }
     };
     names.iter().map(of).collect()
 }

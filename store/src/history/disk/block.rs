@@ -34,7 +34,10 @@ impl Block {
 
     /// The id of the block that a change belongs in.
     pub(super) fn id_of(change: ChangeId) -> ChangeId {
-        ChangeId { place: change.place - change.place % Self::LEN_MAX, ..change }
+        ChangeId {
+            place: change.place - change.place % Self::LEN_MAX,
+            ..change
+        }
     }
 
     /// Encodes items that are in the order of their ids. `fill` overwrites a change with an item, so that its buffers
@@ -51,9 +54,19 @@ impl Block {
             match blocks.last_mut() {
                 Some(block) if block.id == id => block.push(fields(previous), change),
                 last => {
-                    let (bytes, hashes) = last.map_or((256, 8), |last| (last.bytes.len(), last.hashes.len()));
-                    let (bytes, hashes) = (Vec::with_capacity(bytes + bytes / 8), Vec::with_capacity(hashes));
-                    let mut block = Self { id, bytes, hashes, lengths_bits: Vec::new(), len: 0 };
+                    let (bytes, hashes) =
+                        last.map_or((256, 8), |last| (last.bytes.len(), last.hashes.len()));
+                    let (bytes, hashes) = (
+                        Vec::with_capacity(bytes + bytes / 8),
+                        Vec::with_capacity(hashes),
+                    );
+                    let mut block = Self {
+                        id,
+                        bytes,
+                        hashes,
+                        lengths_bits: Vec::new(),
+                        len: 0,
+                    };
                     block.push(Fields::default(), change);
                     blocks.push(block);
                 }
@@ -98,11 +111,15 @@ type Fields<'a> = ([u64; NUMBERS], [&'a [u8]; STRINGS]);
 
 #[inline]
 fn fields(change: &Change) -> Fields<'_> {
-    let Some(holder) = &change.holder else { return Fields::default() };
+    let Some(holder) = &change.holder else {
+        return Fields::default();
+    };
     let (prefix, path) = (holder.prefix.as_ref(), holder.path.as_ref());
     let flags = (u64::from(change.is_inherited) * IS_INHERITED)
         | path.map_or(0, |_| HAS_PATH)
-        | prefix.map_or(0, |prefix| HAS_PREFIX | u64::from(prefix.length_bits) << FLAG_BITS);
+        | prefix.map_or(0, |prefix| {
+            HAS_PREFIX | u64::from(prefix.length_bits) << FLAG_BITS
+        });
     let numbers = [
         flags,
         change.place.into(),
@@ -130,16 +147,46 @@ fn fields(change: &Change) -> Fields<'_> {
     (numbers, strings)
 }
 
-fn from_fields(block: ChangeId, numbers: [u64; NUMBERS], strings: [Vec<u8>; STRINGS]) -> Option<Change> {
-    let [flags, place, kind, ia_kind, client_interface, since_unix_ms, until_unix_ms, iaid] = numbers;
+fn from_fields(
+    block: ChangeId,
+    numbers: [u64; NUMBERS],
+    strings: [Vec<u8>; STRINGS],
+) -> Option<Change> {
+    let [
+        flags,
+        place,
+        kind,
+        ia_kind,
+        client_interface,
+        since_unix_ms,
+        until_unix_ms,
+        iaid,
+    ] = numbers;
     let [address, duid, path @ .., link, pool, frontend] = strings;
-    let [peer_address, link_layer, interface_id, remote_id, subscriber_id, relay, link_address] = path;
-    let path =
-        RelayPath { relay, link_address, peer_address, interface_id, remote_id, subscriber_id, link_layer };
+    let [
+        peer_address,
+        link_layer,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        relay,
+        link_address,
+    ] = path;
+    let path = RelayPath {
+        relay,
+        link_address,
+        peer_address,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        link_layer,
+    };
     let narrow = |number: u64| u32::try_from(number).ok();
     let holder = Holder {
-        prefix: (flags & HAS_PREFIX != 0)
-            .then_some(Prefix { address, length_bits: narrow(flags >> FLAG_BITS)? }),
+        prefix: (flags & HAS_PREFIX != 0).then_some(Prefix {
+            address,
+            length_bits: narrow(flags >> FLAG_BITS)?,
+        }),
         duid,
         kind: narrow(ia_kind)?.cast_signed(),
         iaid: narrow(iaid)?,
@@ -162,12 +209,18 @@ fn from_fields(block: ChangeId, numbers: [u64; NUMBERS], strings: [Vec<u8>; STRI
 }
 
 /// Returns a block's changes, or only those of one subject. `None` if it is malformed.
-pub(super) fn decode(id: ChangeId, bytes: &[u8], subject: Option<Subject<'_>>) -> Option<Vec<Change>> {
+pub(super) fn decode(
+    id: ChangeId,
+    bytes: &[u8],
+    subject: Option<Subject<'_>>,
+) -> Option<Vec<Change>> {
     let (mut input, mut changes) = (Reader(bytes), Vec::new());
     let (mut numbers, mut strings) = ([0; NUMBERS], <[Vec<u8>; STRINGS]>::default());
     while !input.0.is_empty() {
         input.numbers(&mut numbers)?;
-        strings.iter_mut().try_for_each(|field| input.bytes(field))?;
+        strings
+            .iter_mut()
+            .try_for_each(|field| input.bytes(field))?;
         // Skip most changes before allocating them.
         let [address, duid, ..] = &strings;
         match subject {

@@ -29,13 +29,19 @@ pub(crate) struct Database {
 impl Database {
     /// Opens or creates the database.
     pub(crate) fn open(path: &Path) -> Result<Self, DiskError> {
-        Ok(Self { db: HistoryDb::open(path)?, unsorted: Mutex::default() })
+        Ok(Self {
+            db: HistoryDb::open(path)?,
+            unsorted: Mutex::default(),
+        })
     }
 
     pub(crate) fn mark(&self) -> Result<HistoryMark, DiskError> {
         let (own, mut mark) = (self.mark_at(MARK_KEY)?, self.mark_at(LEGACY_MARK_KEY)?);
         if own != HistoryMark::default() && mark.index == 0 {
-            return Ok(HistoryMark { next_outgoing: mark.next_outgoing, ..own });
+            return Ok(HistoryMark {
+                next_outgoing: mark.next_outgoing,
+                ..own
+            });
         }
         // The node was just upgraded, possibly for the second time.
         for span in own.recorded {
@@ -44,7 +50,8 @@ impl Database {
         for span in own.outages {
             spans::add(&mut mark.outages, span);
         }
-        mark.lengths_bits.retain(|bits| !own.lengths_bits.contains(bits));
+        mark.lengths_bits
+            .retain(|bits| !own.lengths_bits.contains(bits));
         mark.lengths_bits.extend(own.lengths_bits);
         Ok(mark)
     }
@@ -61,7 +68,8 @@ impl Database {
         outgoing: Vec<Change>,
         mark: &mut HistoryMark,
     ) -> Result<(), DiskError> {
-        let (meta, changes, mut batch) = (self.db.meta()?, self.db.changes()?, HistoryBatch::default());
+        let (meta, changes, mut batch) =
+            (self.db.meta()?, self.db.changes()?, HistoryBatch::default());
         for block in blocks {
             batch.put(changes, &block.id.key(Table::Blocks), &block.bytes);
             for bits in &block.lengths_bits {
@@ -76,8 +84,11 @@ impl Database {
             mark.next_outgoing += 1;
         }
         // Both releases use the same queue. The index stays 0 unless release 0.2.0 runs again.
-        let legacy =
-            HistoryMark { index: 0, next_outgoing: mark.next_outgoing, ..self.mark_at(LEGACY_MARK_KEY)? };
+        let legacy = HistoryMark {
+            index: 0,
+            next_outgoing: mark.next_outgoing,
+            ..self.mark_at(LEGACY_MARK_KEY)?
+        };
         batch.put(meta, LEGACY_MARK_KEY, &legacy.encode_to_vec());
         batch.put(meta, MARK_KEY, &mark.encode_to_vec());
         let mut unsorted = self.unsorted.lock().unwrap_or_else(PoisonError::into_inner);
@@ -92,14 +103,19 @@ impl Database {
         let (column, mut blocks) = (self.db.changes()?, Vec::new());
         let mut by_block = BTreeMap::<_, Vec<_>>::new();
         for change in changes.drain(..).filter(|change| change.holder.is_some()) {
-            by_block.entry(Block::id_of(ChangeId::of(&change))).or_default().push(change);
+            by_block
+                .entry(Block::id_of(ChangeId::of(&change)))
+                .or_default()
+                .push(change);
         }
         for (id, offered) in by_block {
             let (key, known_len) = (id.key(Table::Blocks), changes.len());
             let mut all = self.decode(&key, &column.get(&key)?.unwrap_or_default(), None)?;
             for change in offered {
                 if let Err(at) = all.binary_search_by_key(&change.place, |stored| stored.place)
-                    && column.get(&ChangeId::of(&change).key(Table::LegacyChanges))?.is_none()
+                    && column
+                        .get(&ChangeId::of(&change).key(Table::LegacyChanges))?
+                        .is_none()
                 {
                     all.insert(at, change.clone());
                     changes.push(change);
@@ -121,7 +137,8 @@ impl Database {
         let (column, first) = (self.db.changes()?, Block::id_of(from).key(Table::Blocks));
         self.each_day(from.at_unix_ms, |day| {
             let rows = column.rows(&Table::Blocks.key(day, &[]), &first);
-            let blocks = rows.map(|row| row.and_then(|(key, value)| self.decode(&key, &value, None)));
+            let blocks =
+                rows.map(|row| row.and_then(|(key, value)| self.decode(&key, &value, None)));
             merge(legacy::changes(&self.db, day, from)?, blocks, |change| {
                 ChangeId::of(&change) < from || visit(change)
             })
@@ -138,9 +155,13 @@ impl Database {
         let (column, lookup) = (self.db.changes()?, Lookup::new(&self.db, subject.hash())?);
         self.each_day(from_unix_ms, |day| {
             let locations = lookup.on_day(&self.db, day)?;
-            let times: BTreeSet<_> = locations.iter().map(|location| location.ms_of_day()).collect();
-            let rows =
-                times.iter().flat_map(|ms| column.rows(&Table::Blocks.key(day, &ms.to_be_bytes()), &[]));
+            let times: BTreeSet<_> = locations
+                .iter()
+                .map(|location| location.ms_of_day())
+                .collect();
+            let rows = times
+                .iter()
+                .flat_map(|ms| column.rows(&Table::Blocks.key(day, &ms.to_be_bytes()), &[]));
             let blocks = rows.map(|row| {
                 let (key, value) = row?;
                 match ChangeId::parse(&key) {
@@ -148,7 +169,11 @@ impl Database {
                     _ => self.decode(&key, &value, Some(subject)),
                 }
             });
-            merge(legacy::changes_of(&self.db, day, subject)?, blocks, &mut visit)
+            merge(
+                legacy::changes_of(&self.db, day, subject)?,
+                blocks,
+                &mut visit,
+            )
         })
     }
 
@@ -169,9 +194,13 @@ impl Database {
     }
 
     fn first_day(&self, from: u32) -> Result<Option<u32>, DiskError> {
-        let Some(row) = self.db.changes()?.rows(&[], &from.to_be_bytes()).next() else { return Ok(None) };
+        let Some(row) = self.db.changes()?.rows(&[], &from.to_be_bytes()).next() else {
+            return Ok(None);
+        };
         let (key, _) = row?;
-        Ok(Some(u32::from_be_bytes(*key.first_chunk().ok_or_else(|| self.db.damaged(&key))?)))
+        Ok(Some(u32::from_be_bytes(
+            *key.first_chunk().ok_or_else(|| self.db.damaged(&key))?,
+        )))
     }
 
     fn decode(
@@ -187,11 +216,18 @@ impl Database {
 
     /// Returns the oldest batch queued for line output with a number of at least `from`.
     pub(crate) fn outgoing(&self, from: u64) -> Result<Option<(u64, Vec<Change>)>, DiskError> {
-        let Some(row) = self.db.meta()?.rows(OUTGOING_KEY, &outgoing_key(from)).next() else {
+        let Some(row) = self
+            .db
+            .meta()?
+            .rows(OUTGOING_KEY, &outgoing_key(from))
+            .next()
+        else {
             return Ok(None);
         };
         let (key, value) = row?;
-        let parts = key.last_chunk().zip(OutgoingChanges::decode(&value[..]).ok());
+        let parts = key
+            .last_chunk()
+            .zip(OutgoingChanges::decode(&value[..]).ok());
         let (number, outgoing) = parts.ok_or_else(|| self.db.damaged(&key))?;
         Ok(Some((u64::from_be_bytes(*number), outgoing.changes)))
     }
@@ -240,7 +276,9 @@ fn merge(
     for block in blocks {
         for change in block? {
             let id = ChangeId::of(&change);
-            while let Some(old) = legacy.next_if(|old| !matches!(old, Ok(old) if ChangeId::of(old) > id)) {
+            while let Some(old) =
+                legacy.next_if(|old| !matches!(old, Ok(old) if ChangeId::of(old) > id))
+            {
                 let old = old?;
                 if ChangeId::of(&old) < id && !visit(old) {
                     return Ok(false);

@@ -41,7 +41,10 @@ fn entry(hash: u32, location: Location) -> Entry {
 }
 
 fn split([a, b, c, d, location @ ..]: Entry) -> (u32, Location) {
-    (u32::from_be_bytes([a, b, c, d]), Location(u32::from_be_bytes(location)))
+    (
+        u32::from_be_bytes([a, b, c, d]),
+        Location(u32::from_be_bytes(location)),
+    )
 }
 
 fn bucket(hash: u32) -> [u8; 4] {
@@ -49,7 +52,9 @@ fn bucket(hash: u32) -> [u8; 4] {
 }
 
 fn day_of_unsorted(db: &HistoryDb, key: &[u8]) -> Result<u32, DiskError> {
-    key.last_chunk().map(|day| u32::from_be_bytes(*day)).ok_or_else(|| db.damaged(key))
+    key.last_chunk()
+        .map(|day| u32::from_be_bytes(*day))
+        .ok_or_else(|| db.damaged(key))
 }
 
 /// The size of the unsorted rows.
@@ -71,7 +76,9 @@ pub(super) fn add(
     for block in blocks {
         let location = Location::of(block.id);
         let entries = block.hashes.iter().map(|hash| entry(*hash, location));
-        days.entry(day_of(block.id.at_unix_ms)).or_default().extend(entries);
+        days.entry(day_of(block.id.at_unix_ms))
+            .or_default()
+            .extend(entries);
     }
     let added: usize = days.values().map(Vec::len).sum();
     if let Some(Unsorted { writes, entries }) = before
@@ -80,13 +87,22 @@ pub(super) fn add(
     {
         for (day, entries) in days {
             // Keys are reused, so that lookups have few deleted rows to skip.
-            batch.put(meta, &[UNSORTED_KEY, &[writes], &day.to_be_bytes()].concat(), entries.as_flattened());
+            batch.put(
+                meta,
+                &[UNSORTED_KEY, &[writes], &day.to_be_bytes()].concat(),
+                entries.as_flattened(),
+            );
         }
-        return Ok(Unsorted { writes: writes + u8::from(added > 0), entries: entries + added });
+        return Ok(Unsorted {
+            writes: writes + u8::from(added > 0),
+            entries: entries + added,
+        });
     }
     for row in meta.rows(UNSORTED_KEY, &[]) {
         let (key, value) = row?;
-        days.entry(day_of_unsorted(db, &key)?).or_default().extend_from_slice(value.as_chunks().0);
+        days.entry(day_of_unsorted(db, &key)?)
+            .or_default()
+            .extend_from_slice(value.as_chunks().0);
         batch.delete(meta, &key);
     }
     let sequence = db.sequence().to_be_bytes();
@@ -114,14 +130,20 @@ impl Lookup {
         let mut unsorted = BTreeMap::<_, BTreeSet<_>>::new();
         for row in db.meta()?.rows(UNSORTED_KEY, &[]) {
             let (key, value) = row?;
-            unsorted.entry(day_of_unsorted(db, &key)?).or_default().extend(locations(&value, hash));
+            unsorted
+                .entry(day_of_unsorted(db, &key)?)
+                .or_default()
+                .extend(locations(&value, hash));
         }
         Ok(Self { hash, unsorted })
     }
 
     pub(super) fn on_day(&self, db: &HistoryDb, day: u32) -> Result<BTreeSet<Location>, DiskError> {
         let mut found = self.unsorted.get(&day).cloned().unwrap_or_default();
-        for row in db.changes()?.rows(&Table::Index.key(day, &bucket(self.hash)), &[]) {
+        for row in db
+            .changes()?
+            .rows(&Table::Index.key(day, &bucket(self.hash)), &[])
+        {
             found.extend(locations(&row?.1, self.hash));
         }
         Ok(found)

@@ -35,7 +35,11 @@ pub(crate) struct ChangeId {
 
 impl ChangeId {
     pub(crate) fn of(change: &Change) -> Self {
-        Self { at_unix_ms: change.at_unix_ms, index: change.index, place: change.place }
+        Self {
+            at_unix_ms: change.at_unix_ms,
+            index: change.index,
+            place: change.place,
+        }
     }
 
     /// Parses a key or a page token.
@@ -44,7 +48,8 @@ impl ChangeId {
         let (of_day, rest) = rest.get(1..)?.split_first_chunk()?;
         let (index, place) = rest.split_first_chunk()?;
         Some(Self {
-            at_unix_ms: u64::from(u32::from_be_bytes(*day)) * DAY_MS + u64::from(u32::from_be_bytes(*of_day)),
+            at_unix_ms: u64::from(u32::from_be_bytes(*day)) * DAY_MS
+                + u64::from(u32::from_be_bytes(*of_day)),
             index: u64::from_be_bytes(*index),
             place: u32::from_be_bytes(place.try_into().ok()?),
         })
@@ -56,8 +61,11 @@ impl ChangeId {
     }
 
     pub(super) fn key(self, table: Table) -> Vec<u8> {
-        let rest =
-            [&self.ms_of_day().to_be_bytes()[..], &self.index.to_be_bytes(), &self.place.to_be_bytes()];
+        let rest = [
+            &self.ms_of_day().to_be_bytes()[..],
+            &self.index.to_be_bytes(),
+            &self.place.to_be_bytes(),
+        ];
         table.key(day_of(self.at_unix_ms), &rest.concat())
     }
 

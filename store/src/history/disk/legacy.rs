@@ -19,7 +19,10 @@ pub(super) fn changes(
     day: u32,
     from: ChangeId,
 ) -> Result<impl Iterator<Item = Result<Change, DiskError>>, DiskError> {
-    let rows = db.changes()?.rows(&Table::LegacyChanges.key(day, &[]), &from.key(Table::LegacyChanges));
+    let rows = db.changes()?.rows(
+        &Table::LegacyChanges.key(day, &[]),
+        &from.key(Table::LegacyChanges),
+    );
     Ok(rows.map(move |row| row.and_then(|(key, value)| decode(db, &key, &value))))
 }
 
@@ -33,23 +36,40 @@ pub(super) fn changes_of(
         Subject::Prefix(prefix) => u8::try_from(prefix.length_bits)
             .ok()
             .map(|len| Table::LegacyAddresses.key(day, &[&prefix.address[..], &[len]].concat())),
-        Subject::Client(duid) => {
-            u8::try_from(duid.len()).ok().map(|len| Table::LegacyClients.key(day, &[&[len], duid].concat()))
-        }
+        Subject::Client(duid) => u8::try_from(duid.len())
+            .ok()
+            .map(|len| Table::LegacyClients.key(day, &[&[len], duid].concat())),
         Subject::Alias(_) => None,
     };
     let (column, id_at) = (db.changes()?, start.as_ref().map_or(0, Vec::len));
     let read = move |index_key: &[u8]| -> Result<Option<Change>, DiskError> {
         let key = Table::LegacyChanges.key(day, &index_key[id_at..]);
         // Its day may have been dropped meanwhile.
-        column.get(&key)?.map(|value| decode(db, &key, &value)).transpose()
+        column
+            .get(&key)?
+            .map(|value| decode(db, &key, &value))
+            .transpose()
     };
-    let rows = start.into_iter().flat_map(move |start| column.rows(&start, &[]));
+    let rows = start
+        .into_iter()
+        .flat_map(move |start| column.rows(&start, &[]));
     Ok(rows.filter_map(move |row| row.and_then(|(key, _)| read(&key)).transpose()))
 }
 
 fn decode(db: &HistoryDb, key: &[u8], value: &[u8]) -> Result<Change, DiskError> {
     let parts = ChangeId::parse(key).zip(Change::decode(value).ok());
-    let (ChangeId { at_unix_ms, index, place }, change) = parts.ok_or_else(|| db.damaged(key))?;
-    Ok(Change { at_unix_ms, index, place, ..change })
+    let (
+        ChangeId {
+            at_unix_ms,
+            index,
+            place,
+        },
+        change,
+    ) = parts.ok_or_else(|| db.damaged(key))?;
+    Ok(Change {
+        at_unix_ms,
+        index,
+        place,
+        ..change
+    })
 }

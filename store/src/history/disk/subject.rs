@@ -19,9 +19,16 @@ impl Subject<'_> {
         let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         let start = |kind: u8| step(0x811c_9dc5, kind);
         match self {
-            Self::Prefix(prefix) => prefix.address.iter().copied().fold(start(1) ^ prefix.length_bits, step),
+            Self::Prefix(prefix) => prefix
+                .address
+                .iter()
+                .copied()
+                .fold(start(1) ^ prefix.length_bits, step),
             Self::Client(duid) => duid.iter().copied().fold(start(2), step),
-            Self::Alias(alias) => alias.iter().map(u8::to_ascii_lowercase).fold(start(3), step),
+            Self::Alias(alias) => alias
+                .iter()
+                .map(u8::to_ascii_lowercase)
+                .fold(start(3), step),
         }
     }
 
@@ -49,7 +56,10 @@ pub(super) fn for_each(change: &Change, mut visit: impl FnMut(Subject<'_>)) {
     visit(Subject::Client(&holder.duid));
     if change.kind() != ChangeKind::Renewed {
         for (field, term) in Identifiers::of_holder(holder).terms() {
-            if matches!(field, Field::Mac | Field::InterfaceId | Field::RemoteId | Field::SubscriberId) {
+            if matches!(
+                field,
+                Field::Mac | Field::InterfaceId | Field::RemoteId | Field::SubscriberId
+            ) {
                 visit(Subject::Alias(term));
             }
         }

@@ -13,11 +13,17 @@ impl History {
         // Deleted days must count as missing if `keep` is raised later.
         let first_day = retained_from - retained_from % DAY_MS;
         let mut summary = locked(&self.summary);
-        summary.mark.recorded.retain(|span| span.until_unix_ms >= first_day);
+        summary
+            .mark
+            .recorded
+            .retain(|span| span.until_unix_ms >= first_day);
         for span in &mut summary.mark.recorded {
             span.from_unix_ms = span.from_unix_ms.max(first_day);
         }
-        summary.mark.outages.retain(|outage| outage.until_unix_ms >= first_day);
+        summary
+            .mark
+            .outages
+            .retain(|outage| outage.until_unix_ms >= first_day);
         drop((summary, guard));
         self.db()?.drop_before(retained_from)
     }
@@ -28,10 +34,14 @@ impl History {
 
     /// Writes the oldest queued lines. Returns false if there are none or the write fails. Blocks.
     pub(crate) fn write_lines(&self) -> bool {
-        let (Some(lines), Ok(db)) = (&self.lines, self.db()) else { return false };
+        let (Some(lines), Ok(db)) = (&self.lines, self.db()) else {
+            return false;
+        };
         let mut cursor = locked(&self.lines_cursor);
         let mut write = || -> Result<bool, Box<dyn std::error::Error>> {
-            let Some((number, changes)) = db.outgoing(cursor.0)? else { return Ok(false) };
+            let Some((number, changes)) = db.outgoing(cursor.0)? else {
+                return Ok(false);
+            };
             lines.write(&changes, &mut cursor.1)?;
             db.remove_outgoing(number)?;
             *cursor = (number + 1, 0);
@@ -54,8 +64,19 @@ impl History {
 
     #[must_use]
     pub fn metrics(&self) -> HistoryMetrics {
-        let Summary { written, write_error, .. } = locked(&self.summary).clone();
-        let problems = write_error.into_iter().chain(locked(&self.lines_error).clone()).collect();
-        HistoryMetrics { written, bytes: self.db().map_or(0, |db| db.bytes()), problems }
+        let Summary {
+            written,
+            write_error,
+            ..
+        } = locked(&self.summary).clone();
+        let problems = write_error
+            .into_iter()
+            .chain(locked(&self.lines_error).clone())
+            .collect();
+        HistoryMetrics {
+            written,
+            bytes: self.db().map_or(0, |db| db.bytes()),
+            problems,
+        }
     }
 }

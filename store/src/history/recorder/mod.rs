@@ -88,7 +88,10 @@ impl History {
     pub fn open(config: HistoryConfig) -> Result<Self, HistoryError> {
         let lines = config.lines.as_ref().map(LineWriter::new).transpose()?;
         let open = || {
-            let created = DirBuilder::new().recursive(true).mode(0o700).create(&config.dir);
+            let created = DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&config.dir);
             created.map_err(|error| {
                 DiskError::system("creating the lease history directory", &config.dir, &error)
             })?;
@@ -104,7 +107,10 @@ impl History {
             db: Mutex::new(Some(Arc::new(db))),
             queue: Mutex::default(),
             write_lock: Mutex::default(),
-            summary: Mutex::new(Summary { mark, ..Summary::default() }),
+            summary: Mutex::new(Summary {
+                mark,
+                ..Summary::default()
+            }),
             lines,
             lines_cursor: Mutex::default(),
             lines_error: Mutex::default(),
@@ -119,14 +125,24 @@ impl History {
 
     /// Queues the changes of the next entry. Encoding them is cheapest here, while they are in the processor's cache.
     pub fn applied(&self, entry: AppliedChanges) {
-        let AppliedChanges { position, clocks, wall_clock, network, changes } = entry;
+        let AppliedChanges {
+            position,
+            clocks,
+            wall_clock,
+            network,
+            changes,
+        } = entry;
         let blocks = Block::encode((0..).zip(&changes), |(place, change), into| {
             record::fill(change, network.as_deref(), clocks, &wall_clock, into);
             (into.index, into.place) = (position.1, place);
         });
         let mut queue = locked(&self.queue);
         queue.bytes += size_of::<Unsaved>() + blocks.iter().map(Block::size).sum::<usize>();
-        queue.items.push(Unsaved::Applied { position, clocks, blocks });
+        queue.items.push(Unsaved::Applied {
+            position,
+            clocks,
+            blocks,
+        });
     }
 
     /// Records that the machine resumes from the state at this incarnation and log index.
@@ -140,10 +156,15 @@ impl History {
         let mut summary = locked(&self.summary).clone();
         let db = self.db().map_err(|error| error.to_string())?;
         let mut changes = page.changes;
-        let blocks = db.blocks_to_add(&mut changes).map_err(|error| error.to_string())?;
+        let blocks = db
+            .blocks_to_add(&mut changes)
+            .map_err(|error| error.to_string())?;
         summary.written += changes.len() as u64;
         // A new node writes no lines for changes that predate it.
-        let lines_from = self.lines.as_ref().map_or(0, |_| summary.mark.lines_from_unix_ms);
+        let lines_from = self
+            .lines
+            .as_ref()
+            .map_or(0, |_| summary.mark.lines_from_unix_ms);
         changes.retain(|change| (1..=change.at_unix_ms).contains(&lines_from));
         for span in page.complete {
             spans::add(&mut summary.mark.recorded, span);
@@ -164,13 +185,20 @@ impl History {
     ) -> Result<(), String> {
         let dir = self.config.dir.display();
         if Space::of(&self.config.dir).is_some_and(Space::is_nearly_full) {
-            return Err(format!("the disk containing {dir} is nearly full; free up space or lower `keep`"));
+            return Err(format!(
+                "the disk containing {dir} is nearly full; free up space or lower `keep`"
+            ));
         }
-        self.db().and_then(|db| db.write(blocks, outgoing, mark)).map_err(|error| error.to_string())
+        self.db()
+            .and_then(|db| db.write(blocks, outgoing, mark))
+            .map_err(|error| error.to_string())
     }
 
     fn db(&self) -> Result<Arc<Database>, DiskError> {
-        let (path, detail) = (self.config.dir.clone(), "the node is shutting down".to_owned());
+        let (path, detail) = (
+            self.config.dir.clone(),
+            "the node is shutting down".to_owned(),
+        );
         locked(&self.db).clone().ok_or(DiskError::Other {
             operation: "accessing the lease history",
             path,
@@ -200,7 +228,8 @@ impl Summary {
                     }
                 }
             }
-            let elapsed_ms = time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));
+            let elapsed_ms =
+                time_ms.saturating_sub(std::mem::replace(&mut mark.cluster_time_ms, time_ms));
             // Only other nodes can locate an outage among entries that this node missed.
             let is_next = mark.at_unix_ms > 0 && (self.is_contiguous || !is_same_log);
             if is_next && at_unix_ms.saturating_sub(mark.at_unix_ms) >= elapsed_ms + OUTAGE_MIN_MS {
@@ -235,8 +264,14 @@ impl SideRecord for History {
                     summary.is_contiguous =
                         incarnation == summary.mark.incarnation && index <= summary.mark.index;
                 }
-                Unsaved::Applied { clocks, .. } if clocks.unix_ms == 0 => summary.is_contiguous = false,
-                Unsaved::Applied { position, clocks, blocks } => {
+                Unsaved::Applied { clocks, .. } if clocks.unix_ms == 0 => {
+                    summary.is_contiguous = false
+                }
+                Unsaved::Applied {
+                    position,
+                    clocks,
+                    blocks,
+                } => {
                     let is_replay = summary.advance(position, clocks);
                     if self.lines.is_some() && !is_replay {
                         outgoing.extend(blocks.iter().flat_map(Block::changes));
@@ -247,7 +282,12 @@ impl SideRecord for History {
             }
         }
         match self.write(&all, outgoing, &mut summary.mark) {
-            Ok(()) => *locked(&self.summary) = Summary { write_error: None, ..summary },
+            Ok(()) => {
+                *locked(&self.summary) = Summary {
+                    write_error: None,
+                    ..summary
+                }
+            }
             Err(why) => {
                 let problem = format!("cannot write the lease history: {why}");
                 let mut summary = locked(&self.summary);

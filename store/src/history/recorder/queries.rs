@@ -19,15 +19,26 @@ impl History {
     /// far ahead cannot erase the history on all nodes.
     pub(super) fn retained_from(&self, now_unix_ms: u64) -> u64 {
         let keep_ms = u64::try_from(self.config.keep.as_millis()).unwrap_or(u64::MAX);
-        now_unix_ms.min(locked(&self.summary).mark.at_unix_ms).saturating_sub(keep_ms)
+        now_unix_ms
+            .min(locked(&self.summary).mark.at_unix_ms)
+            .saturating_sub(keep_ms)
     }
 
     /// Returns the gaps in the history within `during` (by default, since the first record), up to now. `is_current`
     /// means that this node has applied all committed entries.
     #[must_use]
-    pub fn missing(&self, during: Option<TimeSpan>, now_unix_ms: u64, is_current: bool) -> Vec<TimeSpan> {
+    pub fn missing(
+        &self,
+        during: Option<TimeSpan>,
+        now_unix_ms: u64,
+        is_current: bool,
+    ) -> Vec<TimeSpan> {
         let retained_from = self.retained_from(now_unix_ms);
-        let Summary { mark, is_contiguous, .. } = locked(&self.summary).clone();
+        let Summary {
+            mark,
+            is_contiguous,
+            ..
+        } = locked(&self.summary).clone();
         let mut recorded = mark.recorded;
         recorded.retain(|span| span.until_unix_ms >= retained_from);
         for span in &mut recorded {
@@ -36,19 +47,32 @@ impl History {
         if is_current && is_contiguous {
             spans::add(&mut recorded, span(mark.at_unix_ms, u64::MAX));
         }
-        let during = during.unwrap_or(span(recorded.first().map_or(0, |s| s.from_unix_ms), u64::MAX));
+        let during = during.unwrap_or(span(
+            recorded.first().map_or(0, |s| s.from_unix_ms),
+            u64::MAX,
+        ));
         // The caller's clock may be ahead of ours. A node that may be lagging reports everything after its last
         // record as missing.
         let ends_now = is_current || during.until_unix_ms == u64::MAX;
-        let until = if ends_now { during.until_unix_ms.min(now_unix_ms) } else { during.until_unix_ms };
+        let until = if ends_now {
+            during.until_unix_ms.min(now_unix_ms)
+        } else {
+            during.until_unix_ms
+        };
         spans::without(span(during.from_unix_ms, until), &recorded)
     }
 
     /// Start time of the history.
     #[must_use]
     pub fn recorded_from(&self, now_unix_ms: u64) -> u64 {
-        let first = locked(&self.summary).mark.recorded.first().map(|span| span.from_unix_ms);
-        first.unwrap_or(now_unix_ms).max(self.retained_from(now_unix_ms))
+        let first = locked(&self.summary)
+            .mark
+            .recorded
+            .first()
+            .map(|span| span.from_unix_ms);
+        first
+            .unwrap_or(now_unix_ms)
+            .max(self.retained_from(now_unix_ms))
     }
 
     /// Returns the store outages that overlap or adjoin any of these periods.
@@ -63,7 +87,11 @@ impl History {
     #[must_use]
     pub(crate) fn gaps_to_backfill(&self, now_unix_ms: u64) -> Vec<TimeSpan> {
         let last = locked(&self.summary).mark.at_unix_ms;
-        self.missing(Some(span(self.retained_from(now_unix_ms), last)), last, false)
+        self.missing(
+            Some(span(self.retained_from(now_unix_ms), last)),
+            last,
+            false,
+        )
     }
 
     /// Returns the matching assignments, and whether later ones were omitted. Blocks.
@@ -82,8 +110,9 @@ impl History {
             HistoryQuery::Client(duid) => vec![Subject::Client(duid.as_bytes())],
             HistoryQuery::Address(address) => {
                 let lengths = locked(&self.summary).mark.lengths_bits.clone();
-                let containing =
-                    lengths.into_iter().filter_map(|bits| Prefix::containing(*address, bits).ok());
+                let containing = lengths
+                    .into_iter()
+                    .filter_map(|bits| Prefix::containing(*address, bits).ok());
                 prefixes = containing.map(Into::into).collect();
                 prefixes.iter().map(Subject::Prefix).collect()
             }
@@ -99,7 +128,8 @@ impl History {
                 let is_newer = (change.at_unix_ms, change.index) > as_of;
                 // An expired lease adds nothing to its history record, and its times have drifted with each outage.
                 current.retain(|old| {
-                    prefix(old) != prefix(&change) || !is_newer && old.kind() != v1::ChangeKind::Expired
+                    prefix(old) != prefix(&change)
+                        || !is_newer && old.kind() != v1::ChangeKind::Expired
                 });
                 assignments.push(change);
                 true
@@ -119,10 +149,15 @@ impl History {
         limit: usize,
     ) -> Result<BTreeSet<Duid>, DiskError> {
         let mut clients = BTreeSet::new();
-        self.db()?.scan_subject(Subject::Alias(alias), from_unix_ms, |change| {
-            clients.extend(change.holder.and_then(|holder| Duid::new(&holder.duid).ok()));
-            clients.len() < limit
-        })?;
+        self.db()?
+            .scan_subject(Subject::Alias(alias), from_unix_ms, |change| {
+                clients.extend(
+                    change
+                        .holder
+                        .and_then(|holder| Duid::new(&holder.duid).ok()),
+                );
+                clients.len() < limit
+            })?;
         Ok(clients)
     }
 
@@ -140,32 +175,47 @@ impl History {
             place: 0,
         };
         let (mut changes, mut next) = (Vec::new(), Vec::new());
-        self.db()?.scan(ChangeId::parse(from).unwrap_or_default().max(first), |change| {
-            let is_wanted = change.at_unix_ms <= during.until_unix_ms;
-            if is_wanted && changes.len() == PAGE_LEN {
-                next = ChangeId::of(&change).page_token();
-            } else if is_wanted {
-                changes.push(change);
-            }
-            is_wanted && next.is_empty()
-        })?;
+        self.db()?.scan(
+            ChangeId::parse(from).unwrap_or_default().max(first),
+            |change| {
+                let is_wanted = change.at_unix_ms <= during.until_unix_ms;
+                if is_wanted && changes.len() == PAGE_LEN {
+                    next = ChangeId::of(&change).page_token();
+                } else if is_wanted {
+                    changes.push(change);
+                }
+                is_wanted && next.is_empty()
+            },
+        )?;
         Ok((changes, next))
     }
 
     /// The whole saved history, for a backup. Reading a page blocks.
-    pub(crate) fn pages(&self, now_unix_ms: u64) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
+    pub(crate) fn pages(
+        &self,
+        now_unix_ms: u64,
+    ) -> impl Iterator<Item = Result<v1::HistoryPage, DiskError>> {
         let last = locked(&self.summary).mark.at_unix_ms;
         let mut rest = span(self.retained_from(now_unix_ms), last);
         // Compute the gaps first, so that no period counts as covered unless its changes are included.
         let (gaps, mut outages) = (self.missing(Some(rest), last, false), self.outages(&[rest]));
         let mut from = Some(Vec::new());
         std::iter::from_fn(move || {
-            Some(self.changes(rest, &from.take()?, last.min(now_unix_ms)).map(|(changes, next)| {
-                let complete =
-                    spans::without(spans::take_completed(&mut rest, &changes, next.is_empty()), &gaps);
-                from = Some(next).filter(|next| !next.is_empty());
-                v1::HistoryPage { changes, complete, outages: std::mem::take(&mut outages) }
-            }))
+            Some(
+                self.changes(rest, &from.take()?, last.min(now_unix_ms))
+                    .map(|(changes, next)| {
+                        let complete = spans::without(
+                            spans::take_completed(&mut rest, &changes, next.is_empty()),
+                            &gaps,
+                        );
+                        from = Some(next).filter(|next| !next.is_empty());
+                        v1::HistoryPage {
+                            changes,
+                            complete,
+                            outages: std::mem::take(&mut outages),
+                        }
+                    }),
+            )
         })
     }
 }

@@ -29,7 +29,10 @@ pub(crate) struct EntryStamp {
 
 impl EntryStamp {
     pub(crate) fn revision(self) -> v1::Revision {
-        v1::Revision { incarnation: self.label, index: self.index }
+        v1::Revision {
+            incarnation: self.label,
+            index: self.index,
+        }
     }
 }
 
@@ -101,15 +104,26 @@ impl RecentChanges {
     }
 
     /// The entries after a revision, or `None` if some have been discarded.
-    pub(crate) fn after(&self, incarnation: u32, index: u64) -> Option<impl Iterator<Item = &Arc<Entry>>> {
+    pub(crate) fn after(
+        &self,
+        incarnation: u32,
+        index: u64,
+    ) -> Option<impl Iterator<Item = &Arc<Entry>>> {
         let is_retained = incarnation == self.latest.incarnation && index >= self.horizon.index;
-        is_retained
-            .then(|| self.entries.range(self.entries.partition_point(|entry| entry.at.index <= index)..))
+        is_retained.then(|| {
+            self.entries.range(
+                self.entries
+                    .partition_point(|entry| entry.at.index <= index)..,
+            )
+        })
     }
 
     /// The index just before the first change at or after `unix_ms`, or `None` if some have been discarded.
     pub(crate) fn index_before(&self, unix_ms: u64) -> Option<u64> {
-        let first = self.entries.iter().find(|entry| entry.at.unix_ms >= unix_ms);
+        let first = self
+            .entries
+            .iter()
+            .find(|entry| entry.at.unix_ms >= unix_ms);
         (1..unix_ms)
             .contains(&self.horizon.unix_ms)
             .then(|| first.map_or(self.latest.index, |entry| entry.at.index - 1))
@@ -119,6 +133,9 @@ impl RecentChanges {
     /// Leasequery sends whole seconds, so the leader writes an entry at that time.
     pub(crate) fn open_second_ends_ms(&self) -> Option<u64> {
         let ends = (self.entries.back()?.at.unix_ms / 1000 + 1) * 1000;
-        (ends - 1000..ends).contains(&self.latest.unix_ms).then_some(ends).filter(|ends| *ends > 1000)
+        (ends - 1000..ends)
+            .contains(&self.latest.unix_ms)
+            .then_some(ends)
+            .filter(|ends| *ends > 1000)
     }
 }

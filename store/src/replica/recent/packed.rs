@@ -26,8 +26,9 @@ impl PackedChanges {
         let (mut out, mut previous) = (Writer(&mut bytes), Fields::default());
         for HeldChange { old, new } in changes {
             let (old, new) = (old.as_deref(), new.as_deref());
-            let is_renewal =
-                old.zip(new).is_some_and(|(old, new)| old.binding == new.binding && old.extra == new.extra);
+            let is_renewal = old
+                .zip(new)
+                .is_some_and(|(old, new)| old.binding == new.binding && old.extra == new.extra);
             let old = if is_renewal { None } else { old };
             out.varint(
                 old.map_or(0, |_| HAS_OLD)
@@ -58,7 +59,14 @@ impl PackedChanges {
             };
             let [old, new] = [HAS_OLD, HAS_NEW]
                 .map(|flag| (flags & flag != 0).then(|| read().expect("`new` packed a lease")));
-            Some(HeldChange { old: if flags & IS_RENEWAL == 0 { old } else { new.clone() }, new })
+            Some(HeldChange {
+                old: if flags & IS_RENEWAL == 0 {
+                    old
+                } else {
+                    new.clone()
+                },
+                new,
+            })
         })
     }
 }
@@ -68,15 +76,38 @@ type Fields<'a> = ([u64; NUMBERS], &'a [u8], &'a [u8]);
 
 #[inline]
 fn fields(lease: &Lease) -> Fields<'_> {
-    let (kind, confirmation) =
-        (v1::IaKind::from(lease.binding.kind), v1::Confirmation::from(lease.confirmation));
-    let small = [lease.prefix.len_bits(), kind as u8, lease.state as u8, confirmation as u8, 0, 0, 0, 0];
+    let (kind, confirmation) = (
+        v1::IaKind::from(lease.binding.kind),
+        v1::Confirmation::from(lease.confirmation),
+    );
+    let small = [
+        lease.prefix.len_bits(),
+        kind as u8,
+        lease.state as u8,
+        confirmation as u8,
+        0,
+        0,
+        0,
+        0,
+    ];
     #[expect(clippy::cast_possible_truncation, reason = "both halves are kept")]
-    let (high, low) = ((lease.prefix.bits() >> 64) as u64, lease.prefix.bits() as u64);
+    let (high, low) = (
+        (lease.prefix.bits() >> 64) as u64,
+        lease.prefix.bits() as u64,
+    );
     let mut numbers = [0; NUMBERS];
-    numbers[..HEADER_NUMBERS].copy_from_slice(&[u64::from_le_bytes(small), high, low, lease.pool.0.into()]);
+    numbers[..HEADER_NUMBERS].copy_from_slice(&[
+        u64::from_le_bytes(small),
+        high,
+        low,
+        lease.pool.0.into(),
+    ]);
     numbers[HEADER_NUMBERS..].copy_from_slice(&lease.numbers());
-    (numbers, lease.binding.duid.as_bytes(), lease.extra.as_ref().map_or(&[], LeaseExtra::as_bytes))
+    (
+        numbers,
+        lease.binding.duid.as_bytes(),
+        lease.extra.as_ref().map_or(&[], LeaseExtra::as_bytes),
+    )
 }
 
 fn from_fields((numbers, duid, extra): Fields<'_>) -> Option<Lease> {
@@ -86,7 +117,9 @@ fn from_fields((numbers, duid, extra): Fields<'_>) -> Option<Lease> {
         prefix: Prefix::new(u128::from(high) << 64 | u128::from(low), len_bits.into()).ok()?,
         pool: PoolId(pool.try_into().ok()?),
         kind: i32::from(kind).try_into().ok()?,
-        state: LeaseState::ALL.into_iter().find(|known| *known as u8 == state)?,
+        state: LeaseState::ALL
+            .into_iter()
+            .find(|known| *known as u8 == state)?,
         confirmation: i32::from(confirmation).try_into().ok()?,
     };
     let mut lease = Lease::from_numbers(header, Duid::new(duid).ok()?, rest);
@@ -144,20 +177,36 @@ mod tests {
     fn changes_round_trip_except_for_the_old_times_of_a_renewal() {
         let (mut changes, mut expected) = (Vec::new(), Vec::new());
         for seed in 0..200 {
-            let moved = Lease { extra: Some(LeaseExtra::new(None, true, None)), ..lease(seed) };
-            let earlier = Lease { valid_until: ClusterTime::from_millis(7), ..lease(seed) };
-            let [this, other, moved, earlier] =
-                [lease(seed), lease(seed + 1000), moved, earlier].map(|lease| Some(Arc::new(lease)));
-            for (old, new) in
-                [(&None, &this), (&other, &this), (&moved, &this), (&earlier, &this), (&this, &None)]
-            {
-                changes.push(HeldChange { old: old.clone(), new: new.clone() });
+            let moved = Lease {
+                extra: Some(LeaseExtra::new(None, true, None)),
+                ..lease(seed)
+            };
+            let earlier = Lease {
+                valid_until: ClusterTime::from_millis(7),
+                ..lease(seed)
+            };
+            let [this, other, moved, earlier] = [lease(seed), lease(seed + 1000), moved, earlier]
+                .map(|lease| Some(Arc::new(lease)));
+            for (old, new) in [
+                (&None, &this),
+                (&other, &this),
+                (&moved, &this),
+                (&earlier, &this),
+                (&this, &None),
+            ] {
+                changes.push(HeldChange {
+                    old: old.clone(),
+                    new: new.clone(),
+                });
                 expected.push(HeldChange {
                     old: if *old == earlier { new } else { old }.clone(),
                     new: new.clone(),
                 });
             }
         }
-        assert_eq!(PackedChanges::new(&changes).unpack().collect::<Vec<_>>(), expected);
+        assert_eq!(
+            PackedChanges::new(&changes).unpack().collect::<Vec<_>>(),
+            expected
+        );
     }
 }

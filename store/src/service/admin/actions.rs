@@ -21,28 +21,47 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::DeclareFrontendDownAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
-        let newest = self.checked_newest_epoch(&frontend, !request.withdraw).await?;
+        let newest = self
+            .checked_newest_epoch(&frontend, !request.withdraw)
+            .await?;
         let command = if request.withdraw {
-            Command::WithdrawDown { frontend: frontend.clone() }
+            Command::WithdrawDown {
+                frontend: frontend.clone(),
+            }
         } else {
-            Command::DeclareDown { frontend: frontend.clone(), newest }
+            Command::DeclareDown {
+                frontend: frontend.clone(),
+                newest,
+            }
         };
         match self.propose(command).await? {
             Outcome::Declared(epochs) => {
-                let what = if request.withdraw { "not down after all" } else { "declared down" };
+                let what = if request.withdraw {
+                    "not down after all"
+                } else {
+                    "declared down"
+                };
                 let mut replica = lock(&self.replica);
                 replica.record_event(frontend.as_str(), what, by, !request.withdraw);
                 replica.refresh_states();
-                Ok(v1::DeclareFrontendDownAnswer { epochs: epochs.iter().map(|e| e.0).collect() })
+                Ok(v1::DeclareFrontendDownAnswer {
+                    epochs: epochs.iter().map(|e| e.0).collect(),
+                })
             }
-            Outcome::DeclareRefused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+            Outcome::DeclareRefused(refusal) => {
+                Err(Status::failed_precondition(refusal.to_string()))
+            }
             other => Err(errors::unexpected(&other)),
         }
     }
 
     /// Returns the newest epoch of any frontend. With `require_down`, fails if `frontend` is still sending
     /// heartbeats.
-    async fn checked_newest_epoch(&self, frontend: &FrontendId, require_down: bool) -> Result<Epoch, Status> {
+    async fn checked_newest_epoch(
+        &self,
+        frontend: &FrontendId,
+        require_down: bool,
+    ) -> Result<Epoch, Status> {
         // Only the leader receives heartbeats.
         self.require_leader(errors::no_quorum).await?;
         let replica = lock(&self.replica);
@@ -65,14 +84,24 @@ impl AdminService {
         let frontend = parse_frontend(&request.frontend)?;
         let newest = self.checked_newest_epoch(&frontend, true).await?;
         self.require_format(FORMAT_SECOND)?;
-        match self.propose(Command::RemoveFrontend { frontend: frontend.clone(), newest }).await? {
+        match self
+            .propose(Command::RemoveFrontend {
+                frontend: frontend.clone(),
+                newest,
+            })
+            .await?
+        {
             Outcome::Declared(epochs) => {
                 let mut replica = lock(&self.replica);
                 replica.record_event(frontend.as_str(), "removed", by, true);
                 replica.refresh_states();
-                Ok(v1::RemoveFrontendAnswer { epochs: epochs.iter().map(|e| e.0).collect() })
+                Ok(v1::RemoveFrontendAnswer {
+                    epochs: epochs.iter().map(|e| e.0).collect(),
+                })
             }
-            Outcome::DeclareRefused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+            Outcome::DeclareRefused(refusal) => {
+                Err(Status::failed_precondition(refusal.to_string()))
+            }
             other => Err(errors::unexpected(&other)),
         }
     }
@@ -104,7 +133,14 @@ impl AdminService {
                     lease.state_since_ms = ended.cluster_time_ms;
                     return Ok(ended);
                 }
-                Ok(view::lease(&replica, replica.machine.lease(prefix).as_deref().ok_or_else(not_leased)?))
+                Ok(view::lease(
+                    &replica,
+                    replica
+                        .machine
+                        .lease(prefix)
+                        .as_deref()
+                        .ok_or_else(not_leased)?,
+                ))
             }
             Outcome::LeaseFreed(false) => Err(not_leased()),
             other => Err(errors::unexpected(&other)),
@@ -119,7 +155,13 @@ impl AdminService {
         let frontend = parse_frontend(&request.frontend)?;
         self.prepare_write().await?;
         require_known(&lock(&self.replica), &frontend)?;
-        match self.propose(Command::Drain { frontend: frontend.clone(), on: request.on }).await? {
+        match self
+            .propose(Command::Drain {
+                frontend: frontend.clone(),
+                on: request.on,
+            })
+            .await?
+        {
             Outcome::Drained { changed } => {
                 let warnings = if request.on {
                     super::warnings::for_drain(&lock(&self.replica), &frontend)
@@ -127,7 +169,11 @@ impl AdminService {
                     super::warnings::for_undrain(&lock(&self.replica), &frontend)
                 };
                 if changed {
-                    let what = if request.on { "draining" } else { "serves again" };
+                    let what = if request.on {
+                        "draining"
+                    } else {
+                        "serves again"
+                    };
                     let mut replica = lock(&self.replica);
                     replica.record_event(frontend.as_str(), what, by, false);
                     replica.refresh_states();
@@ -140,16 +186,25 @@ impl AdminService {
 
     pub(super) fn conflicts(&self, after: u64) -> v1::ListConflictsAnswer {
         let replica = lock(&self.replica);
-        let conflicts = replica.machine.conflicts().filter(|(number, _)| *number > after);
+        let conflicts = replica
+            .machine
+            .conflicts()
+            .filter(|(number, _)| *number > after);
         let conflicts = conflicts.map(|(number, conflict)| {
             let (kind, other_prefix, lost_duid, until) = match &conflict.kind {
-                ConflictKind::TwoClients { lost, valid_until } => {
-                    ("two-clients", None, lost.duid.as_bytes().to_vec(), valid_until.as_millis())
-                }
+                ConflictKind::TwoClients { lost, valid_until } => (
+                    "two-clients",
+                    None,
+                    lost.duid.as_bytes().to_vec(),
+                    valid_until.as_millis(),
+                ),
                 // The claimant's lifetime is unknown.
-                ConflictKind::Disputed { claimant } => {
-                    ("disputed", None, claimant.duid.as_bytes().to_vec(), u64::MAX)
-                }
+                ConflictKind::Disputed { claimant } => (
+                    "disputed",
+                    None,
+                    claimant.duid.as_bytes().to_vec(),
+                    u64::MAX,
+                ),
                 ConflictKind::TwoAddresses { earlier } => {
                     ("two-addresses", Some((*earlier).into()), Vec::new(), 0)
                 }
@@ -188,44 +243,76 @@ impl AdminService {
 
 /// Finds the lease or reservation that `lease free` frees for an address. A reservation counts even without a known
 /// lease, since a frontend that is down may have assigned one.
-fn to_free(replica: &Replica, address: u128, length: u32) -> Result<Option<(Prefix, v1::LeaseInfo)>, Status> {
+fn to_free(
+    replica: &Replica,
+    address: u128,
+    length: u32,
+) -> Result<Option<(Prefix, v1::LeaseInfo)>, Status> {
     let machine = &replica.machine;
-    let pool_lease = machine.lease_covering(address).filter(|lease| lease.state != LeaseState::Free);
-    let mut all: BTreeSet<Prefix> =
-        machine.reservations_at(Prefix::address(address)).map(|r| r.prefix).collect();
+    let pool_lease = machine
+        .lease_covering(address)
+        .filter(|lease| lease.state != LeaseState::Free);
+    let mut all: BTreeSet<Prefix> = machine
+        .reservations_at(Prefix::address(address))
+        .map(|r| r.prefix)
+        .collect();
     if all.is_empty() {
         return Ok(pool_lease.map(|lease| (lease.prefix, view::lease(replica, &lease))));
     }
     // After a reserved prefix is resized, the address is in two prefixes, only one of which is in use.
     all.extend(pool_lease.as_ref().map(|lease| lease.prefix));
-    let mut matching = all.iter().filter(|prefix| length == 0 || u32::from(prefix.len_bits()) == length);
+    let mut matching = all
+        .iter()
+        .filter(|prefix| length == 0 || u32::from(prefix.len_bits()) == length);
     let (Some(&prefix), None) = (matching.next(), matching.next()) else {
-        let all = all.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+        let all = all
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" and ");
         return Err(Status::invalid_argument(format!(
             "this address is part of {all}: specify the prefix to free, with its length"
         )));
     };
-    let fixed = machine.reservation(prefix).and_then(|reservation| machine.fixed_lease(reservation));
+    let fixed = machine
+        .reservation(prefix)
+        .and_then(|reservation| machine.fixed_lease(reservation));
     let info = match &fixed.or(pool_lease.filter(|lease| lease.prefix == prefix)) {
         Some(lease) => view::lease(replica, lease),
-        None => {
-            v1::LeaseInfo { fixed: true, cluster_time_ms: replica.time().as_millis(), ..Default::default() }
-        }
+        None => v1::LeaseInfo {
+            fixed: true,
+            cluster_time_ms: replica.time().as_millis(),
+            ..Default::default()
+        },
     };
     Ok(Some((prefix, info)))
 }
 
 /// Checks that a frontend is configured, or had a session.
 fn require_known(replica: &Replica, frontend: &FrontendId) -> Result<(), Status> {
-    let partners = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
-    let partners = partners.flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary)).cloned();
-    let known: BTreeSet<FrontendId> =
-        replica.machine.sessions().map(|s| s.frontend).chain(partners).collect();
+    let partners = replica
+        .machine
+        .network()
+        .into_iter()
+        .flat_map(|n| n.relationships.iter());
+    let partners = partners
+        .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary))
+        .cloned();
+    let known: BTreeSet<FrontendId> = replica
+        .machine
+        .sessions()
+        .map(|s| s.frontend)
+        .chain(partners)
+        .collect();
     let is_named = replica.machine.network().is_some() && replica.machine.is_configured(frontend);
     if is_named || known.contains(frontend) {
         return Ok(());
     }
-    Err(errors::unknown("frontend", frontend.as_str(), known.iter().map(FrontendId::as_str)))
+    Err(errors::unknown(
+        "frontend",
+        frontend.as_str(),
+        known.iter().map(FrontendId::as_str),
+    ))
 }
 
 fn parse_frontend(text: &str) -> Result<FrontendId, Status> {

@@ -15,7 +15,10 @@ use crate::replica::lock;
 const PAGE_RECORDS: usize = 1000;
 
 impl AdminService {
-    pub(super) async fn audit(&self, request: v1::ListAuditRequest) -> Result<v1::ListAuditAnswer, Status> {
+    pub(super) async fn audit(
+        &self,
+        request: v1::ListAuditRequest,
+    ) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
             self.require_leader(errors::no_quorum_to_read).await?;
             if lock(&self.replica).machine.format() >= FORMAT_SECOND {
@@ -30,17 +33,27 @@ impl AdminService {
             record: Some(record.clone()),
         };
         let records = all.by_ref().take(PAGE_RECORDS).map(info).collect();
-        Ok(v1::ListAuditAnswer { records, more: all.next().is_some() })
+        Ok(v1::ListAuditAnswer {
+            records,
+            more: all.next().is_some(),
+        })
     }
 }
 
 pub(super) fn address(bytes: &[u8]) -> String {
-    <[u8; 16]>::try_from(bytes).map(|bytes| Ipv6Addr::from(bytes).to_string()).unwrap_or_default()
+    <[u8; 16]>::try_from(bytes)
+        .map(|bytes| Ipv6Addr::from(bytes).to_string())
+        .unwrap_or_default()
 }
 
 /// Formats the first few items and a count of the rest.
 pub(super) fn summarize<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
-    let shown = items.iter().take(3).map(text).collect::<Vec<_>>().join(", ");
+    let shown = items
+        .iter()
+        .take(3)
+        .map(text)
+        .collect::<Vec<_>>()
+        .join(", ");
     match items.len().saturating_sub(3) {
         0 => shown,
         more => format!("{shown} and {more} more"),
@@ -49,12 +62,18 @@ pub(super) fn summarize<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
 
 /// Appends `label` to the subject if the flag is set.
 pub(super) fn flagged(subject: &str, is_set: bool, label: &str) -> String {
-    if is_set { format!("{subject} ({label})") } else { subject.to_owned() }
+    if is_set {
+        format!("{subject} ({label})")
+    } else {
+        subject.to_owned()
+    }
 }
 
 pub(super) fn reconfigure_subject(request: &v1::ReconfigureRequest) -> String {
     match &request.whom {
-        Some(Whom::Duid(duid)) => Duid::new(duid).map(|duid| format!("client {duid}")).unwrap_or_default(),
+        Some(Whom::Duid(duid)) => Duid::new(duid)
+            .map(|duid| format!("client {duid}"))
+            .unwrap_or_default(),
         Some(Whom::Link(link)) => format!("link {link}"),
         Some(Whom::Pool(pool)) => format!("pool {pool}"),
         Some(Whom::Everyone(_)) | None => "all clients".to_owned(),

@@ -28,17 +28,29 @@ type Chunk = Result<v1::BackupPiece, Status>;
 impl AdminService {
     pub(super) async fn send_backup(
         &self,
-        v1::BackupRequest { at_least_index, history }: v1::BackupRequest,
+        v1::BackupRequest {
+            at_least_index,
+            history,
+        }: v1::BackupRequest,
         by: &str,
     ) -> Result<ReceiverStream<Chunk>, Status> {
         let history = history.then(|| self.history(false)).transpose()?;
         let mut metrics = self.node.metrics();
         let caught_up = metrics.wait_for(|now| now.applied.unwrap_or(0) >= at_least_index);
-        if !tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await.is_ok_and(|result| result.is_ok()) {
-            return Err(Status::unavailable(format!("{} is behind the other store nodes", self.name)));
+        if !tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up)
+            .await
+            .is_ok_and(|result| result.is_ok())
+        {
+            return Err(Status::unavailable(format!(
+                "{} is behind the other store nodes",
+                self.name
+            )));
         }
         let Ok(permit) = Arc::clone(&self.backups).try_acquire_owned() else {
-            return Err(Status::unavailable(format!("{} is busy sending other backups", self.name)));
+            return Err(Status::unavailable(format!(
+                "{} is busy sending other backups",
+                self.name
+            )));
         };
         tracing::info!(event = "backup_taken", "backup requested {by}");
         let (chunks, receiver) = mpsc::channel(CHUNKS_IN_FLIGHT);
@@ -75,10 +87,22 @@ fn send(
     flush(&mut encoder, 0, chunks)
 }
 
-fn flush(encoder: &mut Encoder, len_min: usize, chunks: &mpsc::Sender<Chunk>) -> Result<(), Status> {
+fn flush(
+    encoder: &mut Encoder,
+    len_min: usize,
+    chunks: &mpsc::Sender<Chunk>,
+) -> Result<(), Status> {
     // A page of history can exceed the message size that gRPC libraries accept by default.
-    for bytes in encoder.take(len_min).unwrap_or_default().chunks(2 * CHUNK_BYTES) {
-        chunks.blocking_send(Ok(v1::BackupPiece { octets: bytes.to_vec() })).map_err(|e| failed(&e))?;
+    for bytes in encoder
+        .take(len_min)
+        .unwrap_or_default()
+        .chunks(2 * CHUNK_BYTES)
+    {
+        chunks
+            .blocking_send(Ok(v1::BackupPiece {
+                octets: bytes.to_vec(),
+            }))
+            .map_err(|e| failed(&e))?;
     }
     Ok(())
 }
@@ -88,11 +112,16 @@ fn send_state(
     has_history: bool,
     chunks: &mpsc::Sender<Chunk>,
 ) -> Result<Encoder, Status> {
-    let state =
-        node.state_db().map_err(|e| failed(&e))?.ok_or_else(|| errors::stopped("shutdown requested"))?;
+    let state = node
+        .state_db()
+        .map_err(|e| failed(&e))?
+        .ok_or_else(|| errors::stopped("shutdown requested"))?;
     let mut rows = state.rows().map_err(|e| failed(&e))?;
     let not_joined = || Status::unavailable("this node has not joined a cluster yet");
-    let (key, value) = rows.read().map_err(|e| failed(&e))?.ok_or_else(not_joined)?;
+    let (key, value) = rows
+        .read()
+        .map_err(|e| failed(&e))?
+        .ok_or_else(not_joined)?;
     let mut encoder = Encoder::new(&header_of(value).ok_or_else(not_joined)?, has_history);
     encoder.push(key.into(), value.into());
     while let Some((key, value)) = rows.read().map_err(|e| failed(&e))? {

@@ -15,7 +15,8 @@ use super::audit::{address, flagged, reconfigure_subject, summarize};
 use super::scan::Filter;
 use super::watches::Watch;
 use super::{
-    AdminService, hosts, leases, lookups, pools, registrations, require_reader, reservations, samples, view,
+    AdminService, hosts, leases, lookups, pools, registrations, require_reader, reservations,
+    samples, view,
 };
 use crate::replica::lock;
 use crate::service::audit::{authorize, by};
@@ -33,21 +34,30 @@ impl Admin for AdminService {
     type BackupStream = ReceiverStream<Result<BackupPiece, Status>>;
 
     async fn status(&self, request: Request<StatusRequest>) -> RpcResult<StatusAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         Ok(Response::new(self.summary().await))
     }
 
     async fn list_leases(&self, request: Request<ListLeasesRequest>) -> RpcResult<Leases> {
-        let records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         let filter = Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
         let chunks = leases::stream(Arc::clone(&self.replica), records, filter);
         Ok(Response::new(Box::pin(chunks)))
     }
 
-    async fn page_leases(&self, request: Request<PageLeasesRequest>) -> RpcResult<PageLeasesAnswer> {
+    async fn page_leases(
+        &self,
+        request: Request<PageLeasesRequest>,
+    ) -> RpcResult<PageLeasesAnswer> {
         let caller = require_role(&request, &Role::READERS)?;
         let _records = lock(&self.replica).keep_records()?;
-        self.page(request.into_inner(), caller).await.map(Response::new)
+        self.page(request.into_inner(), caller)
+            .await
+            .map(Response::new)
     }
 
     async fn find_lease(&self, request: Request<FindLeaseRequest>) -> RpcResult<LeaseInfo> {
@@ -56,12 +66,21 @@ impl Admin for AdminService {
     }
 
     async fn search(&self, request: Request<SearchRequest>) -> RpcResult<SearchAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
-        self.handle_search(request.get_ref()).await.map(Response::new)
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
+        self.handle_search(request.get_ref())
+            .await
+            .map(Response::new)
     }
 
-    async fn list_frontends(&self, request: Request<ListFrontendsRequest>) -> RpcResult<ListFrontendsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+    async fn list_frontends(
+        &self,
+        request: Request<ListFrontendsRequest>,
+    ) -> RpcResult<ListFrontendsAnswer> {
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         let replica = lock(&self.replica);
         let names = replica
             .machine
@@ -69,8 +88,10 @@ impl Admin for AdminService {
             .iter()
             .filter(|holder| holder.role == "frontend")
             .map(|holder| &holder.name);
-        let joined =
-            names.filter(|name| replica.machine.joined("frontend", name).is_some()).cloned().collect();
+        let joined = names
+            .filter(|name| replica.machine.joined("frontend", name).is_some())
+            .cloned()
+            .collect();
         let mut frontends = view::frontends(&replica);
         if request.get_ref().latest {
             frontends.retain(|session| session.current || session.epoch == 0);
@@ -78,14 +99,24 @@ impl Admin for AdminService {
         Ok(Response::new(ListFrontendsAnswer { frontends, joined }))
     }
 
-    async fn list_samples(&self, request: Request<ListSamplesRequest>) -> RpcResult<ListSamplesAnswer> {
+    async fn list_samples(
+        &self,
+        request: Request<ListSamplesRequest>,
+    ) -> RpcResult<ListSamplesAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         samples::list(&lock(&self.replica).machine, &request.get_ref().link).map(Response::new)
     }
 
-    async fn list_ranges(&self, request: Request<ListRangesRequest>) -> RpcResult<ListRangesAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
-        self.ranges(&request.get_ref().pool).await.map(Response::new)
+    async fn list_ranges(
+        &self,
+        request: Request<ListRangesRequest>,
+    ) -> RpcResult<ListRangesAnswer> {
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
+        self.ranges(&request.get_ref().pool)
+            .await
+            .map(Response::new)
     }
 
     async fn list_store_nodes(
@@ -98,10 +129,14 @@ impl Admin for AdminService {
 
     async fn show_network(&self, request: Request<ShowNetworkRequest>) -> RpcResult<Network> {
         self.prepare_read(&request, request.get_ref().stale).await?;
-        self.network_of(request.get_ref().version).map(Response::new)
+        self.network_of(request.get_ref().version)
+            .map(Response::new)
     }
 
-    async fn show_network_source(&self, request: Request<ShowNetworkRequest>) -> RpcResult<NetworkSource> {
+    async fn show_network_source(
+        &self,
+        request: Request<ShowNetworkRequest>,
+    ) -> RpcResult<NetworkSource> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         self.source_of(request.get_ref().version).map(Response::new)
     }
@@ -114,10 +149,16 @@ impl Admin for AdminService {
         Ok(Response::new(self.network_versions()))
     }
 
-    async fn apply_network(&self, request: Request<ApplyNetworkRequest>) -> RpcResult<ApplyNetworkAnswer> {
+    async fn apply_network(
+        &self,
+        request: Request<ApplyNetworkRequest>,
+    ) -> RpcResult<ApplyNetworkAnswer> {
         if request.get_ref().dry_run {
             let caller = authorize(&self.replica, &request, &[Role::Admin], "dry run")?;
-            return self.apply(request.into_inner(), &caller).await.map(Response::new);
+            return self
+                .apply(request.into_inner(), &caller)
+                .await
+                .map(Response::new);
         }
         let call = self.audited(&request, &[Role::Admin], &request.get_ref().note)?;
         call.end(self.apply(request.into_inner(), &call.caller).await)
@@ -128,8 +169,11 @@ impl Admin for AdminService {
         request: Request<DeclareFrontendDownRequest>,
     ) -> RpcResult<DeclareFrontendDownAnswer> {
         let args = request.get_ref();
-        let call =
-            self.audited(&request, &[Role::Admin], &flagged(&args.frontend, args.withdraw, "withdraw"))?;
+        let call = self.audited(
+            &request,
+            &[Role::Admin],
+            &flagged(&args.frontend, args.withdraw, "withdraw"),
+        )?;
         call.end(self.declare_down(args, &call.by).await)
     }
 
@@ -141,57 +185,107 @@ impl Admin for AdminService {
         call.end(self.remove(request.get_ref(), &call.by).await)
     }
 
-    async fn skip_recovery(&self, request: Request<SkipRecoveryRequest>) -> RpcResult<SkipRecoveryAnswer> {
+    async fn skip_recovery(
+        &self,
+        request: Request<SkipRecoveryRequest>,
+    ) -> RpcResult<SkipRecoveryAnswer> {
         let call = self.audited(&request, &[Role::Admin], "")?;
         call.end(self.accept_data_loss(&call.by).await)
     }
 
-    async fn override_wait(&self, request: Request<OverrideWaitRequest>) -> RpcResult<OverrideWaitAnswer> {
-        let call = self.audited(&request, &[Role::Admin], &super::overrides::subject(request.get_ref()))?;
+    async fn override_wait(
+        &self,
+        request: Request<OverrideWaitRequest>,
+    ) -> RpcResult<OverrideWaitAnswer> {
+        let call = self.audited(
+            &request,
+            &[Role::Admin],
+            &super::overrides::subject(request.get_ref()),
+        )?;
         call.end(self.apply_overrides(request.get_ref(), &call.by).await)
     }
 
     async fn free_lease(&self, request: Request<FreeLeaseRequest>) -> RpcResult<LeaseInfo> {
-        let call = self.audited(&request, &[Role::Admin], &address(&request.get_ref().address))?;
+        let call = self.audited(
+            &request,
+            &[Role::Admin],
+            &address(&request.get_ref().address),
+        )?;
         call.end(self.free(request.get_ref(), &call.by).await)
     }
 
     async fn end_lease(&self, request: Request<EndLeaseRequest>) -> RpcResult<LeaseInfo> {
         let args = request.get_ref();
         let call = self.audited(&request, &Role::OPERATORS, &address(&args.address))?;
-        call.end(self.quarantine(&args.address, QuarantineAction::End, &call.by).await)
+        call.end(
+            self.quarantine(&args.address, QuarantineAction::End, &call.by)
+                .await,
+        )
     }
 
-    async fn quarantine_lease(&self, request: Request<QuarantineLeaseRequest>) -> RpcResult<LeaseInfo> {
+    async fn quarantine_lease(
+        &self,
+        request: Request<QuarantineLeaseRequest>,
+    ) -> RpcResult<LeaseInfo> {
         let args = request.get_ref();
         let call = self.audited(&request, &Role::OPERATORS, &address(&args.address))?;
-        call.end(self.quarantine(&args.address, QuarantineAction::Hold(args.for_ms), &call.by).await)
+        call.end(
+            self.quarantine(&args.address, QuarantineAction::Hold(args.for_ms), &call.by)
+                .await,
+        )
     }
 
-    async fn unquarantine_lease(&self, request: Request<UnquarantineLeaseRequest>) -> RpcResult<LeaseInfo> {
+    async fn unquarantine_lease(
+        &self,
+        request: Request<UnquarantineLeaseRequest>,
+    ) -> RpcResult<LeaseInfo> {
         let args = request.get_ref();
         let call = self.audited(&request, &Role::OPERATORS, &address(&args.address))?;
-        call.end(self.quarantine(&args.address, QuarantineAction::Lift, &call.by).await)
+        call.end(
+            self.quarantine(&args.address, QuarantineAction::Lift, &call.by)
+                .await,
+        )
     }
 
-    async fn drain_frontend(&self, request: Request<DrainFrontendRequest>) -> RpcResult<DrainFrontendAnswer> {
+    async fn drain_frontend(
+        &self,
+        request: Request<DrainFrontendRequest>,
+    ) -> RpcResult<DrainFrontendAnswer> {
         let args = request.get_ref();
-        let call = self.audited(&request, &Role::OPERATORS, &flagged(&args.frontend, !args.on, "undrain"))?;
+        let call = self.audited(
+            &request,
+            &Role::OPERATORS,
+            &flagged(&args.frontend, !args.on, "undrain"),
+        )?;
         call.end(self.drain(args, &call.by).await)
     }
 
-    async fn list_conflicts(&self, request: Request<ListConflictsRequest>) -> RpcResult<ListConflictsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+    async fn list_conflicts(
+        &self,
+        request: Request<ListConflictsRequest>,
+    ) -> RpcResult<ListConflictsAnswer> {
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         Ok(Response::new(self.conflicts(request.get_ref().after)))
     }
 
     async fn list_pools(&self, request: Request<ListPoolsRequest>) -> RpcResult<ListPoolsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         Ok(Response::new(pools::pools(&self.replica).await))
     }
 
-    async fn reconfigure(&self, request: Request<ReconfigureRequest>) -> RpcResult<ReconfigureAnswer> {
-        let call = self.audited(&request, &Role::OPERATORS, &reconfigure_subject(request.get_ref()))?;
+    async fn reconfigure(
+        &self,
+        request: Request<ReconfigureRequest>,
+    ) -> RpcResult<ReconfigureAnswer> {
+        let call = self.audited(
+            &request,
+            &Role::OPERATORS,
+            &reconfigure_subject(request.get_ref()),
+        )?;
         call.end(self.handle_reconfigure(request.get_ref(), &call.by).await)
     }
 
@@ -201,19 +295,31 @@ impl Admin for AdminService {
         Ok(Response::new(Box::pin(trace.into_stream())))
     }
 
-    async fn list_events(&self, request: Request<ListEventsRequest>) -> RpcResult<ListEventsAnswer> {
+    async fn list_events(
+        &self,
+        request: Request<ListEventsRequest>,
+    ) -> RpcResult<ListEventsAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         self.events(request.into_inner()).await.map(Response::new)
     }
 
-    async fn watch_events(&self, request: Request<WatchEventsRequest>) -> RpcResult<Self::WatchEventsStream> {
+    async fn watch_events(
+        &self,
+        request: Request<WatchEventsRequest>,
+    ) -> RpcResult<Self::WatchEventsStream> {
         require_reader(&request)?;
-        self.start_event_watch(request.get_ref().after).await.map(Response::new)
+        self.start_event_watch(request.get_ref().after)
+            .await
+            .map(Response::new)
     }
 
-    async fn watch_pools(&self, request: Request<WatchPoolsRequest>) -> RpcResult<Self::WatchPoolsStream> {
+    async fn watch_pools(
+        &self,
+        request: Request<WatchPoolsRequest>,
+    ) -> RpcResult<Self::WatchPoolsStream> {
         require_reader(&request)?;
-        self.start_pool_watch(request.get_ref().after).map(Response::new)
+        self.start_pool_watch(request.get_ref().after)
+            .map(Response::new)
     }
 
     async fn list_audit(&self, request: Request<ListAuditRequest>) -> RpcResult<ListAuditAnswer> {
@@ -221,13 +327,26 @@ impl Admin for AdminService {
         self.audit(request.into_inner()).await.map(Response::new)
     }
 
-    async fn find_holdings(&self, request: Request<FindHoldingsRequest>) -> RpcResult<FindHoldingsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
-        self.assignments(request.into_inner()).await.map(Response::new)
+    async fn find_holdings(
+        &self,
+        request: Request<FindHoldingsRequest>,
+    ) -> RpcResult<FindHoldingsAnswer> {
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
+        self.assignments(request.into_inner())
+            .await
+            .map(Response::new)
     }
 
-    async fn list_changes(&self, request: Request<ListChangesRequest>) -> RpcResult<ListChangesAnswer> {
-        require_role(&request, &[Role::Admin, Role::Operator, Role::Viewer, Role::Store])?;
+    async fn list_changes(
+        &self,
+        request: Request<ListChangesRequest>,
+    ) -> RpcResult<ListChangesAnswer> {
+        require_role(
+            &request,
+            &[Role::Admin, Role::Operator, Role::Viewer, Role::Store],
+        )?;
         self.ensure_current(request.get_ref().stale).await?;
         self.changes(request.into_inner()).await.map(Response::new)
     }
@@ -236,28 +355,57 @@ impl Admin for AdminService {
         let call = self.audited(
             &request,
             &[Role::Admin],
-            if request.get_ref().history { "with history" } else { "" },
+            if request.get_ref().history {
+                "with history"
+            } else {
+                ""
+            },
         )?;
         call.end(self.send_backup(request.into_inner(), &call.by).await)
     }
 
-    async fn merge_history(&self, request: Request<MergeHistoryRequest>) -> RpcResult<MergeHistoryAnswer> {
-        let changes: usize = request.get_ref().pages.iter().map(|page| page.changes.len()).sum();
+    async fn merge_history(
+        &self,
+        request: Request<MergeHistoryRequest>,
+    ) -> RpcResult<MergeHistoryAnswer> {
+        let changes: usize = request
+            .get_ref()
+            .pages
+            .iter()
+            .map(|page| page.changes.len())
+            .sum();
         let call = self.audited(&request, &[Role::Admin], &format!("{changes} changes"))?;
         call.end(self.merge_pages(request.into_inner().pages).await)
     }
 
     async fn list_hosts(&self, request: Request<ListHostsRequest>) -> RpcResult<ListHostsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         hosts::page(&lock(&self.replica).machine, request.get_ref()).map(Response::new)
     }
 
-    async fn import_leases(&self, request: Request<ImportLeasesRequest>) -> RpcResult<ImportLeasesAnswer> {
+    async fn import_leases(
+        &self,
+        request: Request<ImportLeasesRequest>,
+    ) -> RpcResult<ImportLeasesAnswer> {
         let args = request.get_ref();
-        let subject = flagged(&format!("{} leases", args.leases.len()), args.replace, "replace");
+        let subject = flagged(
+            &format!("{} leases", args.leases.len()),
+            args.replace,
+            "replace",
+        );
         if args.dry_run {
-            let by = by(&authorize(&self.replica, &request, &[Role::Admin], &subject)?);
-            return self.handle_import(request.into_inner(), &by).await.map(Response::new);
+            let by = by(&authorize(
+                &self.replica,
+                &request,
+                &[Role::Admin],
+                &subject,
+            )?);
+            return self
+                .handle_import(request.into_inner(), &by)
+                .await
+                .map(Response::new);
         }
         let call = self.audited(&request, &[Role::Admin], &subject)?;
         call.end(self.handle_import(request.into_inner(), &call.by).await)
@@ -269,62 +417,111 @@ impl Admin for AdminService {
         call.end_hosts(self.handle_put_hosts(request.into_inner(), &call.by).await)
     }
 
-    async fn remove_hosts(&self, request: Request<RemoveHostsRequest>) -> RpcResult<ChangeHostsAnswer> {
-        let call =
-            self.audited(&request, &Role::OPERATORS, &summarize(&request.get_ref().names, String::clone))?;
-        call.end_hosts(self.handle_remove_hosts(request.into_inner(), &call.by).await)
+    async fn remove_hosts(
+        &self,
+        request: Request<RemoveHostsRequest>,
+    ) -> RpcResult<ChangeHostsAnswer> {
+        let call = self.audited(
+            &request,
+            &Role::OPERATORS,
+            &summarize(&request.get_ref().names, String::clone),
+        )?;
+        call.end_hosts(
+            self.handle_remove_hosts(request.into_inner(), &call.by)
+                .await,
+        )
     }
 
     async fn list_reservation_waits(
         &self,
         request: Request<ListReservationWaitsRequest>,
     ) -> RpcResult<ListReservationWaitsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         reservations::waits(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
     async fn list_hooks(&self, request: Request<ListHooksRequest>) -> RpcResult<ListHooksAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
-        Ok(Response::new(ListHooksAnswer { hooks: lock(&self.replica).hook_infos() }))
+        Ok(Response::new(ListHooksAnswer {
+            hooks: lock(&self.replica).hook_infos(),
+        }))
     }
 
-    async fn remove_hook(&self, request: Request<RemoveHookRequest>) -> RpcResult<RemoveHookAnswer> {
+    async fn remove_hook(
+        &self,
+        request: Request<RemoveHookRequest>,
+    ) -> RpcResult<RemoveHookAnswer> {
         let call = self.audited(&request, &[Role::Admin], &request.get_ref().name)?;
-        call.end(self.handle_remove_hook(&request.get_ref().name, &call.by).await)
+        call.end(
+            self.handle_remove_hook(&request.get_ref().name, &call.by)
+                .await,
+        )
     }
 
-    async fn list_lookups(&self, request: Request<ListLookupsRequest>) -> RpcResult<ListLookupsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
-        Ok(Response::new(ListLookupsAnswer { lookups: lock(&self.replica).lookup_infos() }))
+    async fn list_lookups(
+        &self,
+        request: Request<ListLookupsRequest>,
+    ) -> RpcResult<ListLookupsAnswer> {
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
+        Ok(Response::new(ListLookupsAnswer {
+            lookups: lock(&self.replica).lookup_infos(),
+        }))
     }
 
-    async fn refresh_lookup(&self, request: Request<LookupClientRequest>) -> RpcResult<LookupClientAnswer> {
+    async fn refresh_lookup(
+        &self,
+        request: Request<LookupClientRequest>,
+    ) -> RpcResult<LookupClientAnswer> {
         let call = self.audited(&request, &Role::OPERATORS, &request.get_ref().client)?;
-        call.end(self.handle_lookup_client(request.get_ref(), lookups::Action::Refresh).await)
+        call.end(
+            self.handle_lookup_client(request.get_ref(), lookups::Action::Refresh)
+                .await,
+        )
     }
 
-    async fn forget_lookup(&self, request: Request<LookupClientRequest>) -> RpcResult<LookupClientAnswer> {
+    async fn forget_lookup(
+        &self,
+        request: Request<LookupClientRequest>,
+    ) -> RpcResult<LookupClientAnswer> {
         let call = self.audited(&request, &Role::OPERATORS, &request.get_ref().client)?;
-        call.end(self.handle_lookup_client(request.get_ref(), lookups::Action::Forget).await)
+        call.end(
+            self.handle_lookup_client(request.get_ref(), lookups::Action::Forget)
+                .await,
+        )
     }
 
     async fn list_names(&self, request: Request<ListNamesRequest>) -> RpcResult<ListNamesAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         super::names::page(&lock(&self.replica), request.get_ref()).map(Response::new)
     }
 
     async fn repeat_names(&self, request: Request<RepeatNames>) -> RpcResult<RepeatNamesAnswer> {
         let args = request.get_ref();
-        let subject = flagged(&summarize(&args.addresses, |bytes| address(bytes)), args.forget, "forget");
+        let subject = flagged(
+            &summarize(&args.addresses, |bytes| address(bytes)),
+            args.forget,
+            "forget",
+        );
         let call = self.audited(&request, &Role::OPERATORS, &subject)?;
-        call.end(self.handle_repeat_names(request.into_inner(), &call.by).await)
+        call.end(
+            self.handle_repeat_names(request.into_inner(), &call.by)
+                .await,
+        )
     }
 
     async fn list_registrations(
         &self,
         request: Request<ListRegistrationsRequest>,
     ) -> RpcResult<ListRegistrationsAnswer> {
-        let _records = self.prepare_record_read(&request, request.get_ref().stale).await?;
+        let _records = self
+            .prepare_record_read(&request, request.get_ref().stale)
+            .await?;
         let replica = lock(&self.replica);
         let filter = registrations::Filter::of(request.get_ref(), &replica)?;
         Ok(Response::new(registrations::page(&replica, &filter)))

@@ -21,10 +21,16 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
     let own = |m: &MemberMetrics| m.raft_id == metrics.raft_id;
     let voters: Vec<&MemberMetrics> = metrics.members.iter().filter(|m| m.voter).collect();
     let needed = voters.len() / 2 + 1;
-    let (reachable, mut missing): (Vec<&MemberMetrics>, Vec<&MemberMetrics>) =
-        voters.iter().copied().partition(|m| is_reachable(metrics, m));
+    let (reachable, mut missing): (Vec<&MemberMetrics>, Vec<&MemberMetrics>) = voters
+        .iter()
+        .copied()
+        .partition(|m| is_reachable(metrics, m));
     if metrics.role != NodeRole::Leader && reachable.len() >= needed.min(voters.len()) {
-        let mut others: Vec<&str> = voters.iter().filter(|m| !own(m)).map(|m| m.node.name.as_str()).collect();
+        let mut others: Vec<&str> = voters
+            .iter()
+            .filter(|m| !own(m))
+            .map(|m| m.node.name.as_str())
+            .collect();
         others.sort_unstable();
         return match others.is_empty() {
             true => Status::unavailable(
@@ -60,13 +66,18 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
 
 /// This node is still joining, and knows too little about the others.
 pub(super) fn joining() -> Status {
-    Status::unavailable("this store node is joining the cluster: try another node, or try again shortly")
+    Status::unavailable(
+        "this store node is joining the cluster: try another node, or try again shortly",
+    )
 }
 
 /// Like [`no_quorum`], but suggests a stale read, which any node can serve.
 pub(super) fn no_quorum_to_read(metrics: &NodeMetrics) -> Status {
     let why = no_quorum(metrics);
-    let message = format!("{}; use `--stale` to read this node's local state", why.message());
+    let message = format!(
+        "{}; use `--stale` to read this node's local state",
+        why.message()
+    );
     Status::with_metadata(why.code(), message, why.metadata().clone())
 }
 
@@ -101,8 +112,9 @@ pub(super) fn older_members(names: &[String]) -> String {
 
 /// The node is stopping.
 pub(super) fn stopped(reason: &str) -> Status {
-    Unavailable::OutcomeUnknown
-        .status(format!("requests are refused while this store node stops ({reason}): try another node"))
+    Unavailable::OutcomeUnknown.status(format!(
+        "requests are refused while this store node stops ({reason}): try another node"
+    ))
 }
 
 /// Maximum number of names listed in a message.
@@ -122,27 +134,55 @@ pub(super) fn unknown<'n>(kind: &str, name: &str, known: impl Iterator<Item = &'
     let known: Vec<&str> = known.into_iter().collect();
     Status::not_found(match known.is_empty() {
         true => format!("there is no {kind} `{name}`; none exists yet"),
-        false => format!("there is no {kind} `{name}`; available: {}", name_list(&known)),
+        false => format!(
+            "there is no {kind} `{name}`; available: {}",
+            name_list(&known)
+        ),
     })
 }
 
 /// Formats the first few names and a count of the rest.
 pub(super) fn name_list(names: &[&str]) -> String {
     let more = names.len().saturating_sub(NAMES_MAX);
-    let shown = names.iter().take(NAMES_MAX).copied().collect::<Vec<_>>().join(", ");
-    if more == 0 { shown } else { format!("{shown} and {more} more") }
+    let shown = names
+        .iter()
+        .take(NAMES_MAX)
+        .copied()
+        .collect::<Vec<_>>()
+        .join(", ");
+    if more == 0 {
+        shown
+    } else {
+        format!("{shown} and {more} more")
+    }
 }
 
 pub(super) fn unknown_link(network: Option<&Arc<Network>>, name: &str) -> Status {
-    unknown("link", name, network.into_iter().flat_map(|n| n.links.iter().map(|l| l.name.as_str())))
+    unknown(
+        "link",
+        name,
+        network
+            .into_iter()
+            .flat_map(|n| n.links.iter().map(|l| l.name.as_str())),
+    )
 }
 
 pub(super) fn unknown_pool(network: Option<&Arc<Network>>, name: &str) -> Status {
-    unknown("pool", name, network.into_iter().flat_map(|n| n.pools.iter().map(|p| p.name.as_str())))
+    unknown(
+        "pool",
+        name,
+        network
+            .into_iter()
+            .flat_map(|n| n.pools.iter().map(|p| p.name.as_str())),
+    )
 }
 
 /// Explains why a network version is unavailable. `retained` lists the available versions, oldest first.
-pub(super) fn no_version(wanted: u64, active: u64, retained: impl DoubleEndedIterator<Item = u64>) -> String {
+pub(super) fn no_version(
+    wanted: u64,
+    active: u64,
+    retained: impl DoubleEndedIterator<Item = u64>,
+) -> String {
     let retained: Vec<u64> = retained.collect();
     let before = retained.iter().rev().find(|number| **number < wanted);
     match (before, retained.first()) {
@@ -160,7 +200,8 @@ pub(super) fn no_version(wanted: u64, active: u64, retained: impl DoubleEndedIte
             )
         }
         (None, None) => {
-            "earlier network versions are retained only once all store nodes run this release".to_owned()
+            "earlier network versions are retained only once all store nodes run this release"
+                .to_owned()
         }
     }
 }
@@ -204,21 +245,40 @@ mod tests {
             lag_entries: None,
             seen_ago: secs.map(Duration::from_secs),
         });
-        NodeMetrics { raft_id: 5_399_123_456_789, role, members: members.collect(), ..Default::default() }
+        NodeMetrics {
+            raft_id: 5_399_123_456_789,
+            role,
+            members: members.collect(),
+            ..Default::default()
+        }
     }
 
     #[test]
     fn unknown_name_error_lists_available_names() {
         let names = ["lan#0", "lan#1", "guests"];
-        let text = |name: &str| unknown("pool", name, names.into_iter()).message().to_owned();
-        assert_eq!(text("lan"), "`lan` is split into shards: specify one of lan#0, lan#1");
-        assert_eq!(text("la"), "there is no pool `la`; available: guests, lan#0, lan#1");
+        let text = |name: &str| {
+            unknown("pool", name, names.into_iter())
+                .message()
+                .to_owned()
+        };
+        assert_eq!(
+            text("lan"),
+            "`lan` is split into shards: specify one of lan#0, lan#1"
+        );
+        assert_eq!(
+            text("la"),
+            "there is no pool `la`; available: guests, lan#0, lan#1"
+        );
         assert_eq!(
             unknown("link", "x", std::iter::empty()).message(),
             "there is no link `x`; none exists yet"
         );
         let many: Vec<String> = (0..20).map(|n| format!("{n:02}")).collect();
-        assert!(unknown("pool", "x", many.iter().map(String::as_str)).message().ends_with("07 and 12 more"));
+        assert!(
+            unknown("pool", "x", many.iter().map(String::as_str))
+                .message()
+                .ends_with("07 and 12 more")
+        );
     }
 
     #[test]
@@ -231,9 +291,20 @@ mod tests {
         );
         let mut follower = metrics(NodeRole::Follower, &[None, None, None]);
         follower.unreached = ["store-2".to_owned(), "store-3".to_owned()].into();
-        assert_eq!(no_quorum(&follower).message(), alone.message(), "independent of the node's role");
-        assert!(no_quorum_to_read(&follower).message().contains("; use `--stale`"));
-        let two_of_five = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), None, None, Some(9)]));
+        assert_eq!(
+            no_quorum(&follower).message(),
+            alone.message(),
+            "independent of the node's role"
+        );
+        assert!(
+            no_quorum_to_read(&follower)
+                .message()
+                .contains("; use `--stale`")
+        );
+        let two_of_five = no_quorum(&metrics(
+            NodeRole::Leader,
+            &[None, Some(0), None, None, Some(9)],
+        ));
         assert_eq!(
             two_of_five.message(),
             "no quorum: 2 of 5 store nodes are reachable, 3 are needed; missing: store-3, store-4, store-5; if their \
@@ -242,7 +313,14 @@ mod tests {
         let slow = no_quorum(&metrics(NodeRole::Leader, &[None, Some(0), Some(0)]));
         assert!(slow.message().contains("did not agree in time"), "{slow}");
         let leaderless = no_quorum(&metrics(NodeRole::Candidate, &[None, None, None]));
-        assert!(leaderless.message().contains("check store-2, store-3"), "{leaderless}");
-        assert!(no_quorum(&metrics(NodeRole::Learner, &[])).message().contains("not joined a cluster yet"));
+        assert!(
+            leaderless.message().contains("check store-2, store-3"),
+            "{leaderless}"
+        );
+        assert!(
+            no_quorum(&metrics(NodeRole::Learner, &[]))
+                .message()
+                .contains("not joined a cluster yet")
+        );
     }
 }

@@ -40,24 +40,48 @@ pub(super) struct Subjects {
 impl Subjects {
     pub(super) fn of_search(needle: Needle, matches: &Matches<'_>) -> Self {
         // The history of release 0.2.0 has no index by MAC address, but a DUID-LL can be derived from one.
-        let duids = [Duid::new(needle.bytes()).ok(), needle.bytes().try_into().ok().map(Duid::from_ethernet)];
-        let mut queries: BTreeMap<_, _> =
-            duids.into_iter().flatten().map(|duid| (HistoryQuery::Client(duid), false)).collect();
-        queries.extend(needle.prefix().map(|prefix| (HistoryQuery::Address(prefix.bits()), true)));
+        let duids = [
+            Duid::new(needle.bytes()).ok(),
+            needle.bytes().try_into().ok().map(Duid::from_ethernet),
+        ];
+        let mut queries: BTreeMap<_, _> = duids
+            .into_iter()
+            .flatten()
+            .map(|duid| (HistoryQuery::Client(duid), false))
+            .collect();
+        queries.extend(
+            needle
+                .prefix()
+                .map(|prefix| (HistoryQuery::Address(prefix.bits()), true)),
+        );
         let mut addresses = Vec::new();
         for (hit, record) in matches.iter() {
-            let Some((prefix, duid)) = record.assignment() else { continue };
+            let Some((prefix, duid)) = record.assignment() else {
+                continue;
+            };
             addresses.push(prefix.bits());
             if hit.by != Field::Address {
                 // The history does not record names or Relay-Ids.
                 let wants_all = hit.is_partial
-                    || matches!(hit.by, Field::Name | Field::Host | Field::Description | Field::RelayId);
-                *queries.entry(HistoryQuery::Client(duid.clone())).or_default() |= wants_all;
-            } else if needle.prefix().is_some_and(|wanted| wanted.contains(prefix)) {
+                    || matches!(
+                        hit.by,
+                        Field::Name | Field::Host | Field::Description | Field::RelayId
+                    );
+                *queries
+                    .entry(HistoryQuery::Client(duid.clone()))
+                    .or_default() |= wants_all;
+            } else if needle
+                .prefix()
+                .is_some_and(|wanted| wanted.contains(prefix))
+            {
                 queries.insert(HistoryQuery::Address(prefix.bits()), true);
             }
         }
-        Self { queries, needle, addresses }
+        Self {
+            queries,
+            needle,
+            addresses,
+        }
     }
 
     /// Returns the assignments, oldest first, and whether some were omitted. Blocks.
@@ -74,14 +98,19 @@ impl Subjects {
         }
         // A lease that ends after this point is in the history by the time that is read, and is filtered out then.
         let queries = self.queries.keys().take(QUERIES_MAX);
-        let states: Vec<_> =
-            queries.map(|query| current_state(&lock(replica), query, &self.addresses)).collect();
+        let states: Vec<_> = queries
+            .map(|query| current_state(&lock(replica), query, &self.addresses))
+            .collect();
         history.save();
         let (mut all, mut more) = (Vec::new(), self.queries.len() > QUERIES_MAX);
-        let is_match = |holder: &v1::Holder| self.needle.matches_exactly(&Identifiers::of_holder(holder));
+        let is_match =
+            |holder: &v1::Holder| self.needle.matches_exactly(&Identifiers::of_holder(holder));
         for ((query, wants_all), state) in self.queries.iter().zip(states) {
-            let (mut found, is_truncated) = history.assignments(query, during, state, clock::unix_ms())?;
-            found.retain(|assignment| *wants_all || assignment.holder.as_ref().is_some_and(is_match));
+            let (mut found, is_truncated) =
+                history.assignments(query, during, state, clock::unix_ms())?;
+            found.retain(|assignment| {
+                *wants_all || assignment.holder.as_ref().is_some_and(is_match)
+            });
             all.append(&mut found);
             all.sort_by_key(|assignment| assignment.from_unix_ms);
             // Several addresses can lead to the same delegated prefix.
@@ -101,20 +130,36 @@ impl AdminService {
         let invalid = |error: &dyn std::error::Error| Status::invalid_argument(error.to_string());
         let needle = match &request.of {
             Some(Of::Address(bytes)) => {
-                let query =
-                    HistoryQuery::Address(convert::address(bytes, "address").map_err(|e| invalid(&e))?);
-                let subjects = Subjects { queries: [(query, true)].into(), ..Subjects::default() };
-                return self.assignments_of(subjects, request.during, request.stale).await;
+                let query = HistoryQuery::Address(
+                    convert::address(bytes, "address").map_err(|e| invalid(&e))?,
+                );
+                let subjects = Subjects {
+                    queries: [(query, true)].into(),
+                    ..Subjects::default()
+                };
+                return self
+                    .assignments_of(subjects, request.during, request.stale)
+                    .await;
             }
-            Some(Of::Duid(bytes)) => {
-                Needle::only(Field::Duid, Duid::new(bytes).map_err(|e| invalid(&e))?.as_bytes())
-            }
+            Some(Of::Duid(bytes)) => Needle::only(
+                Field::Duid,
+                Duid::new(bytes).map_err(|e| invalid(&e))?.as_bytes(),
+            ),
             Some(Of::Mac(bytes)) => mac_needle(bytes)?,
-            None => return Err(Status::invalid_argument("specify an address, a DUID or a MAC address")),
+            None => {
+                return Err(Status::invalid_argument(
+                    "specify an address, a DUID or a MAC address",
+                ));
+            }
         };
         let mut matches = Matches::new(&self.replica, ASSIGNMENTS_MAX);
         matches.add_exact(&needle).await;
-        self.assignments_of(Subjects::of_search(needle, &matches), request.during, request.stale).await
+        self.assignments_of(
+            Subjects::of_search(needle, &matches),
+            request.during,
+            request.stale,
+        )
+        .await
     }
 
     pub(super) async fn assignments_of(
@@ -123,21 +168,31 @@ impl AdminService {
         period: Option<TimeSpan>,
         stale: bool,
     ) -> Result<v1::FindHoldingsAnswer, Status> {
-        let (during, node, replica) = (during(period)?, self.name.clone(), Arc::clone(&self.replica));
+        let (during, node, replica) = (
+            during(period)?,
+            self.name.clone(),
+            Arc::clone(&self.replica),
+        );
         self.with_history(stale, move |history| {
             history.save();
             let now = clock::unix_ms();
-            let [mut missing, mut gaps] = [period, None].map(|during| history.missing(during, now, !stale));
+            let [mut missing, mut gaps] =
+                [period, None].map(|during| history.missing(during, now, !stale));
             let (assignments, more) = subjects.read(history, &replica, during)?;
-            let held =
-                assignments.iter().map(|assignment| span(assignment.from_unix_ms, assignment.until_unix_ms));
+            let held = assignments
+                .iter()
+                .map(|assignment| span(assignment.from_unix_ms, assignment.until_unix_ms));
             // A gap outside the requested period may hide the end of an assignment.
             gaps.retain(|gap| held.clone().any(|held| spans::overlap(held, *gap)));
             for gap in gaps {
                 spans::add(&mut missing, gap);
             }
-            let near =
-                held.map(|held| span(held.from_unix_ms.saturating_sub(REPORT_DELAY_MS), held.until_unix_ms));
+            let near = held.map(|held| {
+                span(
+                    held.from_unix_ms.saturating_sub(REPORT_DELAY_MS),
+                    held.until_unix_ms,
+                )
+            });
             let outages = history.outages(&near.chain(period).collect::<Vec<_>>());
             let recorded_from_unix_ms = history.recorded_from(now);
             Ok(v1::FindHoldingsAnswer {
@@ -165,7 +220,13 @@ impl AdminService {
             // Compute the gaps first, so that no period counts as covered unless its changes are included.
             let missing = history.missing(request.during, now, !request.stale);
             let (changes, next) = history.changes(during, &request.after, now)?;
-            Ok(v1::ListChangesAnswer { changes, next, missing, node, outages: history.outages(&[during]) })
+            Ok(v1::ListChangesAnswer {
+                changes,
+                next,
+                missing,
+                node,
+                outages: history.outages(&[during]),
+            })
         })
         .await
     }
@@ -176,13 +237,21 @@ impl AdminService {
     ) -> Result<v1::MergeHistoryAnswer, Status> {
         // Only the leader can write the audit log.
         self.require_leader(errors::no_quorum).await?;
-        for span in pages.iter().flat_map(|page| page.complete.iter().chain(&page.outages)) {
+        for span in pages
+            .iter()
+            .flat_map(|page| page.complete.iter().chain(&page.outages))
+        {
             during(Some(*span))?;
         }
-        let merged = self
-            .with_history(false, |history| Ok(pages.into_iter().try_for_each(|page| history.backfill(page))));
+        let merged = self.with_history(false, |history| {
+            Ok(pages
+                .into_iter()
+                .try_for_each(|page| history.backfill(page)))
+        });
         merged.await?.map_err(Status::failed_precondition)?;
-        Ok(v1::MergeHistoryAnswer { node: self.name.clone() })
+        Ok(v1::MergeHistoryAnswer {
+            node: self.name.clone(),
+        })
     }
 
     pub(super) fn history(&self, stale: bool) -> Result<Arc<History>, Status> {
@@ -209,7 +278,9 @@ impl AdminService {
             let _permit = permit;
             read(&history)
         });
-        let read = reading.await.map_err(|error| Status::internal(error.to_string()))?;
+        let read = reading
+            .await
+            .map_err(|error| Status::internal(error.to_string()))?;
         read.map_err(|error| Status::unavailable(error.to_string()))
     }
 }
@@ -217,7 +288,9 @@ impl AdminService {
 fn during(requested: Option<TimeSpan>) -> Result<TimeSpan, Status> {
     match requested.unwrap_or(span(0, u64::MAX)) {
         during if during.from_unix_ms <= during.until_unix_ms => Ok(during),
-        _ => Err(Status::invalid_argument("the end time is before the start time")),
+        _ => Err(Status::invalid_argument(
+            "the end time is before the start time",
+        )),
     }
 }
 
@@ -231,33 +304,71 @@ fn current_state(
     let machine = &replica.machine;
     let network = machine.network().map(AsRef::as_ref);
     let (leases, addresses): (Vec<Arc<Lease>>, _) = match query {
-        HistoryQuery::Address(address) => {
-            (machine.lease_covering(*address).into_iter().collect(), std::slice::from_ref(address))
-        }
+        HistoryQuery::Address(address) => (
+            machine.lease_covering(*address).into_iter().collect(),
+            std::slice::from_ref(address),
+        ),
         HistoryQuery::Client(duid) => {
             let links = network.iter().flat_map(|network| &network.links);
-            (links.flat_map(|link| machine.leases_of_client(link.id, duid)).collect(), unindexed)
+            (
+                links
+                    .flat_map(|link| machine.leases_of_client(link.id, duid))
+                    .collect(),
+                unindexed,
+            )
         }
     };
-    let matches_client = |duid: &Duid| !matches!(query, HistoryQuery::Client(requested) if requested != duid);
-    let reserved = addresses.iter().flat_map(|address| machine.reservations_at(Prefix::address(*address)));
+    let matches_client =
+        |duid: &Duid| !matches!(query, HistoryQuery::Client(requested) if requested != duid);
+    let reserved = addresses
+        .iter()
+        .flat_map(|address| machine.reservations_at(Prefix::address(*address)));
     let fixed = reserved.filter_map(|reservation| {
         let is_expired = machine.fixed_lease(reservation)?.state == LeaseState::Expired;
-        Some((if is_expired { ChangeKind::Expired } else { ChangeKind::Renewed }, reservation.lease.clone()?))
+        Some((
+            if is_expired {
+                ChangeKind::Expired
+            } else {
+                ChangeKind::Renewed
+            },
+            reservation.lease.clone()?,
+        ))
     });
     let leases = fixed.chain(leases.into_iter().map(|lease| (ChangeKind::Renewed, lease)));
-    let active =
-        leases.filter(|(_, lease)| lease.state == LeaseState::Active && matches_client(&lease.binding.duid));
-    let registered = addresses.iter().filter_map(|address| machine.registration(*address));
+    let active = leases.filter(|(_, lease)| {
+        lease.state == LeaseState::Active && matches_client(&lease.binding.duid)
+    });
+    let registered = addresses
+        .iter()
+        .filter_map(|address| machine.registration(*address));
     let registered = registered.filter(|registration| matches_client(&registration.duid));
     let record = active.map(|(kind, lease)| {
-        (kind, ChangedRecord::Lease(Arc::clone(&lease), machine.pool(lease.pool).cloned()))
+        (
+            kind,
+            ChangedRecord::Lease(Arc::clone(&lease), machine.pool(lease.pool).cloned()),
+        )
     });
-    let registered = registered
-        .map(|registration| (ChangeKind::Renewed, ChangedRecord::Registration(Arc::clone(registration))));
-    let clocks = replica.last_clocks().unwrap_or(Clocks { time: replica.time(), unix_ms: clock::unix_ms() });
+    let registered = registered.map(|registration| {
+        (
+            ChangeKind::Renewed,
+            ChangedRecord::Registration(Arc::clone(registration)),
+        )
+    });
+    let clocks = replica.last_clocks().unwrap_or(Clocks {
+        time: replica.time(),
+        unix_ms: clock::unix_ms(),
+    });
     let change = |(kind, record)| {
-        history::change(&Change { kind, record, frontend: None }, network, clocks, &replica.wall_clock)
+        history::change(
+            &Change {
+                kind,
+                record,
+                frontend: None,
+            },
+            network,
+            clocks,
+            &replica.wall_clock,
+        )
     };
     let current = record.chain(registered).map(change);
     ((clocks.unix_ms, machine.applied().0), current.collect())

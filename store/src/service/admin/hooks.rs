@@ -18,12 +18,29 @@ const DROPS_SHOWN_FOR: Duration = Duration::from_secs(3600);
 
 impl Replica {
     pub(super) fn hook_infos(&self) -> Vec<v1::HookInfo> {
-        self.machine.hooks().iter().map(|(id, hook)| self.hook_info(id, hook)).collect()
+        self.machine
+            .hooks()
+            .iter()
+            .map(|(id, hook)| self.hook_info(id, hook))
+            .collect()
     }
 
     fn hook_info(&self, id: u64, hook: &Hook) -> v1::HookInfo {
-        let v1::HookSettings { name, events, links, pools, queue_limit_bytes, .. } = hook.settings.clone();
-        let Hook { pending, delivered, dropped, queue_bytes, .. } = *hook;
+        let v1::HookSettings {
+            name,
+            events,
+            links,
+            pools,
+            queue_limit_bytes,
+            ..
+        } = hook.settings.clone();
+        let Hook {
+            pending,
+            delivered,
+            dropped,
+            queue_bytes,
+            ..
+        } = *hook;
         let oldest = self.machine.hooks().events_from(id, 0).next();
         let problem = if !self.manager.is_leading() {
             None
@@ -35,8 +52,9 @@ impl Replica {
             None
         };
         v1::HookInfo {
-            lag_secs: oldest
-                .map_or(0, |event| self.time().as_millis().saturating_sub(event.row.at_ms) / 1000),
+            lag_secs: oldest.map_or(0, |event| {
+                self.time().as_millis().saturating_sub(event.row.at_ms) / 1000
+            }),
             problem: problem.unwrap_or_default(),
             name,
             events,
@@ -53,28 +71,57 @@ impl Replica {
     pub(super) fn hook_warnings(&self) -> Vec<Warning> {
         let mut warnings = Vec::new();
         for (id, hook) in self.machine.hooks().iter() {
-            let v1::HookInfo { name, links, pools, pending, lag_secs, dropped, problem, .. } =
-                self.hook_info(id, hook);
-            let mut warn =
-                |code, text: String| warnings.push(Warning::new(code, format!("hook {name} {text}")));
+            let v1::HookInfo {
+                name,
+                links,
+                pools,
+                pending,
+                lag_secs,
+                dropped,
+                problem,
+                ..
+            } = self.hook_info(id, hook);
+            let mut warn = |code, text: String| {
+                warnings.push(Warning::new(code, format!("hook {name} {text}")))
+            };
             if lag_secs > LAG_MAX_SECS {
-                let why = if problem.is_empty() { "the receiver is not keeping up" } else { &problem };
+                let why = if problem.is_empty() {
+                    "the receiver is not keeping up"
+                } else {
+                    &problem
+                };
                 let lag = format_millis(lag_secs * 1000);
-                warn(WarningCode::HookLagging, format!("is {lag} behind ({pending} pending): {why}"));
+                warn(
+                    WarningCode::HookLagging,
+                    format!("is {lag} behind ({pending} pending): {why}"),
+                );
             }
             if dropped > 0 && self.time() < hook.dropped_at + DROPS_SHOWN_FOR {
                 let text = format!("has dropped events in the last hour ({dropped} in total)");
                 warn(WarningCode::HookEventsDropped, text);
             }
-            let Some(network) = self.machine.network() else { continue };
-            for link in links.iter().filter(|name| network.links.iter().all(|link| link.name != **name)) {
-                warn(WarningCode::HookMisconfigured, format!("selects link {link}, which does not exist"));
-            }
-            for pool in pools
+            let Some(network) = self.machine.network() else {
+                continue;
+            };
+            for link in links
                 .iter()
-                .filter(|name| network.pools.iter().all(|pool| configured_name(&pool.name) != *name))
+                .filter(|name| network.links.iter().all(|link| link.name != **name))
             {
-                warn(WarningCode::HookMisconfigured, format!("selects pool {pool}, which does not exist"));
+                warn(
+                    WarningCode::HookMisconfigured,
+                    format!("selects link {link}, which does not exist"),
+                );
+            }
+            for pool in pools.iter().filter(|name| {
+                network
+                    .pools
+                    .iter()
+                    .all(|pool| configured_name(&pool.name) != *name)
+            }) {
+                warn(
+                    WarningCode::HookMisconfigured,
+                    format!("selects pool {pool}, which does not exist"),
+                );
             }
         }
         warnings
@@ -96,8 +143,13 @@ impl AdminService {
                 self.name
             )));
         }
-        let unknown = || Status::not_found("there is no hook with that name: see `leasehold hooks`");
-        lock(&self.replica).machine.hooks().named(name).ok_or_else(unknown)?;
+        let unknown =
+            || Status::not_found("there is no hook with that name: see `leasehold hooks`");
+        lock(&self.replica)
+            .machine
+            .hooks()
+            .named(name)
+            .ok_or_else(unknown)?;
         let discarded = match self.propose(Command::RemoveHook(name.to_owned())).await? {
             Outcome::HookRemoved(discarded) => discarded.ok_or_else(unknown)?,
             other => return Err(errors::unexpected(&other)),

@@ -24,10 +24,19 @@ pub(super) fn require_frontend_level(
     replica: &Replica,
     needed: impl FnOnce() -> FrontendLevel,
 ) -> Result<(), Status> {
-    if replica.manager.frontends_below(FrontendLevel::CURRENT).next().is_none() {
+    if replica
+        .manager
+        .frontends_below(FrontendLevel::CURRENT)
+        .next()
+        .is_none()
+    {
         return Ok(());
     }
-    let older: BTreeSet<&str> = replica.manager.frontends_below(needed()).map(FrontendId::as_str).collect();
+    let older: BTreeSet<&str> = replica
+        .manager
+        .frontends_below(needed())
+        .map(FrontendId::as_str)
+        .collect();
     if older.is_empty() {
         return Ok(());
     }
@@ -39,8 +48,14 @@ pub(super) fn require_frontend_level(
 
 /// Whether nodes of release 0.3.0 would drop one of the host's fields, or refuse it.
 pub(super) fn needs_format_5(host: &Host) -> bool {
-    let HostSettings { description, inventory, .. } = host.settings();
-    host.frontend_level() >= FrontendLevel::FOURTH || !description.is_empty() || !inventory.is_empty()
+    let HostSettings {
+        description,
+        inventory,
+        ..
+    } = host.settings();
+    host.frontend_level() >= FrontendLevel::FOURTH
+        || !description.is_empty()
+        || !inventory.is_empty()
 }
 
 pub(super) fn require_format_5(replica: &Replica) -> Result<(), Status> {
@@ -54,23 +69,41 @@ pub(super) fn require_format_5(replica: &Replica) -> Result<(), Status> {
 }
 
 /// Returns one page of hosts.
-pub(super) fn page(machine: &Machine, request: &v1::ListHostsRequest) -> Result<v1::ListHostsAnswer, Status> {
+pub(super) fn page(
+    machine: &Machine,
+    request: &v1::ListHostsRequest,
+) -> Result<v1::ListHostsAnswer, Status> {
     check_size(request.names.len(), request)?;
     let at = request.at.as_ref().map(prefix).transpose()?;
     link_filter(machine, &request.link)?;
     let mut next = None;
     let mut hosts: Vec<&Arc<Host>> = Vec::new();
     if !request.names.is_empty() {
-        hosts.extend(request.names.iter().filter_map(|name| machine.host_named(name)));
+        hosts.extend(
+            request
+                .names
+                .iter()
+                .filter_map(|name| machine.host_named(name)),
+        );
     } else if let Some(address) = at.filter(|at| at.is_address()) {
-        hosts.extend(machine.reservations_at(address).filter_map(|r| machine.host_with(r.host.as_ref()?)));
+        hosts.extend(
+            machine
+                .reservations_at(address)
+                .filter_map(|r| machine.host_with(r.host.as_ref()?)),
+        );
     } else {
         let mut from = request.from.clone().unwrap_or_default();
-        let from_file = machine.network().and_then(|n| n.hosts.get(usize::try_from(from.of_file).ok()?..));
+        let from_file = machine
+            .network()
+            .and_then(|n| n.hosts.get(usize::try_from(from.of_file).ok()?..));
         hosts.extend(from_file.unwrap_or_default().iter().take(HOSTS_PER_COMMAND));
         let from_file = hosts.len();
         from.of_file += from_file as u64;
-        hosts.extend(machine.hosts_after(&from.after).take(HOSTS_PER_COMMAND - from_file));
+        hosts.extend(
+            machine
+                .hosts_after(&from.after)
+                .take(HOSTS_PER_COMMAND - from_file),
+        );
         if let Some(last) = hosts[from_file..].last() {
             from.after = last.name.to_string();
         }
@@ -86,39 +119,68 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
     v1::HostInfo {
         host: Some(host.into()),
         state: reservations::host_state(machine, host).into(),
-        in_file: machine.network().is_some_and(|network| network.host_named(&host.name).is_some()),
+        in_file: machine
+            .network()
+            .is_some_and(|network| network.host_named(&host.name).is_some()),
     }
 }
 
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
     let replaces = request.replace || request.expected.is_some();
-    let old = |name: &str| if replaces { machine.host_named(name).map(Arc::as_ref) } else { None };
+    let old = |name: &str| {
+        if replaces {
+            machine.host_named(name).map(Arc::as_ref)
+        } else {
+            None
+        }
+    };
     // Validating a host costs more than ruling it out.
     let (positions, hosts): (Vec<_>, Vec<_>) = (0..)
         .zip(&request.hosts)
         .filter(|(_, new)| lease_loss::may_displace(machine, old(&new.name), new))
         .unzip();
-    let checked = machine.network().map(|network| network.check_hosts(hosts)).unwrap_or_default();
+    let checked = machine
+        .network()
+        .map(|network| network.check_hosts(hosts))
+        .unwrap_or_default();
     let refusal = |new: &Host| {
         let (_, loss) =
-            lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new)).next()?;
-        Some(format!("{loss}; use --allow-lease-loss if this is intended"))
+            lease_loss::displaced(machine, old(&new.name).into_iter(), std::iter::once(new))
+                .next()?;
+        Some(format!(
+            "{loss}; use --allow-lease-loss if this is intended"
+        ))
     };
-    positions.into_iter().zip(checked).filter_map(|(at, host)| Some((at, refusal(&host.ok()?)?))).collect()
+    positions
+        .into_iter()
+        .zip(checked)
+        .filter_map(|(at, host)| Some((at, refusal(&host.ok()?)?)))
+        .collect()
 }
 
 /// The reason for rejecting each host whose line has several active clients, by position in the request.
 fn crowded_lines(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
     let (mut positions, mut hosts) = (Vec::new(), Vec::new());
-    for (at, raw) in request.hosts.iter().enumerate().filter(|(_, raw)| !raw.identify_by.is_empty()) {
-        if let Some(Ok(host)) = machine.network().and_then(|network| network.check_hosts([raw]).pop()) {
+    for (at, raw) in request
+        .hosts
+        .iter()
+        .enumerate()
+        .filter(|(_, raw)| !raw.identify_by.is_empty())
+    {
+        if let Some(Ok(host)) = machine
+            .network()
+            .and_then(|network| network.check_hosts([raw]).pop())
+        {
             positions.push(at);
             hosts.push(host);
         }
     }
     let reasons = lines::check_hosts(machine, &Vec::from_iter(&hosts));
-    reasons.into_iter().map(|(at, reason)| (positions[at], reason)).collect()
+    reasons
+        .into_iter()
+        .map(|(at, reason)| (positions[at], reason))
+        .collect()
 }
 
 fn check_expected<'a>(
@@ -140,9 +202,14 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         check_size(request.hosts.len(), &request)?;
-        check_expected(request.expected.as_ref(), request.hosts.iter().map(|host| &host.name))?;
-        let has_zones =
-            lock(&self.replica).machine.network().is_some_and(|network| !network.to_wire().zones.is_empty());
+        check_expected(
+            request.expected.as_ref(),
+            request.hosts.iter().map(|host| &host.name),
+        )?;
+        let has_zones = lock(&self.replica)
+            .machine
+            .network()
+            .is_some_and(|network| !network.to_wire().zones.is_empty());
         let mut losses = BTreeMap::new();
         if request.refuse_lease_loss {
             self.require_leader(errors::no_quorum).await?;
@@ -160,7 +227,11 @@ impl AdminService {
         let (mut hosts, mut refused) = (Vec::new(), Vec::new());
         for (at, host) in request.hosts.into_iter().enumerate() {
             if host.answer.is_some() {
-                refused.push((at, HostRefusal::Invalid, "answer: only a lookup can set it".to_owned()));
+                refused.push((
+                    at,
+                    HostRefusal::Invalid,
+                    "answer: only a lookup can set it".to_owned(),
+                ));
                 continue;
             }
             if let Some(reason) = crowded.remove(&at) {
@@ -177,13 +248,21 @@ impl AdminService {
         }
         let names: Vec<String> = hosts.iter().map(|host| host.name.clone()).collect();
         let command = if request.expected.is_some() && !hosts.is_empty() {
-            Command::SwapHost(Box::new(v1::SwapHost { expected: request.expected, host: hosts.pop() }))
+            Command::SwapHost(Box::new(v1::SwapHost {
+                expected: request.expected,
+                host: hosts.pop(),
+            }))
         } else {
-            Command::PutHosts { hosts, replace: request.replace }
+            Command::PutHosts {
+                hosts,
+                replace: request.replace,
+            }
         };
         let mut answer = self.change_hosts(&names, command, by).await?;
         for (at, cause, refusal) in refused {
-            answer.results.insert(at, v1::HostResult::refused(cause, refusal));
+            answer
+                .results
+                .insert(at, v1::HostResult::refused(cause, refusal));
         }
         Ok(answer)
     }
@@ -206,20 +285,26 @@ impl AdminService {
                 && let Some((_, loss)) =
                     lease_loss::displaced(machine, old.into_iter(), std::iter::empty()).next()
             {
-                refused.push((at, format!("{loss}; use --allow-lease-loss if this is intended")));
+                refused.push((
+                    at,
+                    format!("{loss}; use --allow-lease-loss if this is intended"),
+                ));
             } else {
                 names.push(name);
             }
         }
         let command = match request.expected {
-            Some(expected) if refused.is_empty() => {
-                Command::SwapHost(Box::new(v1::SwapHost { expected: Some(expected), host: None }))
-            }
+            Some(expected) if refused.is_empty() => Command::SwapHost(Box::new(v1::SwapHost {
+                expected: Some(expected),
+                host: None,
+            })),
             _ => Command::RemoveHosts(names.clone()),
         };
         let mut answer = self.change_hosts(&names, command, by).await?;
         for (at, refusal) in refused {
-            answer.results.insert(at, v1::HostResult::refused(HostRefusal::LeaseLoss, refusal));
+            answer
+                .results
+                .insert(at, v1::HostResult::refused(HostRefusal::LeaseLoss, refusal));
         }
         Ok(answer)
     }
@@ -247,22 +332,37 @@ impl AdminService {
                 _ => &[],
             };
             let valid = || {
-                replica.machine.network().into_iter().flat_map(|network| network.check_hosts(hosts)).flatten()
+                replica
+                    .machine
+                    .network()
+                    .into_iter()
+                    .flat_map(|network| network.check_hosts(hosts))
+                    .flatten()
             };
-            if replica.machine.format() < FORMAT_LINES && valid().any(|host| needs_format_5(&host)) {
+            if replica.machine.format() < FORMAT_LINES && valid().any(|host| needs_format_5(&host))
+            {
                 require_format_5(&replica)?;
             }
             require_frontend_level(&replica, || {
-                valid().map(|host| host.frontend_level()).fold(FrontendLevel::SECOND, Ord::max)
+                valid()
+                    .map(|host| host.frontend_level())
+                    .fold(FrontendLevel::SECOND, Ord::max)
             })?;
-            names.iter().map(|name| replica.machine.host_named(name).cloned()).collect()
+            names
+                .iter()
+                .map(|name| replica.machine.host_named(name).cloned())
+                .collect()
         };
         let results = match self.propose(command).await? {
             Outcome::Hosts(results) => results,
             other => return Err(errors::unexpected(&other)),
         };
         let mut replica = lock(&self.replica);
-        let has_waits = replica.machine.waiting_reservations_above(None).next().is_some();
+        let has_waits = replica
+            .machine
+            .waiting_reservations_above(None)
+            .next()
+            .is_some();
         let mut waiting = BTreeSet::new();
         let mut changed = Vec::new();
         for ((name, old), result) in names.iter().zip(&before).zip(&results) {
@@ -272,18 +372,35 @@ impl AdminService {
                 _ => changed.push(name.as_str()),
             }
             if has_waits {
-                let fixed = old.iter().chain(replica.machine.host_named(name)).flat_map(|host| &host.fixed);
+                let fixed = old
+                    .iter()
+                    .chain(replica.machine.host_named(name))
+                    .flat_map(|host| &host.fixed);
                 waiting.extend(
-                    fixed.copied().filter(|prefix| reservations::is_pending(&replica.machine, *prefix)),
+                    fixed
+                        .copied()
+                        .filter(|prefix| reservations::is_pending(&replica.machine, *prefix)),
                 );
             }
         }
         // Full requests are part of a large import. Only log them, so that they do not flood the journal.
         if names.len() == HOSTS_PER_COMMAND {
-            tracing::info!(event = "hosts_changed", "{} host reservations changed {by}", changed.len());
+            tracing::info!(
+                event = "hosts_changed",
+                "{} host reservations changed {by}",
+                changed.len()
+            );
         } else if !changed.is_empty() {
-            replica.record_event("hosts", &format!("changed: {}", errors::name_list(&changed)), by, false);
+            replica.record_event(
+                "hosts",
+                &format!("changed: {}", errors::name_list(&changed)),
+                by,
+                false,
+            );
         }
-        Ok(v1::ChangeHostsAnswer { results, waiting: waiting.into_iter().map(Into::into).collect() })
+        Ok(v1::ChangeHostsAnswer {
+            results,
+            waiting: waiting.into_iter().map(Into::into).collect(),
+        })
     }
 }

@@ -17,19 +17,31 @@ impl AdminService {
         check_size(request.leases.len(), &request)?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
-        let import = v1::ImportLeases { leases: request.leases, replace: request.replace };
+        let import = v1::ImportLeases {
+            leases: request.leases,
+            replace: request.replace,
+        };
         if request.dry_run {
-            return Ok(v1::ImportLeasesAnswer { results: lock(&self.replica).machine.try_import(&import) });
+            return Ok(v1::ImportLeasesAnswer {
+                results: lock(&self.replica).machine.try_import(&import),
+            });
         }
         let results = match self.propose(Command::ImportLeases(import)).await? {
             Outcome::Imported(results) => results,
             other => return Err(errors::unexpected(&other)),
         };
-        let imported = results.iter().filter(|result| result.change() == ImportChange::Taken).count();
+        let imported = results
+            .iter()
+            .filter(|result| result.change() == ImportChange::Taken)
+            .count();
         tracing::info!(event = "leases_imported", "{imported} leases imported {by}");
         // Record an event only for the last batch, so that a large import does not flood the journal.
         if results.len() < HOSTS_PER_COMMAND {
-            let what = if request.replace { "imported, in place of others" } else { "imported" };
+            let what = if request.replace {
+                "imported, in place of others"
+            } else {
+                "imported"
+            };
             lock(&self.replica).record_event("leases", what, by, false);
         }
         Ok(v1::ImportLeasesAnswer { results })

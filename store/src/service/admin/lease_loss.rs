@@ -20,40 +20,76 @@ pub(super) fn displaced<'a>(
 ) -> impl Iterator<Item = (&'a Host, String)> {
     let reservations = |host: &'a Host| host.fixed.iter().map(move |prefix| (*prefix, host));
     let new: BTreeMap<_, _> = new.flat_map(reservations).collect();
-    let added = new.clone().into_iter().filter(move |(prefix, _)| machine.reservation(*prefix).is_none());
+    let added = new
+        .clone()
+        .into_iter()
+        .filter(move |(prefix, _)| machine.reservation(*prefix).is_none());
     let from_pools = added.flat_map(move |(prefix, host)| {
         pool_leases_at(machine, prefix)
             .filter(move |lease| lease.prefix != prefix || !is_client_of(&host.key, lease))
             .map(move |lease| (host, lease))
     });
-    let fixed = old.flat_map(reservations).filter_map(move |(prefix, host)| {
-        let lease = machine.fixed_lease(machine.reservation(prefix)?)?;
-        let stays = new.get(&prefix).is_some_and(|new| new.key == host.key || is_client_of(&new.key, &lease));
-        (!stays).then_some((host, lease))
-    });
+    let fixed = old
+        .flat_map(reservations)
+        .filter_map(move |(prefix, host)| {
+            let lease = machine.fixed_lease(machine.reservation(prefix)?)?;
+            let stays = new
+                .get(&prefix)
+                .is_some_and(|new| new.key == host.key || is_client_of(&new.key, &lease));
+            (!stays).then_some((host, lease))
+        });
     fixed
         .chain(from_pools)
         .filter(|(_, lease)| lease.state == LeaseState::Active)
-        .map(|(host, lease)| (host, format!("client {} would lose {}", lease.binding.duid, lease.prefix)))
+        .map(|(host, lease)| {
+            (
+                host,
+                format!("client {} would lose {}", lease.binding.duid, lease.prefix),
+            )
+        })
 }
 
 /// Returns `false` only if [`displaced`] would find nothing. `new` need not be valid.
 pub(super) fn may_displace(machine: &Machine, old: Option<&Host>, new: &v1::Host) -> bool {
-    let has_lease = |prefix: &Prefix| machine.reservation(*prefix).is_some_and(|r| r.lease.is_some());
+    let has_lease = |prefix: &Prefix| {
+        machine
+            .reservation(*prefix)
+            .is_some_and(|r| r.lease.is_some())
+    };
     !new.suffixes.is_empty()
         || old.is_some_and(|old| old.fixed.iter().any(has_lease))
-        || new.fixed.iter().flat_map(convert::prefix).any(|at| pool_leases_at(machine, at).next().is_some())
+        || new
+            .fixed
+            .iter()
+            .flat_map(convert::prefix)
+            .any(|at| pool_leases_at(machine, at).next().is_some())
 }
 
 fn pool_leases_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Arc<Lease>> {
-    let first = machine.lease_covering(prefix.bits()).map_or(prefix, |lease| lease.prefix.min(prefix));
-    machine.leases_from(Bound::Included(first)).take_while(move |lease| lease.prefix.overlaps(prefix))
+    let first = machine
+        .lease_covering(prefix.bits())
+        .map_or(prefix, |lease| lease.prefix.min(prefix));
+    machine
+        .leases_from(Bound::Included(first))
+        .take_while(move |lease| lease.prefix.overlaps(prefix))
 }
 
 /// Whether the lease shows that its client matches the key.
 pub(super) fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
-    let path = lease.extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?)).unwrap_or_default();
-    let [_, interface_id, remote_id, subscriber_id, link_layer, duid, ..] = key.fields();
+    let path = lease
+        .extra
+        .as_ref()
+        .and_then(|extra| relay_path::parse(extra.relay()?))
+        .unwrap_or_default();
+    let [
+        _,
+        interface_id,
+        remote_id,
+        subscriber_id,
+        link_layer,
+        duid,
+        ..,
+    ] = key.fields();
     let client = Identifiers::of_lease(lease);
     let identifiers: [(&[u8], &[u8]); 4] = [
         (duid, lease.binding.duid.as_bytes()),
@@ -61,7 +97,12 @@ pub(super) fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
         (remote_id, &path.remote_id),
         (subscriber_id, &path.subscriber_id),
     ];
-    identifiers.iter().all(|(wanted, found)| wanted.is_empty() || wanted == found)
+    identifiers
+        .iter()
+        .all(|(wanted, found)| wanted.is_empty() || wanted == found)
         && key.iaid().is_none_or(|iaid| iaid == lease.binding.iaid.0)
-        && (link_layer.is_empty() || key.link_layers().any(|typed| typed.get(2..) == client.mac()))
+        && (link_layer.is_empty()
+            || key
+                .link_layers()
+                .any(|typed| typed.get(2..) == client.mac()))
 }

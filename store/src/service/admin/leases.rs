@@ -17,7 +17,10 @@ const STREAM_CHUNK_LEN: usize = 128;
 
 impl AdminService {
     /// The lease that covers an address.
-    pub(super) async fn find(&self, request: &v1::FindLeaseRequest) -> Result<v1::LeaseInfo, Status> {
+    pub(super) async fn find(
+        &self,
+        request: &v1::FindLeaseRequest,
+    ) -> Result<v1::LeaseInfo, Status> {
         let address = convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.ensure_current(request.stale).await?;
@@ -38,7 +41,11 @@ pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: Filter
     let (mut scan, mut count) = (Scan::new(filter), 0);
     while !scan.is_finished() {
         scan.read_chunk(&lock(replica), SCAN_LIMIT, |lease| {
-            if lease.extra.as_ref().is_some_and(|extra| extra.reconfigure()) {
+            if lease
+                .extra
+                .as_ref()
+                .is_some_and(|extra| extra.reconfigure())
+            {
                 count += 1;
             }
         });
@@ -62,7 +69,9 @@ pub(super) fn stream(
         let mut chunk = Vec::new();
         {
             let replica = lock(&replica);
-            scan.read_chunk(&replica, STREAM_CHUNK_LEN, |lease| chunk.push(view::lease(&replica, &lease)));
+            scan.read_chunk(&replica, STREAM_CHUNK_LEN, |lease| {
+                chunk.push(view::lease(&replica, &lease))
+            });
         }
         tokio::task::yield_now().await;
         Some((chunk, (scan, replica, records)))
@@ -82,10 +91,18 @@ mod tests {
         Prefix::address(0x2001_0db8 << 96 | u128::from(n))
     }
 
-    async fn expect(replica: &SharedReplica, request: v1::ListLeasesRequest, numbers: std::ops::Range<u32>) {
+    async fn expect(
+        replica: &SharedReplica,
+        request: v1::ListLeasesRequest,
+        numbers: std::ops::Range<u32>,
+    ) {
         let expected: Vec<_> = numbers.map(address).collect();
         let list = collect(replica, &request).await.unwrap();
-        assert_eq!(Vec::from_iter(list.leases.iter().map(|lease| lease.prefix())), expected, "{request:?}");
+        assert_eq!(
+            Vec::from_iter(list.leases.iter().map(|lease| lease.prefix())),
+            expected,
+            "{request:?}"
+        );
 
         let filter = Filter::of(&request, &lock(replica).machine).unwrap();
         let records = lock(replica).keep_records().unwrap();
@@ -100,13 +117,26 @@ mod tests {
         let after = |n| Some(address(n).into());
         loop {
             expect(&replica, all(), 0..640).await;
-            expect(&replica, v1::ListLeasesRequest { after: after(9), limit: 200, ..all() }, 10..210).await;
+            expect(
+                &replica,
+                v1::ListLeasesRequest {
+                    after: after(9),
+                    limit: 200,
+                    ..all()
+                },
+                10..210,
+            )
+            .await;
             for n in [0_u32, 127, 128, 255, 256, 639, 640] {
                 let mac = [&[2, 0][..], &n.to_be_bytes()].concat();
                 let duid = [&[0, 4][..], &address(n).ip().octets()].concat();
                 let end = 640.min(n + 1);
                 expect(&replica, v1::ListLeasesRequest { mac, ..all() }, n..end).await;
-                let resumed = v1::ListLeasesRequest { duid, after: after(128), ..all() };
+                let resumed = v1::ListLeasesRequest {
+                    duid,
+                    after: after(128),
+                    ..all()
+                };
                 expect(&replica, resumed, n.max(129)..end).await;
             }
             let replica = &mut *lock(&replica);

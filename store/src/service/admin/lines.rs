@@ -23,21 +23,35 @@ const HINT: &str = "choose an identifier that tells them apart, or end the lease
 type Clients = BTreeMap<(LinkId, Line), BTreeMap<Duid, Prefix>>;
 
 fn active_leases(machine: &Machine) -> impl Iterator<Item = Arc<Lease>> {
-    let fixed = machine.reservations_above(None).filter_map(|reservation| machine.fixed_lease(reservation));
-    machine.leases_from(Bound::Unbounded).chain(fixed).filter(|lease| lease.state == LeaseState::Active)
+    let fixed = machine
+        .reservations_above(None)
+        .filter_map(|reservation| machine.fixed_lease(reservation));
+    machine
+        .leases_from(Bound::Unbounded)
+        .chain(fixed)
+        .filter(|lease| lease.state == LeaseState::Active)
 }
 
 fn line_of(setting: &IdentifyBy, lease: &Lease) -> Option<Line> {
-    setting.line_of_lease(lease.extra.as_ref().and_then(LeaseExtra::relay), lease.binding.duid.as_bytes())
+    setting.line_of_lease(
+        lease.extra.as_ref().and_then(LeaseExtra::relay),
+        lease.binding.duid.as_bytes(),
+    )
 }
 
 fn add(clients: &mut Clients, line: Line, lease: &Lease) {
-    clients.entry((lease.binding.link, line)).or_default().insert(lease.binding.duid.clone(), lease.prefix);
+    clients
+        .entry((lease.binding.link, line))
+        .or_default()
+        .insert(lease.binding.duid.clone(), lease.prefix);
 }
 
 fn describe(line: &Line, clients: &BTreeMap<Duid, Prefix>) -> String {
-    let examples: Vec<_> =
-        clients.iter().take(2).map(|(duid, prefix)| format!("{duid} with {prefix}")).collect();
+    let examples: Vec<_> = clients
+        .iter()
+        .take(2)
+        .map(|(duid, prefix)| format!("{duid} with {prefix}"))
+        .collect();
     format!(
         "line `{}` has {} active clients, such as {}",
         format_bytes(&line.value),
@@ -48,12 +62,15 @@ fn describe(line: &Line, clients: &BTreeMap<Duid, Prefix>) -> String {
 
 /// The reasons to refuse a network, one per line of text.
 pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
-    let Some(old) = machine.network() else { return Vec::new() };
+    let Some(old) = machine.network() else {
+        return Vec::new();
+    };
     let mut changed = BTreeMap::new();
     for link in &new.links {
         if let Some(setting) = &link.identify_by
-            && let Some(before) =
-                old.link_named(&link.name).filter(|before| before.identify_by != link.identify_by)
+            && let Some(before) = old
+                .link_named(&link.name)
+                .filter(|before| before.identify_by != link.identify_by)
         {
             changed.insert(before.id, (&link.name, setting));
         }
@@ -61,8 +78,9 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     let mut clients = Clients::new();
     if !changed.is_empty() {
         for lease in active_leases(machine) {
-            if let Some(line) =
-                changed.get(&lease.binding.link).and_then(|(_, setting)| line_of(setting, &lease))
+            if let Some(line) = changed
+                .get(&lease.binding.link)
+                .and_then(|(_, setting)| line_of(setting, &lease))
             {
                 add(&mut clients, line, &lease);
             }
@@ -71,10 +89,17 @@ pub(super) fn check_network(machine: &Machine, new: &Network) -> Vec<String> {
     clients.retain(|_, clients| clients.len() > 1);
     let mut reasons = Vec::new();
     for ((link, line), clients) in clients.iter().take(SHOWN_MAX) {
-        reasons.push(format!("link `{}`: identify_by: {}", changed[link].0, describe(line, clients)));
+        reasons.push(format!(
+            "link `{}`: identify_by: {}",
+            changed[link].0,
+            describe(line, clients)
+        ));
     }
     if !clients.is_empty() {
-        reasons.push(format!("lines with several active clients: {}; {HINT}", clients.len()));
+        reasons.push(format!(
+            "lines with several active clients: {}; {HINT}",
+            clients.len()
+        ));
     }
     let hosts: Vec<&Host> = new.hosts.iter().map(Arc::as_ref).collect();
     for (at, reason) in check_hosts(machine, &hosts).into_iter().take(SHOWN_MAX) {
@@ -94,7 +119,8 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
             .is_some_and(|old| old.key == host.key && old.settings().identify_by == name);
         if !is_same && let Some(setting) = IdentifyBy::named(name) {
             let (_, by_value) = changed.entry(name).or_insert((setting, BTreeMap::new()));
-            let fields = &host.key.fields()[KeyField::InterfaceId as usize..=KeyField::SubscriberId as usize];
+            let fields = &host.key.fields()
+                [KeyField::InterfaceId as usize..=KeyField::SubscriberId as usize];
             for value in BTreeSet::from_iter(fields) {
                 by_value.entry(value).or_default().push(at);
             }
@@ -105,11 +131,17 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
         && !changed.is_empty()
     {
         for lease in active_leases(machine) {
-            let link = network.link(lease.binding.link).map_or("", |link| &link.name);
+            let link = network
+                .link(lease.binding.link)
+                .map_or("", |link| &link.name);
             for (setting, by_value) in changed.values() {
-                let Some(line) = line_of(setting, &lease) else { continue };
+                let Some(line) = line_of(setting, &lease) else {
+                    continue;
+                };
                 for &at in by_value.get(&line.value[..]).into_iter().flatten() {
-                    if ["", link].contains(&hosts[at].key.link()) && is_client_of(&hosts[at].key, &lease) {
+                    if ["", link].contains(&hosts[at].key.link())
+                        && is_client_of(&hosts[at].key, &lease)
+                    {
                         add(clients.entry(at).or_default(), line.clone(), &lease);
                     }
                 }
@@ -119,7 +151,10 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
     let mut reasons = BTreeMap::new();
     for (at, lines) in clients {
         if let Some(((_, line), clients)) = lines.iter().find(|(_, clients)| clients.len() > 1) {
-            reasons.insert(at, format!("identify_by: {}; {HINT}", describe(line, clients)));
+            reasons.insert(
+                at,
+                format!("identify_by: {}; {HINT}", describe(line, clients)),
+            );
         }
     }
     reasons

@@ -46,7 +46,9 @@ pub(super) async fn collect(
     loop {
         {
             let replica = lock(replica);
-            scan.read_chunk(&replica, SCAN_LIMIT, |lease| leases.push(replica.machine.share(lease)));
+            scan.read_chunk(&replica, SCAN_LIMIT, |lease| {
+                leases.push(replica.machine.share(lease))
+            });
         }
         // Read past the limit, since some leases may no longer match by the end.
         if scan.is_finished() || leases.len() >= limit.saturating_add(SCAN_LIMIT) {
@@ -56,14 +58,18 @@ pub(super) async fn collect(
     }
     let (changed, mut list) = {
         let mut replica = lock(replica);
-        let changed = replica
-            .changed_leases
-            .take()
-            .ok_or_else(|| Status::unavailable("this node reloaded its state during the request"))?;
+        let changed = replica.changed_leases.take().ok_or_else(|| {
+            Status::unavailable("this node reloaded its state during the request")
+        })?;
         let machine = &replica.machine;
         let mut reread = Vec::new();
-        for prefix in changed.iter().take_while(|prefix| scan.has_passed(**prefix)) {
-            let fixed = machine.reservation(*prefix).and_then(|reserved| machine.fixed_lease(reserved));
+        for prefix in changed
+            .iter()
+            .take_while(|prefix| scan.has_passed(**prefix))
+        {
+            let fixed = machine
+                .reservation(*prefix)
+                .and_then(|reserved| machine.fixed_lease(reserved));
             if let Some(lease) = fixed.or_else(|| machine.lease(*prefix))
                 && scan.filter.matches(&lease, machine)
             {
@@ -71,7 +77,12 @@ pub(super) async fn collect(
             }
         }
         let (cluster_time_ms, unix_ms) = view::now(&replica);
-        let list = List { leases: reread, revision: replica.revision(), cluster_time_ms, unix_ms };
+        let list = List {
+            leases: reread,
+            revision: replica.revision(),
+            cluster_time_ms,
+            unix_ms,
+        };
         (changed, list)
     };
     if !changed.is_empty() {
@@ -118,8 +129,9 @@ impl Lists {
         let mut all = self.all();
         let own = all.iter().filter(|(_, cached)| cached.caller == caller);
         if own.clone().count() >= LISTS_PER_CALLER_MAX
-            && let Some(oldest) =
-                own.min_by_key(|(_, cached)| (!cached.is_read, cached.until)).map(|(id, _)| *id)
+            && let Some(oldest) = own
+                .min_by_key(|(_, cached)| (!cached.is_read, cached.until))
+                .map(|(id, _)| *id)
         {
             all.remove(&oldest);
         }
@@ -131,7 +143,15 @@ impl Lists {
                 "this node already has {LISTS_MAX} lease listings in progress: try again in a minute"
             )));
         }
-        all.insert(id, CachedList { caller, list, until: Instant::now() + LIST_TTL, is_read: false });
+        all.insert(
+            id,
+            CachedList {
+                caller,
+                list,
+                until: Instant::now() + LIST_TTL,
+                is_read: false,
+            },
+        );
         let lists = Arc::downgrade(self);
         tokio::spawn(async move {
             while let Some(until) = lists.upgrade().and_then(|lists| lists.check_expiry(id)) {
@@ -142,7 +162,9 @@ impl Lists {
     }
 
     pub(super) fn mark_read(&self, id: u64) {
-        self.all().entry(id).and_modify(|cached| cached.is_read = true);
+        self.all()
+            .entry(id)
+            .and_modify(|cached| cached.is_read = true);
     }
 
     /// Returns a list's expiry time, or removes the list if it has expired.
@@ -163,7 +185,10 @@ impl Lists {
             )
         };
         let (id, from) = token.split_first_chunk().ok_or_else(bad)?;
-        let (id, from) = (u64::from_be_bytes(*id), u64::from_be_bytes(from.try_into().map_err(|_| bad())?));
+        let (id, from) = (
+            u64::from_be_bytes(*id),
+            u64::from_be_bytes(from.try_into().map_err(|_| bad())?),
+        );
         let mut all = self.all();
         let cached = all.get_mut(&id).ok_or_else(|| {
             Status::out_of_range(
@@ -172,8 +197,10 @@ impl Lists {
             )
         })?;
         cached.until = Instant::now() + LIST_TTL;
-        let from =
-            usize::try_from(from).ok().filter(|from| *from <= cached.list.leases.len()).ok_or_else(bad)?;
+        let from = usize::try_from(from)
+            .ok()
+            .filter(|from| *from <= cached.list.leases.len())
+            .ok_or_else(bad)?;
         Ok((id, Arc::clone(&cached.list), from))
     }
 }

@@ -32,19 +32,28 @@ const MATCHES_MAX: usize = 100;
 
 impl Replica {
     pub(super) fn lookup_infos(&self) -> Vec<v1::LookupInfo> {
-        self.lookups.values().map(|queue| self.lookup_info(queue)).collect()
+        self.lookups
+            .values()
+            .map(|queue| self.lookup_info(queue))
+            .collect()
     }
 
     fn lookup_info(&self, queue: &LookupQueue) -> v1::LookupInfo {
         let mut info = queue.info.clone();
-        (info.links, info.answers) = (self.links_of(&info.name).count() as u64, self.answers_of(&info.name));
+        (info.links, info.answers) = (
+            self.links_of(&info.name).count() as u64,
+            self.answers_of(&info.name),
+        );
         info.pending = queue.pending() as u64;
         if let Some((failure, at, _)) = &queue.failure
             && clock::now() < *at + SHOWN_FOR
         {
             info.problem.clone_from(&failure.reason);
         } else if info.answers >= info.answers_limit && self.manager.is_leading() {
-            info.problem = format!("it has {} answers, which is its `answers_limit`", info.answers);
+            info.problem = format!(
+                "it has {} answers, which is its `answers_limit`",
+                info.answers
+            );
         }
         info
     }
@@ -70,14 +79,20 @@ impl Replica {
     }
 
     fn lacks_lookup<'l>(&self, link: &'l Link) -> Option<&'l str> {
-        link.lookup.as_ref().map(|lookup| &*lookup.name).filter(|name| !self.lookups.contains_key(*name))
+        link.lookup
+            .as_ref()
+            .map(|lookup| &*lookup.name)
+            .filter(|name| !self.lookups.contains_key(*name))
     }
 
     /// Refuses a network in which a link starts to use an unknown lookup, since none of its new clients would be served.
     pub(super) fn check_lookups(&self, new: &Network) -> Vec<String> {
         let mut reasons = Vec::new();
         for link in &new.links {
-            let old = self.machine.network().and_then(|old| old.link_named(&link.name)?.lookup.as_ref());
+            let old = self
+                .machine
+                .network()
+                .and_then(|old| old.link_named(&link.name)?.lookup.as_ref());
             if let Some(name) = self.lacks_lookup(link)
                 && old.is_none_or(|old| old.name != name)
             {
@@ -100,21 +115,34 @@ pub(super) fn displaced_answers<'a>(
 ) -> impl Iterator<Item = (&'a Host, String)> {
     let loss = move |host: &Host| {
         let old_link = machine.network()?.link_named(host.key.link())?;
-        let Some(link) = new.link_named(&old_link.name).filter(|link| link.lookup.is_some()) else {
-            return Some(lease_loss::displaced(machine, [host].into_iter(), [].into_iter()).next()?.1);
+        let Some(link) = new
+            .link_named(&old_link.name)
+            .filter(|link| link.lookup.is_some())
+        else {
+            return Some(
+                lease_loss::displaced(machine, [host].into_iter(), [].into_iter())
+                    .next()?
+                    .1,
+            );
         };
         for name in &host.settings().classes {
             if new.classes.iter().all(|class| class.name != *name) {
-                return Some(format!("the answer would become invalid, because it uses class `{name}`"));
+                return Some(format!(
+                    "the answer would become invalid, because it uses class `{name}`"
+                ));
             }
         }
         if link.prefixes == old_link.prefixes {
             return None;
         }
-        let error = host.fixed.iter().find_map(|prefix| new.reservation_error(Some(link), *prefix))?;
+        let error = host
+            .fixed
+            .iter()
+            .find_map(|prefix| new.reservation_error(Some(link), *prefix))?;
         Some(format!("the answer would become invalid: {error}"))
     };
-    let answers = answer::after(machine, answer::NAME_PREFIX).filter(|host| host.answer().is_some());
+    let answers =
+        answer::after(machine, answer::NAME_PREFIX).filter(|host| host.answer().is_some());
     answers.filter_map(move |host| Some((&**host, loss(host)?)))
 }
 
@@ -144,7 +172,12 @@ impl Client {
         let network = machine.network()?;
         let (query, keys) = answer::query_of(network, host)?;
         Some(Self {
-            lookup: network.link_named(&query.link)?.lookup.as_ref()?.name.clone(),
+            lookup: network
+                .link_named(&query.link)?
+                .lookup
+                .as_ref()?
+                .name
+                .clone(),
             link: query.link.clone(),
             duid: query.duid.clone(),
             key: pending_key(&keys),
@@ -161,8 +194,12 @@ impl Client {
             Record::Lease(lease) if lease.state == LeaseState::Active => lease,
             _ => return None,
         };
-        let (link, duid) = (machine.network()?.link(lease.binding.link)?, lease.binding.duid.as_bytes());
-        let keys = AnswerKeys::of_client(link, duid, lease.extra.as_ref().and_then(LeaseExtra::relay))?;
+        let (link, duid) = (
+            machine.network()?.link(lease.binding.link)?,
+            lease.binding.duid.as_bytes(),
+        );
+        let keys =
+            AnswerKeys::of_client(link, duid, lease.extra.as_ref().and_then(LeaseExtra::relay))?;
         if let Some(host) = machine.answer(&keys) {
             return Self::of_answer(machine, host);
         }
@@ -204,7 +241,10 @@ impl AdminService {
                     result.changed
                 }
                 Action::Forget => {
-                    let change = v1::ChangeAnswers { remove: vec![response.host.clone()], put: Vec::new() };
+                    let change = v1::ChangeAnswers {
+                        remove: vec![response.host.clone()],
+                        put: Vec::new(),
+                    };
                     self.propose(Command::ChangeAnswers(change)).await?;
                     true
                 }
@@ -218,8 +258,10 @@ impl AdminService {
                 target: ReconfigureScope::Client(duid),
                 message: ReconfigureMessage::Renew,
             };
-            response.reconfigured =
-                matches!(self.propose(command).await?, Outcome::ReconfigureRequested { .. });
+            response.reconfigured = matches!(
+                self.propose(command).await?,
+                Outcome::ReconfigureRequested { .. }
+            );
         }
         Ok(response)
     }
@@ -230,7 +272,10 @@ impl AdminService {
                 "the client must be 1 to {TEXT_LEN_MAX} bytes long"
             )));
         }
-        let (needle, mut matches) = (Needle::new(&request.client), Matches::new(&self.replica, MATCHES_MAX));
+        let (needle, mut matches) = (
+            Needle::new(&request.client),
+            Matches::new(&self.replica, MATCHES_MAX),
+        );
         if let Some(prefix) = needle.prefix() {
             matches.add_overlapping(prefix);
         }
@@ -244,14 +289,22 @@ impl AdminService {
             }
         }
         if clients.len() > 1 || matches.more {
-            let described = clients.values().map(|client| match (&client.answer, Duid::new(&client.duid)) {
-                (None, Ok(duid)) => format!("{duid} on link {}", client.link),
-                (answer, _) => {
-                    format!("{} on link {}", answer.as_ref().map_or("", |(host, _)| &host.name), client.link)
-                }
-            });
+            let described =
+                clients
+                    .values()
+                    .map(|client| match (&client.answer, Duid::new(&client.duid)) {
+                        (None, Ok(duid)) => format!("{duid} on link {}", client.link),
+                        (answer, _) => {
+                            format!(
+                                "{} on link {}",
+                                answer.as_ref().map_or("", |(host, _)| &host.name),
+                                client.link
+                            )
+                        }
+                    });
             let described = Vec::from_iter(described);
-            let described = errors::name_list(&Vec::from_iter(described.iter().map(String::as_str)));
+            let described =
+                errors::name_list(&Vec::from_iter(described.iter().map(String::as_str)));
             return Err(Status::failed_precondition(format!(
                 "several clients match; name one of them: {described}"
             )));
@@ -264,7 +317,11 @@ impl AdminService {
     }
 
     /// Waits for the client's pending lookup. With a query, starts one if there is none.
-    async fn await_lookup(&self, client: &Client, query: Option<&v1::HostQuery>) -> Option<LookupResult> {
+    async fn await_lookup(
+        &self,
+        client: &Client,
+        query: Option<&v1::HostQuery>,
+    ) -> Option<LookupResult> {
         let (reply, result) = oneshot::channel();
         {
             let mut replica = lock(&self.replica);
@@ -278,11 +335,23 @@ impl AdminService {
         result.await.ok()
     }
 
-    async fn refresh(&self, client: &Client, query: &v1::HostQuery) -> Result<LookupResult, Status> {
+    async fn refresh(
+        &self,
+        client: &Client,
+        query: &v1::HostQuery,
+    ) -> Result<LookupResult, Status> {
         let problem = match self.await_lookup(client, Some(query)).await {
             None => "cannot be used now; see `leasehold lookups`".to_owned(),
-            Some(LookupResult { outcome: LookupOutcome::Failed, reason, .. }) => format!("failed: {reason}"),
-            Some(LookupResult { outcome: LookupOutcome::Invalid, reason, .. }) => {
+            Some(LookupResult {
+                outcome: LookupOutcome::Failed,
+                reason,
+                ..
+            }) => format!("failed: {reason}"),
+            Some(LookupResult {
+                outcome: LookupOutcome::Invalid,
+                reason,
+                ..
+            }) => {
                 format!("gave an invalid answer: {reason}")
             }
             Some(result) => return Ok(result),

@@ -28,20 +28,35 @@ pub(super) struct Matches<'r> {
 impl<'r> Matches<'r> {
     pub(super) fn new(replica: &'r SharedReplica, limit: usize) -> Self {
         let (leases, registrations, hosts) = Default::default();
-        Self { replica, limit, leases, registrations, hosts, more: false }
+        Self {
+            replica,
+            limit,
+            leases,
+            registrations,
+            hosts,
+            more: false,
+        }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &(Match, Record)> {
-        self.leases.values().chain(self.registrations.values()).chain(self.hosts.values())
+        self.leases
+            .values()
+            .chain(self.registrations.values())
+            .chain(self.hosts.values())
     }
 
     pub(super) async fn add_exact(&mut self, needle: &Needle) {
-        let exact = |record: &Record| needle.best_match(&record.identifiers()).filter(|hit| !hit.is_partial);
+        let exact = |record: &Record| {
+            needle
+                .best_match(&record.identifiers())
+                .filter(|hit| !hit.is_partial)
+        };
         self.scan(Some(needle.terms().as_slice()), exact).await;
     }
 
     pub(super) async fn add_partial(&mut self, needle: &Needle) {
-        self.scan(None, |record| needle.best_match(&record.identifiers())).await;
+        self.scan(None, |record| needle.best_match(&record.identifiers()))
+            .await;
     }
 
     /// Adds the records that overlap an address or prefix.
@@ -51,7 +66,10 @@ impl<'r> Matches<'r> {
         let inside = inside.take(SCAN_LIMIT).filter_map(|(_, lease)| lease);
         self.add_all(
             hit,
-            lease_covering(machine, prefix.bits()).into_iter().chain(inside).map(Record::Lease),
+            lease_covering(machine, prefix.bits())
+                .into_iter()
+                .chain(inside)
+                .map(Record::Lease),
         );
         let registered = machine.registrations_above(prefix.bits().checked_sub(1));
         let registered = registered.take_while(|record| record.address <= prefix.last_bits());
@@ -61,24 +79,42 @@ impl<'r> Matches<'r> {
 
     /// Adds the records on a link. Returns false if there is no link with this name.
     pub(super) async fn add_link(&mut self, name: &str) -> bool {
-        let Some(network) = lock(self.replica).machine.network().cloned() else { return false };
-        let Some(link) = network.links.iter().find(|link| link.name.eq_ignore_ascii_case(name)) else {
+        let Some(network) = lock(self.replica).machine.network().cloned() else {
+            return false;
+        };
+        let Some(link) = network
+            .links
+            .iter()
+            .find(|link| link.name.eq_ignore_ascii_case(name))
+        else {
             return false;
         };
         let (id, hit) = (link_term(link.id), Match::exact(Field::Link));
         let terms = [id.as_slice(), link.name.as_bytes()];
         self.scan(Some(&terms[..]), |record| {
-            terms.iter().any(|term| record.link_term() == *term).then_some(hit)
+            terms
+                .iter()
+                .any(|term| record.link_term() == *term)
+                .then_some(hit)
         })
         .await;
         let machine = &lock(self.replica).machine;
-        self.add_all(hit, link.prefixes.iter().flat_map(|prefix| hosts_at(machine, *prefix)));
+        self.add_all(
+            hit,
+            link.prefixes
+                .iter()
+                .flat_map(|prefix| hosts_at(machine, *prefix)),
+        );
         true
     }
 
     /// Adds the leases at the matching hosts' addresses, and the hosts at the matching leases' addresses.
     pub(super) fn add_reserved(&mut self) {
-        let found: Vec<_> = self.iter().filter(|(hit, _)| hit.by != Field::Address).cloned().collect();
+        let found: Vec<_> = self
+            .iter()
+            .filter(|(hit, _)| hit.by != Field::Address)
+            .cloned()
+            .collect();
         for (hit, record) in found {
             let machine = &lock(self.replica).machine;
             match record {
@@ -86,9 +122,17 @@ impl<'r> Matches<'r> {
                     self.add_all(hit, hosts_at(machine, lease.prefix))
                 }
                 Record::Host(host) => {
-                    let leases =
-                        host.fixed.iter().filter_map(|at| machine.fixed_lease(machine.reservation(*at)?));
-                    self.add_all(Match { by: Field::Host, ..hit }, leases.map(Record::Lease));
+                    let leases = host
+                        .fixed
+                        .iter()
+                        .filter_map(|at| machine.fixed_lease(machine.reservation(*at)?));
+                    self.add_all(
+                        Match {
+                            by: Field::Host,
+                            ..hit
+                        },
+                        leases.map(Record::Lease),
+                    );
                 }
                 _ => {}
             }
@@ -100,7 +144,10 @@ impl<'r> Matches<'r> {
         let mut needles = Vec::new();
         for (hit, record) in self.hosts.values() {
             if let (
-                Match { is_partial: false, by: Field::Host | Field::Name | Field::Description },
+                Match {
+                    is_partial: false,
+                    by: Field::Host | Field::Name | Field::Description,
+                },
                 Record::Host(host),
             ) = (hit, record)
             {
@@ -113,7 +160,10 @@ impl<'r> Matches<'r> {
                 record.assignment().is_some() && needle.matches_exactly(&record.identifiers())
             };
             let hit = Match::exact(Field::Host);
-            self.scan(Some(needle.terms().as_slice()), |record| is_client(record).then_some(hit)).await;
+            self.scan(Some(needle.terms().as_slice()), |record| {
+                is_client(record).then_some(hit)
+            })
+            .await;
         }
     }
 
@@ -123,8 +173,9 @@ impl<'r> Matches<'r> {
             let mut position = Some(start);
             while let Some(after) = position {
                 let (records, next) = lock(self.replica).candidates(after, terms);
-                let has_room =
-                    records.into_iter().all(|record| test(&record).is_none_or(|hit| self.add(hit, record)));
+                let has_room = records
+                    .into_iter()
+                    .all(|record| test(&record).is_none_or(|hit| self.add(hit, record)));
                 position = if has_room { next } else { None };
                 tokio::task::yield_now().await;
             }
@@ -147,7 +198,9 @@ impl<'r> Matches<'r> {
         let (value, limit) = ((hit, record.clone()), self.limit);
         let has_room = match record {
             Record::Lease(lease) => insert(&mut self.leases, lease.prefix, value, limit),
-            Record::Registration(record) => insert(&mut self.registrations, record.address, value, limit),
+            Record::Registration(record) => {
+                insert(&mut self.registrations, record.address, value, limit)
+            }
             Record::Host(host) => insert(&mut self.hosts, host.name.clone(), value, limit),
         };
         self.more |= !has_room;
@@ -156,8 +209,9 @@ impl<'r> Matches<'r> {
 }
 
 fn hosts_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Record> {
-    let hosts =
-        machine.reservations_at(prefix).filter_map(|reserved| machine.host_with(reserved.host.as_ref()?));
+    let hosts = machine
+        .reservations_at(prefix)
+        .filter_map(|reserved| machine.host_with(reserved.host.as_ref()?));
     hosts.cloned().map(Record::Host)
 }
 
@@ -191,7 +245,11 @@ mod tests {
     async fn leases_at_block_boundaries_are_found() {
         let replica = replica_with(600);
         for n in [599, 0, 127, 128, 255, 256, 383, 384, 600] {
-            assert_eq!(count(&replica, &format!("pc-{n}")).await, usize::from(n < 600), "{n}");
+            assert_eq!(
+                count(&replica, &format!("pc-{n}")).await,
+                usize::from(n < 600),
+                "{n}"
+            );
         }
     }
 
@@ -219,7 +277,11 @@ mod tests {
                 leases += added;
                 replica.machine = std::mem::take(&mut lock(&replica_with(leases)).machine);
                 replica.search_index.applied(&replica.machine, &changed);
-                assert_eq!(replica.search_index.rebuild_next(&replica.machine), is_rebuilt, "{leases}");
+                assert_eq!(
+                    replica.search_index.rebuild_next(&replica.machine),
+                    is_rebuilt,
+                    "{leases}"
+                );
             }
             for n in [0, leases - added, leases - 1] {
                 assert_eq!(count(&replica, &format!("pc-{n}")).await, 1, "{n}");
@@ -244,8 +306,13 @@ mod tests {
             println!("{what}: {:.1?}", started.elapsed());
         }
         let started = Instant::now();
-        Matches::new(&replica, 100).add_partial(&Needle::new("c-654321")).await;
+        Matches::new(&replica, 100)
+            .add_partial(&Needle::new("c-654321"))
+            .await;
         println!("partial: {:.1?}", started.elapsed());
-        println!("{} bytes per lease", lock(&replica).search_index.bytes() / LEASES as usize);
+        println!(
+            "{} bytes per lease",
+            lock(&replica).search_index.bytes() / LEASES as usize
+        );
     }
 }

@@ -82,7 +82,12 @@ fn require_reader<T>(request: &Request<T>) -> Result<(), Status> {
 }
 
 impl AdminService {
-    fn audited<T>(&self, request: &Request<T>, roles: &[Role], subject: &str) -> Result<AuditedCall, Status> {
+    fn audited<T>(
+        &self,
+        request: &Request<T>,
+        roles: &[Role],
+        subject: &str,
+    ) -> Result<AuditedCall, Status> {
         AuditedCall::start(&self.replica, request, roles, subject)
     }
 
@@ -104,7 +109,11 @@ impl AdminService {
 
     /// Like [`Self::prepare_read`], without the role check.
     pub(crate) async fn ensure_current(&self, stale: bool) -> Result<(), Status> {
-        if stale { Ok(()) } else { self.require_leader(errors::no_quorum_to_read).await }
+        if stale {
+            Ok(())
+        } else {
+            self.require_leader(errors::no_quorum_to_read).await
+        }
     }
 
     /// Confirms that this node is the leader and has applied all committed entries.
@@ -150,7 +159,11 @@ impl AdminService {
 
     /// Leader only: the store nodes that keep the log from switching to the current format.
     fn older_members(&self, machine: &Machine) -> Vec<String> {
-        if machine.format() == FORMAT_VERSION { Vec::new() } else { self.node.older_members() }
+        if machine.format() == FORMAT_VERSION {
+            Vec::new()
+        } else {
+            self.node.older_members()
+        }
     }
 
     /// Fails unless the next entry will have at least this format.

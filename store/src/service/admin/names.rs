@@ -13,15 +13,29 @@ use crate::replica::{Replica, lock};
 /// Maximum number of rows scanned per lock acquisition.
 const SCAN_LIMIT: usize = 8192;
 
-pub(super) fn page(replica: &Replica, request: &v1::ListNamesRequest) -> Result<v1::ListNamesAnswer, Status> {
+pub(super) fn page(
+    replica: &Replica,
+    request: &v1::ListNamesRequest,
+) -> Result<v1::ListNamesAnswer, Status> {
     let read = |bytes: &[u8], field| {
         let address = (!bytes.is_empty()).then(|| convert::address(bytes, field));
-        address.transpose().map_err(|error| Status::invalid_argument(error.to_string()))
+        address
+            .transpose()
+            .map_err(|error| Status::invalid_argument(error.to_string()))
     };
-    let (only, after) = (read(&request.address, "address")?, read(&request.after, "after")?);
-    let from = only.map(Bound::Included).or(after.map(Bound::Excluded)).unwrap_or(Bound::Unbounded);
-    let rows: Vec<_> =
-        replica.machine.names_from(from).take(if only.is_some() { 1 } else { SCAN_LIMIT }).collect();
+    let (only, after) = (
+        read(&request.address, "address")?,
+        read(&request.after, "after")?,
+    );
+    let from = only
+        .map(Bound::Included)
+        .or(after.map(Bound::Excluded))
+        .unwrap_or(Bound::Unbounded);
+    let rows: Vec<_> = replica
+        .machine
+        .names_from(from)
+        .take(if only.is_some() { 1 } else { SCAN_LIMIT })
+        .collect();
     let fqdn = request.fqdn.trim_end_matches('.');
     let is_wanted = |row: &&&v1::NameRow| {
         (!request.unfinished || row.state() != UpdateState::Done)
@@ -35,8 +49,15 @@ pub(super) fn page(replica: &Replica, request: &v1::ListNamesRequest) -> Result<
         old_fqdn: String::new(),
     };
     Ok(v1::ListNamesAnswer {
-        names: rows.iter().filter(is_wanted).map(|row| (*row).clone()).collect(),
-        next: rows.get(SCAN_LIMIT - 1).map(|row| row.address.clone()).unwrap_or_default(),
+        names: rows
+            .iter()
+            .filter(is_wanted)
+            .map(|row| (*row).clone())
+            .collect(),
+        next: rows
+            .get(SCAN_LIMIT - 1)
+            .map(|row| row.address.clone())
+            .unwrap_or_default(),
         zones: replica.stalled_zones().map(zone).collect(),
     })
 }
@@ -44,7 +65,9 @@ pub(super) fn page(replica: &Replica, request: &v1::ListNamesRequest) -> Result<
 impl Replica {
     /// The zones whose pending updates are blocked, each with its error.
     pub(super) fn stalled_zones(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.zone_problems.iter().filter(|(zone, _)| self.machine.pending_names(zone).next().is_some())
+        self.zone_problems
+            .iter()
+            .filter(|(zone, _)| self.machine.pending_names(zone).next().is_some())
     }
 }
 
@@ -62,7 +85,11 @@ impl AdminService {
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
         let (what, is_last) = (
-            if request.forget { "removals given up" } else { "updates repeated" },
+            if request.forget {
+                "removals given up"
+            } else {
+                "updates repeated"
+            },
             request.addresses.len() < NAMES_PER_BATCH,
         );
         let changed = match self.propose(Command::RetryNames(request)).await? {

@@ -46,7 +46,9 @@ async fn in_background<T: Send + 'static>(
 
 /// Builds a status with one line per error, truncated to fit in the response headers.
 fn refusal(refused: NetworkRefusal) -> Status {
-    let NetworkRefusal::Invalid(errors) = refused else { return Status::aborted(refused.to_string()) };
+    let NetworkRefusal::Invalid(errors) = refused else {
+        return Status::aborted(refused.to_string());
+    };
     let mut text = "invalid configuration:".to_owned();
     let mut errors = errors.into_iter();
     while text.len() < REFUSAL_LEN
@@ -63,9 +65,20 @@ fn refusal(refused: NetworkRefusal) -> Status {
 }
 
 fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
-    let list = |host: &Host| host.fixed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let list = |host: &Host| {
+        host.fixed
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
     let lines = moves.iter().take(MOVES_MAX).map(|[before, after]| {
-        format!("host {}: will be renumbered from {} to {}", after.name, list(before), list(after))
+        format!(
+            "host {}: will be renumbered from {} to {}",
+            after.name,
+            list(before),
+            list(after)
+        )
     });
     let mut lines: Vec<String> = lines.collect();
     let more = moves.len().saturating_sub(MOVES_MAX);
@@ -76,14 +89,31 @@ fn describe_moves(moves: &[[Arc<Host>; 2]]) -> Vec<String> {
 }
 
 fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]) -> Vec<String> {
-    let Some(old) = machine.network() else { return Vec::new() };
-    let in_store = || moves.iter().filter(|[before, _]| old.host_named(&before.name).is_none());
-    let before = old.hosts.iter().chain(in_store().map(|[before, _]| before)).map(Arc::as_ref);
-    let after = new.hosts.iter().chain(in_store().map(|[_, after]| after)).map(Arc::as_ref);
-    let mut all =
-        lease_loss::displaced(machine, before, after).chain(lookups::displaced_answers(machine, new));
-    let mut lines: Vec<String> =
-        all.by_ref().take(MOVES_MAX).map(|(host, loss)| format!("host {}: {loss}", host.name)).collect();
+    let Some(old) = machine.network() else {
+        return Vec::new();
+    };
+    let in_store = || {
+        moves
+            .iter()
+            .filter(|[before, _]| old.host_named(&before.name).is_none())
+    };
+    let before = old
+        .hosts
+        .iter()
+        .chain(in_store().map(|[before, _]| before))
+        .map(Arc::as_ref);
+    let after = new
+        .hosts
+        .iter()
+        .chain(in_store().map(|[_, after]| after))
+        .map(Arc::as_ref);
+    let mut all = lease_loss::displaced(machine, before, after)
+        .chain(lookups::displaced_answers(machine, new));
+    let mut lines: Vec<String> = all
+        .by_ref()
+        .take(MOVES_MAX)
+        .map(|(host, loss)| format!("host {}: {loss}", host.name))
+        .collect();
     if all.next().is_some() {
         lines.push("and more clients would lose their leases".to_owned());
     }
@@ -92,7 +122,10 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
 
 /// The last version that an operator applied. Automatic changes under `[auto]` may have followed it.
 fn last_applied(machine: &Machine) -> u64 {
-    machine.versions().next_back().map_or(0, |(number, _)| number)
+    machine
+        .versions()
+        .next_back()
+        .map_or(0, |(number, _)| number)
 }
 
 impl AdminService {
@@ -102,16 +135,25 @@ impl AdminService {
         caller: &Caller,
     ) -> Result<v1::ApplyNetworkAnswer, Status> {
         if request.network.is_none() {
-            return Err(Status::invalid_argument("the request contains no configuration"));
+            return Err(Status::invalid_argument(
+                "the request contains no configuration",
+            ));
         }
         if request.note.len() > NOTE_LEN_MAX {
             let len = request.note.len();
-            let message = format!("the note is too long: {len} bytes, and the limit is {NOTE_LEN_MAX}");
+            let message =
+                format!("the note is too long: {len} bytes, and the limit is {NOTE_LEN_MAX}");
             return Err(Status::invalid_argument(message));
         }
-        let source = v1::NetworkSource { version: 0, files: request.source.clone() };
+        let source = v1::NetworkSource {
+            version: 0,
+            files: request.source.clone(),
+        };
         if source.encoded_len() > SOURCE_BYTES_MAX {
-            let message = format!("the source files exceed {} MiB; omit them", SOURCE_BYTES_MAX >> 20);
+            let message = format!(
+                "the source files exceed {} MiB; omit them",
+                SOURCE_BYTES_MAX >> 20
+            );
             return Err(Status::invalid_argument(message));
         }
         self.require_leader(errors::no_quorum).await?;
@@ -132,7 +174,9 @@ impl AdminService {
             response.version = version;
         }
         if response.source_changed {
-            let saved = self.propose(Command::SaveSource(v1::NetworkSource { version, ..source })).await;
+            let saved = self
+                .propose(Command::SaveSource(v1::NetworkSource { version, ..source }))
+                .await;
             // The configuration is active, so the request has not failed.
             if saved.is_err() {
                 response.source_changed = false;
@@ -146,7 +190,9 @@ impl AdminService {
 
     /// Adds a frontend that has joined to the active configuration, if that has a place for it.
     pub(crate) async fn enlist_frontend(&self, frontend: &Identity) -> Result<(), Status> {
-        let Some(active) = lock(&self.replica).machine.written_network() else { return Ok(()) };
+        let Some(active) = lock(&self.replica).machine.written_network() else {
+            return Ok(());
+        };
         let mut network = active.clone();
         if !add_frontend(&mut network, frontend.name()) || network == active {
             return Ok(());
@@ -157,7 +203,9 @@ impl AdminService {
             note: format!("frontend {} joined", frontend.name()),
             ..Default::default()
         };
-        self.apply(request, &Caller::Authenticated(Arc::new(frontend.clone()))).await.map(drop)
+        self.apply(request, &Caller::Authenticated(Arc::new(frontend.clone())))
+            .await
+            .map(drop)
     }
 
     async fn add_version(
@@ -168,15 +216,27 @@ impl AdminService {
     ) -> Result<u64, Status> {
         let about = v1::VersionNote {
             at_unix_ms: clock::unix_ms(),
-            by: caller.identity().map(|identity| identity.name().to_owned()).unwrap_or_default(),
+            by: caller
+                .identity()
+                .map(|identity| identity.name().to_owned())
+                .unwrap_or_default(),
             note: request.note,
         };
         let expected_version = request.expected_version;
-        let command = Command::ApplyNetwork { expected_version, network: Box::new(network), about };
+        let command = Command::ApplyNetwork {
+            expected_version,
+            network: Box::new(network),
+            about,
+        };
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
                 let what = format!("version {version} is in force");
-                lock(&self.replica).record_event("network", &what, &super::super::audit::by(caller), false);
+                lock(&self.replica).record_event(
+                    "network",
+                    &what,
+                    &super::super::audit::by(caller),
+                    false,
+                );
                 Ok(version)
             }
             Outcome::NetworkRefused(refused) => Err(refusal(refused)),
@@ -195,19 +255,34 @@ impl AdminService {
             let expanded = lock(&self.replica).machine.expand(written);
             let parse = move || {
                 let lines = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect();
-                Network::from_wire(&expanded).map_err(|errors| NetworkRefusal::Invalid(lines(errors)))
+                Network::from_wire(&expanded)
+                    .map_err(|errors| NetworkRefusal::Invalid(lines(errors)))
             };
             concrete = Arc::new(in_background(parse).await?);
         }
         let (old, renumbered) = {
             let machine = &lock(&self.replica).machine;
-            (machine.network().cloned(), machine.fit_hosts(&concrete).map_err(refusal)?)
+            (
+                machine.network().cloned(),
+                machine.fit_hosts(&concrete).map_err(refusal)?,
+            )
         };
         let mut hosts: Vec<Arc<Host>> = Vec::new();
         loop {
-            let (count, after) =
-                (hosts.len(), hosts.last().map(|host| host.name.clone()).unwrap_or_default());
-            hosts.extend(lock(&self.replica).machine.hosts_after(&after).take(HOSTS_PER_LOCK).cloned());
+            let (count, after) = (
+                hosts.len(),
+                hosts
+                    .last()
+                    .map(|host| host.name.clone())
+                    .unwrap_or_default(),
+            );
+            hosts.extend(
+                lock(&self.replica)
+                    .machine
+                    .hosts_after(&after)
+                    .take(HOSTS_PER_LOCK)
+                    .cloned(),
+            );
             if hosts.len() < count + HOSTS_PER_LOCK {
                 break;
             }
@@ -218,7 +293,11 @@ impl AdminService {
             if let Some(old) = old {
                 check_store_hosts(&old, &hosts, &concrete, &renumbered)?;
             }
-            Ok([accepted.host_warnings(hosts.iter()), accepted.hostname_warnings(hosts.iter())].concat())
+            Ok([
+                accepted.host_warnings(hosts.iter()),
+                accepted.hostname_warnings(hosts.iter()),
+            ]
+            .concat())
         })
         .await
     }
@@ -238,7 +317,9 @@ impl AdminService {
             {
                 return Err(Status::failed_precondition(problem));
             }
-            machine.check_expected(request.expected_version).map_err(refusal)?;
+            machine
+                .check_expected(request.expected_version)
+                .map_err(refusal)?;
             machine.written_network()
         };
         let mut network = request.network.clone().unwrap_or_default();
@@ -253,22 +334,44 @@ impl AdminService {
 
         let replica = lock(&self.replica);
         let machine = &replica.machine;
-        let (current, level) = (machine.network().map_or(0, |n| n.version), checked.frontend_level());
+        let (current, level) = (
+            machine.network().map_or(0, |n| n.version),
+            checked.frontend_level(),
+        );
         super::hosts::require_frontend_level(&replica, || level)?;
         if level >= FrontendLevel::FOURTH
-            || checked.hosts.iter().any(|host| super::hosts::needs_format_5(host))
+            || checked
+                .hosts
+                .iter()
+                .any(|host| super::hosts::needs_format_5(host))
         {
             super::hosts::require_format_5(&replica)?;
         }
-        let reasons = [lines::check_network(machine, &checked), replica.check_lookups(&checked)].concat();
+        let reasons = [
+            lines::check_network(machine, &checked),
+            replica.check_lookups(&checked),
+        ]
+        .concat();
         if !reasons.is_empty() {
             return Err(refusal(NetworkRefusal::Invalid(reasons)));
         }
-        let stored = if unchanged { machine.source(last_applied(machine)) } else { None };
+        let stored = if unchanged {
+            machine.source(last_applied(machine))
+        } else {
+            None
+        };
         let moves = machine.renumbered_hosts(&network);
         let displaced = describe_displaced(machine, &checked, &moves);
-        let changes = if unchanged { Vec::new() } else { machine.consequences(&network) };
-        let links = network.links.iter().map(|link| link.name.as_str()).collect();
+        let changes = if unchanged {
+            Vec::new()
+        } else {
+            machine.consequences(&network)
+        };
+        let links = network
+            .links
+            .iter()
+            .map(|link| link.name.as_str())
+            .collect();
         let mut warnings = warnings::unknown_links(&replica, &links);
         warnings.extend(warnings::data_loss(machine, Some(&checked)));
         warnings.extend(warnings::unselectable_links(&replica, &checked));
@@ -279,7 +382,8 @@ impl AdminService {
             source_changed: !request.source.is_empty()
                 && stored.is_none_or(|old| old.files != request.source),
             takes_leases: Some(
-                !displaced.is_empty() || changes.iter().any(|pool| pool.run_out + pool.by_class > 0),
+                !displaced.is_empty()
+                    || changes.iter().any(|pool| pool.run_out + pool.by_class > 0),
             ),
             displaced,
             changes,
@@ -295,10 +399,15 @@ impl AdminService {
         let replica = lock(&self.replica);
         let machine = &replica.machine;
         let Some(active) = machine.network() else {
-            let message = "no network configuration has been applied yet: run `leasehold network apply FILE`";
+            let message =
+                "no network configuration has been applied yet: run `leasehold network apply FILE`";
             return Err(Status::not_found(message));
         };
-        let network = if version == 0 { machine.written_network() } else { machine.version(version) };
+        let network = if version == 0 {
+            machine.written_network()
+        } else {
+            machine.version(version)
+        };
         network.ok_or_else(|| {
             let numbers = || machine.versions().map(|(number, _)| number);
             Status::not_found(errors::no_version(version, active.version, numbers()))
@@ -310,7 +419,11 @@ impl AdminService {
         self.network_of(version)?;
         let replica = lock(&self.replica);
         let machine = &replica.machine;
-        let version = if version == 0 { last_applied(machine) } else { version };
+        let version = if version == 0 {
+            last_applied(machine)
+        } else {
+            version
+        };
         machine.source(version).cloned().ok_or_else(|| {
             let latest = machine.versions().rev().find_map(|(number, _)| machine.source(number));
             let hint =
@@ -325,7 +438,12 @@ impl AdminService {
 
     pub(super) fn network_versions(&self) -> v1::ListNetworkVersionsAnswer {
         let replica = lock(&self.replica);
-        let info = |(version, about)| v1::NetworkVersionInfo { version, about: Some(about) };
-        v1::ListNetworkVersionsAnswer { versions: replica.machine.versions().map(info).collect() }
+        let info = |(version, about)| v1::NetworkVersionInfo {
+            version,
+            about: Some(about),
+        };
+        v1::ListNetworkVersionsAnswer {
+            versions: replica.machine.versions().map(info).collect(),
+        }
     }
 }

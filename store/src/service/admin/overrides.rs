@@ -12,7 +12,10 @@ use crate::replica::lock;
 /// Describes a request for the audit log and the journal.
 pub(super) fn subject(request: &v1::OverrideWaitRequest) -> String {
     let mut options = Vec::new();
-    for (option, pools) in [("--open-pool", &request.open_pools), ("--unused-pool", &request.unused_pools)] {
+    for (option, pools) in [
+        ("--open-pool", &request.open_pools),
+        ("--unused-pool", &request.unused_pools),
+    ] {
         if !pools.is_empty() {
             options.push(format!("{option} {}", summarize(pools, String::clone)));
         }
@@ -27,7 +30,10 @@ pub(super) fn subject(request: &v1::OverrideWaitRequest) -> String {
 }
 
 impl AdminService {
-    pub(super) async fn accept_data_loss(&self, by: &str) -> Result<v1::SkipRecoveryAnswer, Status> {
+    pub(super) async fn accept_data_loss(
+        &self,
+        by: &str,
+    ) -> Result<v1::SkipRecoveryAnswer, Status> {
         self.prepare_write().await?;
         self.require_format(FORMAT_RECOVERY)?;
         match self.propose(Command::SkipRecovery).await? {
@@ -44,22 +50,34 @@ impl AdminService {
         request: &v1::OverrideWaitRequest,
         by: &str,
     ) -> Result<v1::OverrideWaitAnswer, Status> {
-        let v1::OverrideWaitRequest { open_pools: names, unused_pools: unused, same_network, trust_renewals } =
-            request.clone();
-        let (opens, vouches) = (!names.is_empty() || !unused.is_empty(), same_network || trust_renewals);
+        let v1::OverrideWaitRequest {
+            open_pools: names,
+            unused_pools: unused,
+            same_network,
+            trust_renewals,
+        } = request.clone();
+        let (opens, vouches) = (
+            !names.is_empty() || !unused.is_empty(),
+            same_network || trust_renewals,
+        );
         if !opens && !vouches {
             return Err(Status::invalid_argument("the request has no override"));
         }
         self.prepare_write().await?;
         self.require_format(FORMAT_POOL_WAITS)?;
-        let mut next = vouches.then_some(Vouch { same_network, trust_renewals, after: None });
+        let mut next = vouches.then_some(Vouch {
+            same_network,
+            trust_renewals,
+            after: None,
+        });
         while let Some(vouch) = next {
             let after = self.propose_override(Command::Vouch(vouch)).await?;
             next = after.map(|_| Vouch { after, ..vouch });
         }
         // Last, so that a refused request opens no pool.
         if opens {
-            self.propose_override(Command::OpenPools(v1::OpenPools { names, unused })).await?;
+            self.propose_override(Command::OpenPools(v1::OpenPools { names, unused }))
+                .await?;
         }
         let reason = format!("{} {by}", subject(request));
         lock(&self.replica).record_event(&self.cluster, "wait overridden", &reason, true);
@@ -68,7 +86,9 @@ impl AdminService {
 
     async fn propose_override(&self, command: Command) -> Result<Option<Prefix>, Status> {
         match self.propose(command).await? {
-            Outcome::Overridden(result) => result.map_err(|why| Status::failed_precondition(why.to_string())),
+            Outcome::Overridden(result) => {
+                result.map_err(|why| Status::failed_precondition(why.to_string()))
+            }
             other => Err(errors::unexpected(&other)),
         }
     }

@@ -25,17 +25,30 @@ impl AdminService {
         // Later pages come from the cached list, even if this node has lost leadership.
         let is_continuation = !request.page_token.is_empty();
         self.ensure_current(
-            is_continuation || request.selection.as_ref().is_some_and(|selection| selection.stale),
+            is_continuation
+                || request
+                    .selection
+                    .as_ref()
+                    .is_some_and(|selection| selection.stale),
         )
         .await?;
         let (id, list, from) = if request.page_token.is_empty() {
             let _guard = self.lists.collecting.lock().await;
-            (None, Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?), 0)
+            (
+                None,
+                Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?),
+                0,
+            )
         } else {
-            self.lists.find(&request.page_token).map(|(id, list, from)| (Some(id), list, from))?
+            self.lists
+                .find(&request.page_token)
+                .map(|(id, list, from)| (Some(id), list, from))?
         };
-        let size =
-            if request.page_size == 0 { PAGE_DEFAULT } else { PAGE_MAX.min(request.page_size as usize) };
+        let size = if request.page_size == 0 {
+            PAGE_DEFAULT
+        } else {
+            PAGE_MAX.min(request.page_size as usize)
+        };
         let (mut leases, mut bytes) = (Vec::new(), 0);
         for chunk in list.leases[from..list.leases.len().min(from + size)].chunks(PAGE_DEFAULT) {
             let replica = lock(&self.replica);
@@ -59,6 +72,11 @@ impl AdminService {
         } else if let Some(id) = id {
             self.lists.mark_read(id);
         }
-        Ok(v1::PageLeasesAnswer { leases, revision, total: total as u64, next_page_token })
+        Ok(v1::PageLeasesAnswer {
+            leases,
+            revision,
+            total: total as u64,
+            next_page_token,
+        })
     }
 }

@@ -14,25 +14,44 @@ const POOLS_PER_LOCK: usize = 256;
 pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
     let (mut pools, cluster_time_ms) = {
         let replica = lock(replica);
-        let pools: Vec<_> = replica.machine.pool_views().map(|view| info(&replica, &view, false)).collect();
+        let pools: Vec<_> = replica
+            .machine
+            .pool_views()
+            .map(|view| info(&replica, &view, false))
+            .collect();
         (pools, replica.time().as_millis())
     };
     for page in pools.chunks_mut(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
         let replica = lock(replica);
         for pool in page {
-            pool.shares = replica.machine.pool_shares(PoolId(pool.id)).into_iter().map(share).collect();
-            pool.set_aside = replica.full_pools.set_aside(PoolId(pool.id)).try_into().unwrap_or(u64::MAX);
+            pool.shares = replica
+                .machine
+                .pool_shares(PoolId(pool.id))
+                .into_iter()
+                .map(share)
+                .collect();
+            pool.set_aside = replica
+                .full_pools
+                .set_aside(PoolId(pool.id))
+                .try_into()
+                .unwrap_or(u64::MAX);
         }
     }
     pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-    v1::ListPoolsAnswer { pools, cluster_time_ms }
+    v1::ListPoolsAnswer {
+        pools,
+        cluster_time_ms,
+    }
 }
 
 /// All pool generations, sorted by name and ID. Uses only replicated state, so all nodes agree at a given revision.
 pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
-    let mut pools: Vec<v1::PoolInfo> =
-        replica.machine.pool_views().map(|view| info(replica, &view, true)).collect();
+    let mut pools: Vec<v1::PoolInfo> = replica
+        .machine
+        .pool_views()
+        .map(|view| info(replica, &view, true))
+        .collect();
     pools.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     pools
 }
@@ -42,22 +61,41 @@ pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
 pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
     let pools = replica.machine.pool_views().map(|view| {
         let set_aside = replica.full_pools.set_aside(view.id);
-        let leases: u128 = view.leases.iter().map(|(_, count)| u128::from(*count)).sum();
+        let leases: u128 = view
+            .leases
+            .iter()
+            .map(|(_, count)| u128::from(*count))
+            .sum();
         let is_tight = view.closed > 0 && view.closed + leases + set_aside > view.slots / 5 * 4;
-        v1::PoolInfo { set_aside: set_aside.try_into().unwrap_or(u64::MAX), ..info(replica, &view, is_tight) }
+        v1::PoolInfo {
+            set_aside: set_aside.try_into().unwrap_or(u64::MAX),
+            ..info(replica, &view, is_tight)
+        }
     });
     pools.collect()
 }
 
 fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
-    let shares = if with_shares { replica.machine.pool_shares(view.id) } else { Vec::new() };
+    let shares = if with_shares {
+        replica.machine.pool_shares(view.id)
+    } else {
+        Vec::new()
+    };
     let bytes = |count: u128| count.to_be_bytes().to_vec();
-    let relationship = replica.machine.network().and_then(|n| n.relationship(view.relationship));
+    let relationship = replica
+        .machine
+        .network()
+        .and_then(|n| n.relationship(view.relationship));
     let pool = replica.machine.pool(view.id);
     let link = pool.and_then(|pool| replica.machine.network()?.link(pool.link));
     // A shrinking pool has slots beyond those that it offers.
-    let offered = replica.machine.network().and_then(|network| network.pool(view.id));
-    let geometry = offered.map(|pool| &pool.geometry).or(pool.map(|pool| &pool.geometry));
+    let offered = replica
+        .machine
+        .network()
+        .and_then(|network| network.pool(view.id));
+    let geometry = offered
+        .map(|pool| &pool.geometry)
+        .or(pool.map(|pool| &pool.geometry));
     v1::PoolInfo {
         name: view.name.clone(),
         link_name: link.map(|link| link.name.clone()).unwrap_or_default(),
@@ -76,14 +114,23 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
         free: bytes(view.free),
         closed_first_ms: view.closed_until.map_or(0, |until| until.first.as_millis()),
         closed_last_ms: view.closed_until.map_or(0, |until| until.last.as_millis()),
-        leases: view.leases.iter().filter(|(_, count)| *count > 0).map(state_count).collect(),
+        leases: view
+            .leases
+            .iter()
+            .filter(|(_, count)| *count > 0)
+            .map(state_count)
+            .collect(),
         set_aside: 0,
         shares: shares.into_iter().map(share).collect(),
     }
 }
 
 fn share(share: PoolShare) -> v1::PoolShare {
-    v1::PoolShare { frontend: share.frontend.to_string(), granted: share.granted, free: share.free }
+    v1::PoolShare {
+        frontend: share.frontend.to_string(),
+        granted: share.granted,
+        free: share.free,
+    }
 }
 
 /// Lease counts across all pools, in state order.
@@ -98,5 +145,8 @@ pub(super) fn lease_totals(machine: &Machine) -> Vec<v1::StateCount> {
 }
 
 fn state_count((state, count): &(LeaseState, u64)) -> v1::StateCount {
-    v1::StateCount { state: v1::LeaseState::from(*state).into(), count: *count }
+    v1::StateCount {
+        state: v1::LeaseState::from(*state).into(),
+        count: *count,
+    }
 }

@@ -10,8 +10,13 @@ use super::view::Processes;
 use crate::replica::Replica;
 
 fn reachable_frontends(replica: &Replica) -> Processes {
-    let reachable = replica.frontend_processes.iter().filter(|(name, _)| replica.manager.is_connected(name));
-    reachable.map(|(name, process)| (name.to_string(), process.clone())).collect()
+    let reachable = replica
+        .frontend_processes
+        .iter()
+        .filter(|(name, _)| replica.manager.is_connected(name));
+    reachable
+        .map(|(name, process)| (name.to_string(), process.clone()))
+        .collect()
 }
 
 /// Lists the store nodes and reachable frontends. The clock of this node, `own`, is read here, because a hung disk
@@ -27,7 +32,9 @@ pub(super) fn reachable(replica: &Replica, mut nodes: Processes, own: &str) -> V
             info: Some(info),
         })
     };
-    with_role(Role::Store, nodes).chain(with_role(Role::Frontend, reachable_frontends(replica))).collect()
+    with_role(Role::Store, nodes)
+        .chain(with_role(Role::Frontend, reachable_frontends(replica)))
+        .collect()
 }
 
 /// Warnings about the store nodes and reachable frontends.
@@ -41,25 +48,35 @@ pub(super) fn warnings(replica: &Replica, nodes: &Processes) -> Vec<Warning> {
             text: format!("{name}: {}", p.text),
         })
     });
-    let mixed =
-        mixed_releases(nodes, &frontends).map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
+    let mixed = mixed_releases(nodes, &frontends)
+        .map(|text| Warning::new(WarningCode::UpgradeIncomplete, text));
     problems.chain(mixed).collect()
 }
 
 /// Advises what to upgrade next if the processes run different releases.
 fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
-    let versions = nodes.values().chain(frontends.values()).map(|process| &process.version);
+    let versions = nodes
+        .values()
+        .chain(frontends.values())
+        .map(|process| &process.version);
     let newest = versions.max_by_key(|version| release_order(version))?;
     let behind = |processes: &Processes| {
-        let older =
-            processes.iter().filter(|(_, process)| !process.version.is_empty() && process.version != *newest);
-        older.map(|(name, process)| format!("{name} ({})", process.version)).collect::<Vec<_>>()
+        let older = processes
+            .iter()
+            .filter(|(_, process)| !process.version.is_empty() && process.version != *newest);
+        older
+            .map(|(name, process)| format!("{name} ({})", process.version))
+            .collect::<Vec<_>>()
     };
     let join = |names: &[String]| name_list(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let (old_nodes, old_frontends) = (behind(nodes), behind(frontends));
     if old_nodes.is_empty() {
-        let next =
-            || format!("not all frontends run {newest}: upgrade {}, one at a time", join(&old_frontends));
+        let next = || {
+            format!(
+                "not all frontends run {newest}: upgrade {}, one at a time",
+                join(&old_frontends)
+            )
+        };
         return (!old_frontends.is_empty()).then(next);
     }
     let advice = if old_frontends.len() < frontends.len() {
@@ -68,7 +85,10 @@ fn mixed_releases(nodes: &Processes, frontends: &Processes) -> Option<String> {
     } else {
         "Upgrade them before any frontend"
     };
-    Some(format!("not all store nodes run {newest}: {}. {advice}", join(&old_nodes)))
+    Some(format!(
+        "not all store nodes run {newest}: {}. {advice}",
+        join(&old_nodes)
+    ))
 }
 
 #[cfg(test)]
@@ -79,11 +99,18 @@ mod tests {
     #[test]
     fn mixed_release_warning_names_what_to_upgrade_next() {
         let of = |name: &str, versions: [&str; 2]| -> Processes {
-            let process = |version: &str| ProcessInfo { version: version.to_owned(), ..Default::default() };
-            (1..).zip(versions).map(|(n, version)| (format!("{name}{n}"), process(version))).collect()
+            let process = |version: &str| ProcessInfo {
+                version: version.to_owned(),
+                ..Default::default()
+            };
+            (1..)
+                .zip(versions)
+                .map(|(n, version)| (format!("{name}{n}"), process(version)))
+                .collect()
         };
-        let advice =
-            |nodes, frontends| mixed_releases(&of("s", nodes), &of("f", frontends)).unwrap_or_default();
+        let advice = |nodes, frontends| {
+            mixed_releases(&of("s", nodes), &of("f", frontends)).unwrap_or_default()
+        };
         let (old, new) = ("0.9.0", "0.10.0");
         assert_eq!(advice([old, old], [old, old]), "");
         assert_eq!(

@@ -4,7 +4,9 @@ use std::net::Ipv6Addr;
 
 use leasehold_proto::time::format_millis;
 use leasehold_proto::{convert, v1};
-use leasehold_store_core::machine::{Command, FORMAT_SECOND, Outcome, QuarantineAction, QuarantineRequest};
+use leasehold_store_core::machine::{
+    Command, FORMAT_SECOND, Outcome, QuarantineAction, QuarantineRequest,
+};
 use tonic::Status;
 
 use super::scan::lease_covering;
@@ -19,8 +21,8 @@ impl AdminService {
         action: QuarantineAction,
         by: &str,
     ) -> Result<v1::LeaseInfo, Status> {
-        let bits =
-            convert::address(address, "address").map_err(|e| Status::invalid_argument(e.to_string()))?;
+        let bits = convert::address(address, "address")
+            .map_err(|e| Status::invalid_argument(e.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
         let request = {
@@ -39,13 +41,24 @@ impl AdminService {
                 )));
             };
             let pool_default = QuarantineAction::Hold(view::millis(pool.decline_quarantine));
-            let action = if action == QuarantineAction::Hold(0) { pool_default } else { action };
-            QuarantineRequest { prefix: lease.prefix, binding: lease.binding.clone(), action }
+            let action = if action == QuarantineAction::Hold(0) {
+                pool_default
+            } else {
+                action
+            };
+            QuarantineRequest {
+                prefix: lease.prefix,
+                binding: lease.binding.clone(),
+                action,
+            }
         };
         let (prefix, action) = (request.prefix, request.action);
         let outcome = self.propose(Command::Quarantine(request)).await?;
         let mut replica = lock(&self.replica);
-        let state = replica.machine.lease(prefix).map_or("not leased", |lease| lease.state.name());
+        let state = replica
+            .machine
+            .lease(prefix)
+            .map_or("not leased", |lease| lease.state.name());
         let what = match (outcome, action) {
             (Outcome::Quarantined(true), QuarantineAction::End) => "lease taken back".to_owned(),
             (Outcome::Quarantined(true), QuarantineAction::Lift) => "quarantine lifted".to_owned(),
@@ -83,4 +96,5 @@ impl AdminService {
     }
 }
 
-const RESERVE_HINT: &str = "To stop an address from being assigned, reserve it (`leasehold hosts add`)";
+const RESERVE_HINT: &str =
+    "To stop an address from being assigned, reserve it (`leasehold hosts add`)";

@@ -17,7 +17,10 @@ impl AdminService {
             )
         };
         if !found {
-            return Err(errors::unknown_pool(lock(&self.replica).machine.network(), pool_name));
+            return Err(errors::unknown_pool(
+                lock(&self.replica).machine.network(),
+                pool_name,
+            ));
         }
         let mut ranges = Vec::new();
         for range in listed {

@@ -23,9 +23,14 @@ impl AdminService {
         }
         let mut bytes = [0; ReconfigureSecret::LEN];
         getrandom::fill(&mut bytes).map_err(|error| {
-            Status::unavailable(format!("cannot get random numbers for Reconfigure keys: {error}"))
+            Status::unavailable(format!(
+                "cannot get random numbers for Reconfigure keys: {error}"
+            ))
         })?;
-        match self.propose(Command::InitSecret(ReconfigureSecret::new(bytes))).await? {
+        match self
+            .propose(Command::InitSecret(ReconfigureSecret::new(bytes)))
+            .await?
+        {
             Outcome::SecretKept { .. } => Ok(()),
             other => Err(errors::unexpected(&other)),
         }
@@ -37,11 +42,16 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::ReconfigureAnswer, Status> {
         let message = ReconfigureMessage::try_from(request.message).map_err(|_| {
-            Status::invalid_argument("the message type must be renew, rebind or information-request")
+            Status::invalid_argument(
+                "the message type must be renew, rebind or information-request",
+            )
         })?;
         self.require_leader(errors::no_quorum).await?;
         let (target, subject) = self.resolve_target(request)?;
-        let mut filter = v1::ListLeasesRequest { state: v1::LeaseState::Active.into(), ..Default::default() };
+        let mut filter = v1::ListLeasesRequest {
+            state: v1::LeaseState::Active.into(),
+            ..Default::default()
+        };
         match &request.whom {
             Some(Whom::Duid(duid)) => filter.duid.clone_from(duid),
             Some(Whom::Link(link)) => filter.link.clone_from(link),
@@ -50,26 +60,36 @@ impl AdminService {
         }
         let filter = Filter::of(&filter, &lock(&self.replica).machine)?;
         let leases = leases::count_reconfigurable(&self.replica, filter).await;
-        match self.propose(Command::Reconfigure { target, message }).await? {
+        match self
+            .propose(Command::Reconfigure { target, message })
+            .await?
+        {
             Outcome::ReconfigureRequested { number } => {
                 let what = format!("asked for {}", errors::message(message));
                 lock(&self.replica).record_event(&subject, &what, by, false);
                 Ok(v1::ReconfigureAnswer { number, leases })
             }
-            Outcome::ReconfigureRefused(refusal) => Err(Status::failed_precondition(refusal.to_string())),
+            Outcome::ReconfigureRefused(refusal) => {
+                Err(Status::failed_precondition(refusal.to_string()))
+            }
             other => Err(errors::unexpected(&other)),
         }
     }
 
     /// Resolves the clients that a request targets, with a description.
-    fn resolve_target(&self, request: &v1::ReconfigureRequest) -> Result<(ReconfigureScope, String), Status> {
+    fn resolve_target(
+        &self,
+        request: &v1::ReconfigureRequest,
+    ) -> Result<(ReconfigureScope, String), Status> {
         let replica = lock(&self.replica);
         let network = replica.machine.network();
         match &request.whom {
-            None | Some(Whom::Everyone(false)) => {
-                Err(Status::invalid_argument("specify a client, a link, a pool, or all clients"))
+            None | Some(Whom::Everyone(false)) => Err(Status::invalid_argument(
+                "specify a client, a link, a pool, or all clients",
+            )),
+            Some(Whom::Everyone(true)) => {
+                Ok((ReconfigureScope::Everyone, "all clients".to_owned()))
             }
-            Some(Whom::Everyone(true)) => Ok((ReconfigureScope::Everyone, "all clients".to_owned())),
             Some(Whom::Duid(bytes)) => {
                 let duid = Duid::new(bytes).map_err(|e| Status::invalid_argument(e.to_string()))?;
                 Ok((ReconfigureScope::Client(duid), "a client".to_owned()))
@@ -81,12 +101,18 @@ impl AdminService {
                     let reason = format!("`reconfigure` is not enabled on link `{name}`");
                     return Err(Status::failed_precondition(reason));
                 }
-                Ok((ReconfigureScope::Link(link.id), format!("clients of link {name}")))
+                Ok((
+                    ReconfigureScope::Link(link.id),
+                    format!("clients of link {name}"),
+                ))
             }
             Some(Whom::Pool(name)) => {
                 let pool = network.and_then(|n| n.pools.iter().find(|p| p.name == *name));
                 let pool = pool.ok_or_else(|| errors::unknown_pool(network, name))?;
-                Ok((ReconfigureScope::Pool(pool.id), format!("clients of pool {name}")))
+                Ok((
+                    ReconfigureScope::Pool(pool.id),
+                    format!("clients of pool {name}"),
+                ))
             }
         }
     }

@@ -22,7 +22,10 @@ pub(super) struct Filter {
 
 impl Filter {
     /// Fails with `NotFound` for an unknown link, and `InvalidArgument` for an invalid value.
-    pub(super) fn of(request: &v1::ListRegistrationsRequest, replica: &Replica) -> Result<Self, Status> {
+    pub(super) fn of(
+        request: &v1::ListRegistrationsRequest,
+        replica: &Replica,
+    ) -> Result<Self, Status> {
         let invalid = |error: &dyn std::fmt::Display| Status::invalid_argument(error.to_string());
         let link = link_filter(&replica.machine, &request.link)?;
         let duid = match request.duid.as_slice() {
@@ -38,7 +41,10 @@ impl Filter {
 
     fn matches(&self, registration: &Registration) -> bool {
         self.link.is_none_or(|link| registration.link == link)
-            && self.duid.as_ref().is_none_or(|duid| registration.duid == *duid)
+            && self
+                .duid
+                .as_ref()
+                .is_none_or(|duid| registration.duid == *duid)
     }
 }
 
@@ -49,9 +55,15 @@ pub(super) fn page(replica: &Replica, filter: &Filter) -> v1::ListRegistrationsA
         ..Default::default()
     };
     let mut last = None;
-    for (scanned, registration) in replica.machine.registrations_above(filter.after).enumerate() {
+    for (scanned, registration) in replica
+        .machine
+        .registrations_above(filter.after)
+        .enumerate()
+    {
         if scanned >= SCAN_LIMIT || response.registrations.len() >= PAGE_LEN {
-            response.next = last.map(|address: u128| address.to_be_bytes().to_vec()).unwrap_or_default();
+            response.next = last
+                .map(|address: u128| address.to_be_bytes().to_vec())
+                .unwrap_or_default();
             break;
         }
         last = Some(registration.address);
@@ -68,6 +80,9 @@ pub(super) fn info(replica: &Replica, registration: &Registration) -> v1::Regist
     v1::RegistrationInfo {
         registration: Some(registration.into()),
         link_name: link.map(|l| l.name.clone()).unwrap_or_default(),
-        frontend: machine.session(registration.epoch).map(|s| s.frontend.to_string()).unwrap_or_default(),
+        frontend: machine
+            .session(registration.epoch)
+            .map(|s| s.frontend.to_string())
+            .unwrap_or_default(),
     }
 }

@@ -30,11 +30,18 @@ pub(super) fn waits(
     let mut next = None;
     if among.is_empty() {
         let after = request.after.as_ref().map(prefix).transpose()?;
-        among.extend(machine.waiting_reservations_above(after).take(HOSTS_PER_COMMAND).map(|r| r.prefix));
+        among.extend(
+            machine
+                .waiting_reservations_above(after)
+                .take(HOSTS_PER_COMMAND)
+                .map(|r| r.prefix),
+        );
         next = among.get(HOSTS_PER_COMMAND - 1).map(|last| (*last).into());
     }
     let waiting = among.into_iter().filter(|at| is_pending(machine, *at));
-    let waits = waiting.filter_map(|at| Some(wait_info(replica, machine.reservation(at)?))).collect();
+    let waits = waiting
+        .filter_map(|at| Some(wait_info(replica, machine.reservation(at)?)))
+        .collect();
     Ok(v1::ListReservationWaitsAnswer { waits, next })
 }
 
@@ -43,16 +50,22 @@ pub(super) fn is_pending(machine: &Machine, prefix: Prefix) -> bool {
     if !machine.is_reservation_waiting(prefix) {
         return false;
     }
-    let holder = machine.reservation(prefix).and_then(|reservation| holder(machine, reservation));
+    let holder = machine
+        .reservation(prefix)
+        .and_then(|reservation| holder(machine, reservation));
     !holder.is_some_and(|(_, is_host)| is_host) || machine.contender_for(prefix).is_some()
 }
 
 /// The only client that may be served during the wait, and whether it is known to be the host.
 fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Duid, bool)> {
-    let (Access::Only(duid), Some(key)) = (&reservation.access, &reservation.host) else { return None };
+    let (Access::Only(duid), Some(key)) = (&reservation.access, &reservation.host) else {
+        return None;
+    };
     let mut is_host = key.matches(duid, &[]);
     for (obstacle, _) in machine.obstacles_of(reservation.prefix) {
-        let Obstacle::Lease(lease) = obstacle else { continue };
+        let Obstacle::Lease(lease) = obstacle else {
+            continue;
+        };
         if key.iaid().is_some_and(|iaid| iaid != lease.binding.iaid.0) {
             return None;
         }
@@ -65,9 +78,13 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Du
 
 pub(super) fn host_state(machine: &Machine, host: &Host) -> v1::HostState {
     let is_leased = |prefix: &Prefix| {
-        let fixed = machine.reservation(*prefix).and_then(|reservation| machine.fixed_lease(reservation));
+        let fixed = machine
+            .reservation(*prefix)
+            .and_then(|reservation| machine.fixed_lease(reservation));
         // A lease that was reserved for its client stays in its pool until the next renewal.
-        fixed.or_else(|| machine.lease(*prefix)).is_some_and(|lease| lease.state == LeaseState::Active)
+        fixed
+            .or_else(|| machine.lease(*prefix))
+            .is_some_and(|lease| lease.state == LeaseState::Active)
     };
     if host.fixed.iter().any(|prefix| is_pending(machine, *prefix)) {
         v1::HostState::Waiting
@@ -87,23 +104,41 @@ fn wait_info(replica: &Replica, reservation: &Reservation) -> v1::WaitInfo {
             Obstacle::Restore => ("restore", String::new(), false),
             Obstacle::Lease(lease) => ("lease", lease.binding.duid.to_string(), false),
             Obstacle::Reservation(other) => ("reservation", other.to_string(), false),
-            Obstacle::Session { frontend, is_terminated } => {
-                ("frontend", frontend.to_string(), !is_terminated && replica.manager.is_connected(frontend))
-            }
+            Obstacle::Session {
+                frontend,
+                is_terminated,
+            } => (
+                "frontend",
+                frontend.to_string(),
+                !is_terminated && replica.manager.is_connected(frontend),
+            ),
         };
         let at_most_ms = (until < ClusterTime::NEVER)
             .then(|| until.as_millis().saturating_sub(replica.time().as_millis()));
-        v1::ObstacleInfo { kind: kind.to_owned(), who, heard, at_most_ms }
+        v1::ObstacleInfo {
+            kind: kind.to_owned(),
+            who,
+            heard,
+            at_most_ms,
+        }
     };
     let owner = holder(&replica.machine, reservation);
     let contender = replica.machine.contender_for(reservation.prefix);
     v1::WaitInfo {
         prefix: Some(reservation.prefix.into()),
         host: host_name(&replica.machine, reservation),
-        holder_duid: owner.map(|(duid, _)| duid.as_bytes().to_vec()).unwrap_or_default(),
+        holder_duid: owner
+            .map(|(duid, _)| duid.as_bytes().to_vec())
+            .unwrap_or_default(),
         holder_is_host: owner.is_some_and(|(_, is_host)| is_host),
-        contender_duid: contender.map(|duid| duid.as_bytes().to_vec()).unwrap_or_default(),
-        obstacles: obstacles.into_iter().take(OBSTACLES_MAX).map(info).collect(),
+        contender_duid: contender
+            .map(|duid| duid.as_bytes().to_vec())
+            .unwrap_or_default(),
+        obstacles: obstacles
+            .into_iter()
+            .take(OBSTACLES_MAX)
+            .map(info)
+            .collect(),
     }
 }
 
@@ -125,7 +160,9 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
                 counts.all += 1;
                 counts.waiting += u64::from(is_pending(machine, reservation.prefix));
                 counts.leased += u64::from(
-                    machine.fixed_lease(reservation).is_some_and(|l| l.state == LeaseState::Active),
+                    machine
+                        .fixed_lease(reservation)
+                        .is_some_and(|l| l.state == LeaseState::Active),
                 );
             }
         }

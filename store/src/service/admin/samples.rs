@@ -22,7 +22,12 @@ pub(super) fn list(machine: &Machine, link: &str) -> Result<v1::ListSamplesAnswe
     for row in machine.samples() {
         let usage = |(name, key): (&&str, &u64)| v1::PoolSample {
             name: (*name).to_owned(),
-            in_use: row.pools.binary_search(key).ok().and_then(|at| row.in_use.get(at).copied()).unwrap_or(0),
+            in_use: row
+                .pools
+                .binary_search(key)
+                .ok()
+                .and_then(|at| row.in_use.get(at).copied())
+                .unwrap_or(0),
         };
         samples.push(v1::Sample {
             unix_ms: row.unix_ms,

@@ -27,7 +27,11 @@ pub(super) struct Scan {
 
 impl Scan {
     pub(super) fn new(filter: Filter) -> Self {
-        Self { after: filter.after, filter, is_finished: false }
+        Self {
+            after: filter.after,
+            filter,
+            is_finished: false,
+        }
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -39,7 +43,12 @@ impl Scan {
     }
 
     /// Reads up to `len` records, and passes the matching leases to `visit`.
-    pub(super) fn read_chunk(&mut self, replica: &Replica, len: usize, mut visit: impl FnMut(Arc<Lease>)) {
+    pub(super) fn read_chunk(
+        &mut self,
+        replica: &Replica,
+        len: usize,
+        mut visit: impl FnMut(Arc<Lease>),
+    ) {
         if let Some(term) = self.filter.term() {
             let after = RecordKey::Lease(self.after.unwrap_or(Prefix::address(0)));
             let Some(RecordKey::Lease(after)) = replica.search_index.skip(after, &[term]) else {
@@ -92,21 +101,42 @@ impl Filter {
         let state = match request.state {
             0 => None,
             number => {
-                let unknown = |_| Status::invalid_argument(format!("{number} is not a valid lease state"));
+                let unknown =
+                    |_| Status::invalid_argument(format!("{number} is not a valid lease state"));
                 Some(LeaseState::try_from(number).map_err(unknown)?)
             }
         };
-        let limit = if request.limit == 0 { usize::MAX } else { request.limit as usize };
-        let mac = (!request.mac.is_empty()).then(|| mac_needle(&request.mac)).transpose()?;
+        let limit = if request.limit == 0 {
+            usize::MAX
+        } else {
+            request.limit as usize
+        };
+        let mac = (!request.mac.is_empty())
+            .then(|| mac_needle(&request.mac))
+            .transpose()?;
         let after = request.after.as_ref().map(convert::prefix).transpose();
         let after = after.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        Ok(Self { link, pool, duid, mac, state, kind: request.kind(), is_ended: request.ended, after, limit })
+        Ok(Self {
+            link,
+            pool,
+            duid,
+            mac,
+            state,
+            kind: request.kind(),
+            is_ended: request.ended,
+            after,
+            limit,
+        })
     }
 
     /// A term under which every matching lease is indexed.
     fn term(&self) -> Option<&[u8]> {
-        let duid = self.duid.as_ref().filter(|duid| !duid.looks_like_link_layer());
-        duid.map(Duid::as_bytes).or(self.mac.as_ref().map(Needle::bytes))
+        let duid = self
+            .duid
+            .as_ref()
+            .filter(|duid| !duid.looks_like_link_layer());
+        duid.map(Duid::as_bytes)
+            .or(self.mac.as_ref().map(Needle::bytes))
     }
 
     pub(super) fn matches(&self, lease: &Lease, machine: &Machine) -> bool {
@@ -115,10 +145,18 @@ impl Filter {
             && self.state.is_none_or(|state| lease.state == state)
             && !(self.is_ended && lease.state == LeaseState::Active)
             && (self.kind == v1::IaKind::Unspecified || self.kind == lease.binding.kind.into())
-            && self.duid.as_ref().is_none_or(|duid| matches_client(&lease.binding.duid, duid))
-            && self.mac.as_ref().is_none_or(|mac| mac.matches_exactly(&Identifiers::of_lease(lease)))
+            && self
+                .duid
+                .as_ref()
+                .is_none_or(|duid| matches_client(&lease.binding.duid, duid))
+            && self
+                .mac
+                .as_ref()
+                .is_none_or(|mac| mac.matches_exactly(&Identifiers::of_lease(lease)))
             && self.pool.as_ref().is_none_or(|p| {
-                machine.pool(lease.pool).is_some_and(|pool| view::matches_pool(&pool.name, p))
+                machine
+                    .pool(lease.pool)
+                    .is_some_and(|pool| view::matches_pool(&pool.name, p))
             })
     }
 }
@@ -129,7 +167,12 @@ pub(super) fn link_filter(machine: &Machine, name: &str) -> Result<Option<LinkId
         return Ok(None);
     }
     let network = machine.network();
-    match network.and_then(|network| network.links.iter().find(|link| link.name.eq_ignore_ascii_case(name))) {
+    match network.and_then(|network| {
+        network
+            .links
+            .iter()
+            .find(|link| link.name.eq_ignore_ascii_case(name))
+    }) {
         Some(link) => Ok(Some(link.id)),
         None => Err(errors::unknown_link(network, name)),
     }
@@ -137,19 +180,24 @@ pub(super) fn link_filter(machine: &Machine, name: &str) -> Result<Option<LinkId
 
 pub(super) fn mac_needle(mac: &[u8]) -> Result<Needle, Status> {
     if !(1..=LINK_LAYER_LEN_MAX).contains(&mac.len()) {
-        return Err(Status::invalid_argument(format!("`mac` must be 1 to {LINK_LAYER_LEN_MAX} bytes long")));
+        return Err(Status::invalid_argument(format!(
+            "`mac` must be 1 to {LINK_LAYER_LEN_MAX} bytes long"
+        )));
     }
     Ok(Needle::only(Field::Mac, mac))
 }
 
 /// A hardware address also matches, since most DUIDs end with one.
 fn matches_client(client: &Duid, wanted: &Duid) -> bool {
-    client == wanted || wanted.looks_like_link_layer() && client.as_bytes().ends_with(wanted.as_bytes())
+    client == wanted
+        || wanted.looks_like_link_layer() && client.as_bytes().ends_with(wanted.as_bytes())
 }
 
 /// Finds the lease that contains an address. A fixed lease takes precedence, since it is newer than any pool record
 /// there.
 pub(super) fn lease_covering(machine: &Machine, address: u128) -> Option<Arc<Lease>> {
-    let fixed = machine.reservations_at(Prefix::address(address)).find_map(|r| machine.fixed_lease(r));
+    let fixed = machine
+        .reservations_at(Prefix::address(address))
+        .find_map(|r| machine.fixed_lease(r));
     fixed.or_else(|| machine.lease_covering(address))
 }

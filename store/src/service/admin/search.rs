@@ -24,8 +24,15 @@ impl AdminService {
                 "the search text must be 1 to {TEXT_LEN_MAX} bytes long"
             )));
         }
-        let limit = if request.limit == 0 { LIMIT_DEFAULT } else { LIMIT_MAX.min(request.limit as usize) };
-        let (needle, mut matches) = (Needle::new(&request.text), Matches::new(&self.replica, limit));
+        let limit = if request.limit == 0 {
+            LIMIT_DEFAULT
+        } else {
+            LIMIT_MAX.min(request.limit as usize)
+        };
+        let (needle, mut matches) = (
+            Needle::new(&request.text),
+            Matches::new(&self.replica, limit),
+        );
         if let Some(prefix) = needle.prefix() {
             matches.add_overlapping(prefix);
         }
@@ -38,7 +45,10 @@ impl AdminService {
         matches.add_reserved();
 
         let mut answer = v1::SearchAnswer {
-            results: matches.iter().map(|(hit, record)| result(&lock(&self.replica), *hit, record)).collect(),
+            results: matches
+                .iter()
+                .map(|(hit, record)| result(&lock(&self.replica), *hit, record))
+                .collect(),
             more: matches.more,
             ..Default::default()
         };
@@ -46,7 +56,10 @@ impl AdminService {
         answer.cluster_time_ms = lock(&self.replica).time().as_millis();
         answer.clock = lock(&self.replica).wall_clock.readings().to_vec();
         if !is_link && !matches.more && self.history(request.stale).is_ok() {
-            match self.assignments_of(Subjects::of_search(needle, &matches), None, request.stale).await {
+            match self
+                .assignments_of(Subjects::of_search(needle, &matches), None, request.stale)
+                .await
+            {
                 Ok(mut history) => {
                     let excess = history.holdings.len().saturating_sub(limit);
                     history.holdings.drain(..excess);
@@ -66,7 +79,13 @@ fn result(replica: &Replica, hit: Match, record: &Record) -> v1::SearchResult {
         Record::Registration(record) => {
             search_result::Record::Registration(registrations::info(replica, record).into())
         }
-        Record::Host(host) => search_result::Record::Host(hosts::info(&replica.machine, host).into()),
+        Record::Host(host) => {
+            search_result::Record::Host(hosts::info(&replica.machine, host).into())
+        }
     };
-    v1::SearchResult { record: Some(record), matched_by: hit.by.name().to_owned(), partial: hit.is_partial }
+    v1::SearchResult {
+        record: Some(record),
+        matched_by: hit.by.name().to_owned(),
+        partial: hit.is_partial,
+    }
 }

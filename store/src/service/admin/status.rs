@@ -31,7 +31,11 @@ pub(crate) fn health(
     };
     v1::StatusAnswer {
         node: own.to_owned(),
-        leader: metrics.leader.as_ref().map(|leader| leader.name.clone()).unwrap_or_default(),
+        leader: metrics
+            .leader
+            .as_ref()
+            .map(|leader| leader.name.clone())
+            .unwrap_or_default(),
         relationships: view::relationships(replica),
         processes: processes::reachable(replica, nodes, own),
         data_loss: replica.machine.data_loss().iter().map(Into::into).collect(),
@@ -40,7 +44,10 @@ pub(crate) fn health(
         grants_held_until_ms: held_until.as_millis(),
         held_pools: held.into_iter().map(held_pool).collect(),
         lost_leases_until_ms: replica.machine.old_promises_until().as_millis(),
-        warnings: warnings.iter().map(|warning| warning.text.clone()).collect(),
+        warnings: warnings
+            .iter()
+            .map(|warning| warning.text.clone())
+            .collect(),
         coded_warnings: warnings,
         hooks: replica.hook_infos(),
         lookups: replica.lookup_infos(),
@@ -64,15 +71,33 @@ impl AdminService {
             applied_index: replica.machine.applied().0,
             leases: pools::lease_totals(&replica.machine),
             incarnation: u32::from(incarnation),
-            frontends_awaited: replica.machine.awaited_frontends().map(ToString::to_string).collect(),
-            frontends_handed_over: replica.machine.frontends_handed_over().map(ToString::to_string).collect(),
-            pools_not_held: replica.machine.pools_not_held().map(str::to_owned).collect(),
+            frontends_awaited: replica
+                .machine
+                .awaited_frontends()
+                .map(ToString::to_string)
+                .collect(),
+            frontends_handed_over: replica
+                .machine
+                .frontends_handed_over()
+                .map(ToString::to_string)
+                .collect(),
+            pools_not_held: replica
+                .machine
+                .pools_not_held()
+                .map(str::to_owned)
+                .collect(),
             reservations: reserved.all,
             reservations_waiting: reserved.waiting,
             fixed_leases: reserved.leased,
             unconfirmed_leases,
             unconfirmed_reservations,
-            ..health(&replica, &metrics, processes, &self.name, &self.older_members(&replica.machine))
+            ..health(
+                &replica,
+                &metrics,
+                processes,
+                &self.name,
+                &self.older_members(&replica.machine),
+            )
         }
     }
 
@@ -87,11 +112,15 @@ impl AdminService {
             return Err(not_leader(leader));
         }
         // A node that is joining knows no leader yet, and little about the other nodes.
-        let is_member =
-            metrics.members.iter().any(|member| member.raft_id == metrics.raft_id && member.voter);
+        let is_member = metrics
+            .members
+            .iter()
+            .any(|member| member.raft_id == metrics.raft_id && member.voter);
         if metrics.leader.is_none() && !is_member && !stale {
             return Err(errors::joining());
         }
-        Ok(v1::ListStoreNodesAnswer { nodes: view::store_nodes(&metrics, &self.node.processes()) })
+        Ok(v1::ListStoreNodesAnswer {
+            nodes: view::store_nodes(&metrics, &self.node.processes()),
+        })
     }
 }

@@ -27,9 +27,12 @@ impl AdminService {
         request: &v1::TraceRequest,
         by: &str,
     ) -> Result<ActiveTrace, Status> {
+        let client = request
+            .client
+            .as_ref()
+            .ok_or_else(|| Status::invalid_argument("specify the client to trace"))?;
         let client =
-            request.client.as_ref().ok_or_else(|| Status::invalid_argument("specify the client to trace"))?;
-        let client = TracedClient::try_from(client).map_err(|e| Status::invalid_argument(e.to_string()))?;
+            TracedClient::try_from(client).map_err(|e| Status::invalid_argument(e.to_string()))?;
         let duration = Duration::from_millis(request.span_ms);
         if duration.is_zero() || duration > DURATION_MAX {
             let hours = DURATION_MAX.as_secs() / 3600;
@@ -39,19 +42,24 @@ impl AdminService {
         }
         self.require_leader(errors::no_quorum).await?;
         let until = Instant::now() + duration;
-        let (id, responses) =
-            lock(&self.replica).trace(client, &self.name).map_err(|refusal| match refusal {
+        let (id, responses) = lock(&self.replica)
+            .trace(client, &self.name)
+            .map_err(|refusal| match refusal {
                 // Leadership was lost since the check above.
                 TraceRefusal::NotLeading => match self.node.metrics().borrow().leader.as_ref() {
                     Some(leader) => not_leader(leader),
-                    None => {
-                        Unavailable::Election.status("no store node leads the cluster: try again in a second")
-                    }
+                    None => Unavailable::Election
+                        .status("no store node leads the cluster: try again in a second"),
                 },
                 TraceRefusal::TooMany => Status::resource_exhausted(refusal.to_string()),
             })?;
         tracing::info!(event = "trace_begun", trace = id.0, %by, "client trace started");
-        Ok(ActiveTrace { replica: Arc::clone(&self.replica), id, responses, until })
+        Ok(ActiveTrace {
+            replica: Arc::clone(&self.replica),
+            id,
+            responses,
+            until,
+        })
     }
 }
 
@@ -71,7 +79,9 @@ impl Drop for ActiveTrace {
 
 impl ActiveTrace {
     /// The response stream. It ends at the requested deadline, or with an error if this node loses leadership.
-    pub(super) fn into_stream(self) -> impl Stream<Item = Result<v1::TraceAnswer, Status>> + Send + 'static {
+    pub(super) fn into_stream(
+        self,
+    ) -> impl Stream<Item = Result<v1::TraceAnswer, Status>> + Send + 'static {
         stream::unfold(Some(self), |trace| async move {
             let mut trace = trace?;
             let response = tokio::select! {
@@ -82,8 +92,9 @@ impl ActiveTrace {
             match response {
                 Some(response) => Some((Ok(response), Some(trace))),
                 None => {
-                    let status =
-                        Status::unavailable("this store node is no longer the leader: restart the trace");
+                    let status = Status::unavailable(
+                        "this store node is no longer the leader: restart the trace",
+                    );
                     Some((Err(status), None))
                 }
             }

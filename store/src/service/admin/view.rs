@@ -21,7 +21,12 @@ pub(crate) type Processes = BTreeMap<String, ProcessInfo>;
 /// The current cluster time and the corresponding Unix time (0 if unknown), in milliseconds.
 pub(super) fn now(replica: &Replica) -> (u64, u64) {
     let time = replica.time();
-    (time.as_millis(), replica.last_clocks().map_or(0, |clocks| clocks.unix_ms_at(time)))
+    (
+        time.as_millis(),
+        replica
+            .last_clocks()
+            .map_or(0, |clocks| clocks.unix_ms_at(time)),
+    )
 }
 
 /// A lease for display, with the names of its link, pool, frontend and host.
@@ -32,9 +37,15 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     // A lease from before `since` was promised to the reservation's previous host.
     let reservation = machine.reservation(lease.prefix);
     let is_hosts = fixed && reservation.is_some_and(|r| lease.created >= r.since);
-    let reserved_for = reservation.map(|r| host_name(machine, r)).unwrap_or_default();
+    let reserved_for = reservation
+        .map(|r| host_name(machine, r))
+        .unwrap_or_default();
     let is_quarantined = !fixed && lease.state == LeaseState::Abandoned;
-    let quarantine = if is_quarantined { machine.quarantine_until(lease.prefix) } else { None };
+    let quarantine = if is_quarantined {
+        machine.quarantine_until(lease.prefix)
+    } else {
+        None
+    };
     let (cluster_time_ms, unix_ms) = now(replica);
     let times = [
         lease.state_since,
@@ -44,13 +55,25 @@ pub(crate) fn lease(replica: &Replica, lease: &Lease) -> v1::LeaseInfo {
     ];
     v1::LeaseInfo {
         fixed,
-        host: if is_hosts { reserved_for.clone() } else { String::new() },
+        host: if is_hosts {
+            reserved_for.clone()
+        } else {
+            String::new()
+        },
         reserved_for,
-        clock: replica.wall_clock.readings_for(&times.map(ClusterTime::as_millis)),
+        clock: replica
+            .wall_clock
+            .readings_for(&times.map(ClusterTime::as_millis)),
         lease: Some(v1::Lease::from(lease)),
         link_name: link.map(|l| l.name.clone()).unwrap_or_default(),
-        pool_name: machine.pool(lease.pool).map(|p| p.name.clone()).unwrap_or_default(),
-        frontend: machine.session(lease.epoch).map(|s| s.frontend.to_string()).unwrap_or_default(),
+        pool_name: machine
+            .pool(lease.pool)
+            .map(|p| p.name.clone())
+            .unwrap_or_default(),
+        frontend: machine
+            .session(lease.epoch)
+            .map(|s| s.frontend.to_string())
+            .unwrap_or_default(),
         cluster_time_ms,
         unix_ms,
         quarantine_until_ms: quarantine.map_or(0, |until| until.as_millis()),
@@ -64,14 +87,26 @@ pub(crate) fn ended_lease(
     state: LeaseState,
     at: ClusterTime,
 ) -> v1::LeaseInfo {
-    lease(replica, &Lease { state, state_since: at, valid_until: old.valid_until.min(at), ..old.clone() })
+    lease(
+        replica,
+        &Lease {
+            state,
+            state_since: at,
+            valid_until: old.valid_until.min(at),
+            ..old.clone()
+        },
+    )
 }
 
 /// All relationships, with their states named as in RFC 8156 §8.
 pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
     let liveness: BTreeMap<FrontendId, bool> = replica.manager.liveness().collect();
     let live = |f: &FrontendId| liveness.get(f).copied().unwrap_or(false);
-    let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
+    let relationships = replica
+        .machine
+        .network()
+        .into_iter()
+        .flat_map(|n| n.relationships.iter());
     let status = relationships.map(|r| {
         let primary_live = live(&r.primary);
         let secondary_live = r.secondary.as_ref().is_some_and(live);
@@ -80,7 +115,11 @@ pub(crate) fn relationships(replica: &Replica) -> Vec<v1::RelationshipStatus> {
         v1::RelationshipStatus {
             name: r.name.clone(),
             primary: r.primary.to_string(),
-            secondary: r.secondary.as_ref().map(ToString::to_string).unwrap_or_default(),
+            secondary: r
+                .secondary
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
             primary_live,
             secondary_live,
             state: current.map_or("UNKNOWN", |s| s.state.name()).to_owned(),
@@ -103,7 +142,11 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
             let (ranges_granted, ranges_closed) = replica.machine.range_counts(s.epoch);
             let heartbeat = replica.manager.heartbeat_of(s.epoch);
             let is_reporting = s.current && heartbeat.is_some();
-            let process = if is_reporting { replica.frontend_processes.get(&s.frontend) } else { None };
+            let process = if is_reporting {
+                replica.frontend_processes.get(&s.frontend)
+            } else {
+                None
+            };
             v1::FrontendInfo {
                 name: s.frontend.to_string(),
                 epoch: s.epoch.0,
@@ -123,15 +166,24 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
                 ended: s.ended,
                 removed: s.removed,
                 heard: Some(replica.manager.has_recent_heartbeat(clock::now(), s.epoch)),
-                version: process.map(|process| process.version.clone()).unwrap_or_default(),
+                version: process
+                    .map(|process| process.version.clone())
+                    .unwrap_or_default(),
                 activity: process.and_then(|process| process.activity.clone()),
-                links_down: if s.current { links_down(replica, &s.frontend) } else { Vec::new() },
+                links_down: if s.current {
+                    links_down(replica, &s.frontend)
+                } else {
+                    Vec::new()
+                },
             }
         })
         .collect();
     for (frontend, _) in liveness {
         if sessions.iter().all(|s| s.frontend != frontend) {
-            frontends.push(v1::FrontendInfo { name: frontend.to_string(), ..Default::default() });
+            frontends.push(v1::FrontendInfo {
+                name: frontend.to_string(),
+                ..Default::default()
+            });
         }
     }
     frontends
@@ -140,9 +192,17 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
 /// The links on which a live frontend does not serve its clients, with the reason (RFC 7031 §4.7).
 fn links_down(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     let network = replica.machine.network();
-    let name = |link| network.and_then(|n| n.link(link)).map_or_else(|| link.to_string(), |l| l.name.clone());
-    let down = replica.manager.links().filter(|down| down.frontend == *frontend);
-    down.map(|down| format!("{}: {}", name(down.link), down.reason)).collect()
+    let name = |link| {
+        network
+            .and_then(|n| n.link(link))
+            .map_or_else(|| link.to_string(), |l| l.name.clone())
+    };
+    let down = replica
+        .manager
+        .links()
+        .filter(|down| down.frontend == *frontend);
+    down.map(|down| format!("{}: {}", name(down.link), down.reason))
+        .collect()
 }
 
 pub(super) fn millis(duration: Duration) -> u64 {
@@ -220,7 +280,12 @@ pub(crate) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v
             address: member.node.address.clone(),
             raft_id: member.raft_id,
             role: role.to_owned(),
-            matched_index: if own { metrics.last_log } else { member.matched }.unwrap_or(0),
+            matched_index: if own {
+                metrics.last_log
+            } else {
+                member.matched
+            }
+            .unwrap_or(0),
             reachable: is_reachable(metrics, member),
             version: processes
                 .get(&member.node.name)
@@ -233,6 +298,9 @@ pub(crate) fn store_nodes(metrics: &NodeMetrics, processes: &Processes) -> Vec<v
 
 /// Empty if the reservation is being removed.
 pub(super) fn host_name(machine: &Machine, reservation: &Reservation) -> String {
-    let host = reservation.host.as_ref().and_then(|key| machine.host_with(key));
+    let host = reservation
+        .host
+        .as_ref()
+        .and_then(|key| machine.host_with(key));
     host.map(|host| host.name.to_string()).unwrap_or_default()
 }

@@ -26,33 +26,64 @@ pub(super) fn all(
     nodes: &Processes,
     older: &[String],
 ) -> Vec<Warning> {
-    let lost = data_loss(&replica.machine, replica.machine.network().map(AsRef::as_ref));
+    let lost = data_loss(
+        &replica.machine,
+        replica.machine.network().map(AsRef::as_ref),
+    );
     let mut warnings = coded(WarningCode::DataLoss, lost);
-    warnings.extend(coded(WarningCode::NodesUnreachable, unreachable_nodes(metrics)));
-    warnings.extend(coded(WarningCode::ElectionBlocked, metrics.blocked.as_ref().map(ToString::to_string)));
+    warnings.extend(coded(
+        WarningCode::NodesUnreachable,
+        unreachable_nodes(metrics),
+    ));
+    warnings.extend(coded(
+        WarningCode::ElectionBlocked,
+        metrics.blocked.as_ref().map(ToString::to_string),
+    ));
     if replica.manager.is_leading() {
         // After data loss, frontends are refused on purpose, and must not be restarted.
         if replica.machine.data_loss().is_empty() {
-            warnings.extend(coded(WarningCode::RelationshipDown, unserved_relationships(replica)));
+            warnings.extend(coded(
+                WarningCode::RelationshipDown,
+                unserved_relationships(replica),
+            ));
         }
         warnings.extend(coded(WarningCode::LinkDown, unserved_links(replica)));
         warnings.extend(full_pools(replica));
         warnings.extend(coded(WarningCode::DnsUpdatesFailing, dns_failures(replica)));
         warnings.extend(replica.hook_warnings());
         warnings.extend(replica.lookup_warnings());
-        warnings.extend(coded(WarningCode::DuplicateFrontend, duplicate_frontends(replica)));
-        warnings.extend(coded(WarningCode::RelaysUnrestricted, open_interfaces(replica)));
+        warnings.extend(coded(
+            WarningCode::DuplicateFrontend,
+            duplicate_frontends(replica),
+        ));
+        warnings.extend(coded(
+            WarningCode::RelaysUnrestricted,
+            open_interfaces(replica),
+        ));
         if let Some(network) = replica.machine.network() {
-            let links = network.links.iter().map(|link| link.name.as_str()).collect();
-            warnings.extend(coded(WarningCode::UnknownLink, unknown_links(replica, &links)));
+            let links = network
+                .links
+                .iter()
+                .map(|link| link.name.as_str())
+                .collect();
+            warnings.extend(coded(
+                WarningCode::UnknownLink,
+                unknown_links(replica, &links),
+            ));
             // A spare link is no reason to report the cluster as unhealthy, unless there is no other.
             let unselectable = unselectable_links(replica, network);
             if unselectable.len() == links.len() {
-                warnings.extend(coded(WarningCode::UnknownLink, unselectable.into_iter().take(1)));
+                warnings.extend(coded(
+                    WarningCode::UnknownLink,
+                    unselectable.into_iter().take(1),
+                ));
             }
         }
         if !older.is_empty() {
-            warnings.push(Warning::new(WarningCode::UpgradeIncomplete, errors::older_members(older)));
+            warnings.push(Warning::new(
+                WarningCode::UpgradeIncomplete,
+                errors::older_members(older),
+            ));
         }
     }
     warnings.extend(processes::warnings(replica, nodes));
@@ -64,12 +95,19 @@ pub(super) fn all(
 }
 
 fn coded(code: WarningCode, texts: impl IntoIterator<Item = String>) -> Vec<Warning> {
-    texts.into_iter().map(|text| Warning::new(code, text)).collect()
+    texts
+        .into_iter()
+        .map(|text| Warning::new(code, text))
+        .collect()
 }
 
 /// Describes the evidence of data loss, if any, and its effect on the pools of `network`.
 pub(super) fn data_loss(machine: &Machine, network: Option<&Network>) -> Option<String> {
-    let frontends: BTreeSet<&str> = machine.data_loss().iter().map(|loss| loss.frontend.as_str()).collect();
+    let frontends: BTreeSet<&str> = machine
+        .data_loss()
+        .iter()
+        .map(|loss| loss.frontend.as_str())
+        .collect();
     if frontends.is_empty() {
         return None;
     }
@@ -80,9 +118,15 @@ pub(super) fn data_loss(machine: &Machine, network: Option<&Network>) -> Option<
         )
     } else {
         let pools = network.iter().flat_map(|network| &network.pools);
-        let held: Vec<&str> =
-            pools.filter(|pool| machine.has_lost_leases_in(pool)).map(|pool| pool.name.as_str()).collect();
-        let held = if held.is_empty() { String::new() } else { format!(" ({})", abridged(&held)) };
+        let held: Vec<&str> = pools
+            .filter(|pool| machine.has_lost_leases_in(pool))
+            .map(|pool| pool.name.as_str())
+            .collect();
+        let held = if held.is_empty() {
+            String::new()
+        } else {
+            format!(" ({})", abridged(&held))
+        };
         format!(
             "{frontends} served another cluster, whose leases may still be in use, so nothing is granted from \
              that cluster's pools{held}"
@@ -95,14 +139,21 @@ pub(super) fn data_loss(machine: &Machine, network: Option<&Network>) -> Option<
 
 fn abridged(names: &[&str]) -> String {
     match names.split_at_checked(NAMES_SHOWN) {
-        Some((shown, rest)) if !rest.is_empty() => format!("{} and {} more", shown.join(", "), rest.len()),
+        Some((shown, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", shown.join(", "), rest.len())
+        }
         _ => names.join(", "),
     }
 }
 
 /// Describes each relationship that has no live frontend.
 fn unserved_relationships(replica: &Replica) -> Vec<String> {
-    let is_draining = |name: &str| replica.machine.draining().any(|frontend| frontend.as_str() == name);
+    let is_draining = |name: &str| {
+        replica
+            .machine
+            .draining()
+            .any(|frontend| frontend.as_str() == name)
+    };
     let statuses = replica.partner_statuses();
     let may_serve = |name: &str| {
         FrontendId::new(name).is_ok_and(|f| statuses.get(&f) == Some(&PartnerStatus::Unreachable))
@@ -120,9 +171,15 @@ fn unserved_relationships(replica: &Replica) -> Vec<String> {
             ));
         } else {
             // A drained frontend still renews.
-            let clients =
-                if is_draining(&r.primary) || is_draining(&r.secondary) { "new clients" } else { "clients" };
-            texts.push(format!("no frontend serves the {clients} of relationship {}: {}", r.name, r.reason));
+            let clients = if is_draining(&r.primary) || is_draining(&r.secondary) {
+                "new clients"
+            } else {
+                "clients"
+            };
+            texts.push(format!(
+                "no frontend serves the {clients} of relationship {}: {}",
+                r.name, r.reason
+            ));
         }
     }
     texts
@@ -131,7 +188,9 @@ fn unserved_relationships(replica: &Replica) -> Vec<String> {
 fn dns_failures(replica: &Replica) -> Vec<String> {
     let mut texts = Vec::new();
     for (zone, problem) in replica.stalled_zones() {
-        texts.push(format!("DNS updates for zone {zone} are stalled: {problem}"));
+        texts.push(format!(
+            "DNS updates for zone {zone} are stalled: {problem}"
+        ));
     }
     let refused = replica.machine.name_counts().refused;
     if refused > 0 {
@@ -145,39 +204,57 @@ fn dns_failures(replica: &Replica) -> Vec<String> {
 /// Warns about unreachable voters, since another failure may cost quorum.
 fn unreachable_nodes(metrics: &NodeMetrics) -> Option<String> {
     let voters = metrics.members.iter().filter(|member| member.voter);
-    let down = voters.clone().filter(|member| !is_reachable(metrics, member));
+    let down = voters
+        .clone()
+        .filter(|member| !is_reachable(metrics, member));
     let names: Vec<&str> = down.map(|member| member.node.name.as_str()).collect();
     let verb = if names.len() == 1 { "is" } else { "are" };
     (!names.is_empty()).then(|| {
-        format!("{} of {} store nodes {verb} unreachable: {}", names.len(), voters.count(), names.join(", "))
+        format!(
+            "{} of {} store nodes {verb} unreachable: {}",
+            names.len(),
+            voters.count(),
+            names.join(", ")
+        )
     })
 }
 
 /// Links that a live frontend is not serving. If its partner is not serving them either, their clients get no
 /// response.
 fn unserved_links(replica: &Replica) -> Vec<String> {
-    let Some(network) = replica.machine.network() else { return Vec::new() };
+    let Some(network) = replica.machine.network() else {
+        return Vec::new();
+    };
     let statuses = replica.partner_statuses();
-    let down: BTreeMap<(FrontendId, LinkId), String> =
-        replica.manager.links().map(|down| ((down.frontend, down.link), down.reason.to_string())).collect();
+    let down: BTreeMap<(FrontendId, LinkId), String> = replica
+        .manager
+        .links()
+        .map(|down| ((down.frontend, down.link), down.reason.to_string()))
+        .collect();
     let mut warnings = Vec::new();
     for link in down.keys().map(|(_, link)| *link).collect::<BTreeSet<_>>() {
         for relationship in replica.manager.relationships_on(link) {
             let partners = || std::iter::once(&relationship.primary).chain(&relationship.secondary);
             let reasons = partners().filter_map(|f| Some((f, down.get(&(f.clone(), link))?)));
-            let reasons: Vec<String> = reasons.map(|(f, reason)| format!("{f}: {reason}")).collect();
+            let reasons: Vec<String> = reasons
+                .map(|(f, reason)| format!("{f}: {reason}"))
+                .collect();
             if reasons.is_empty() {
                 continue;
             }
             let serves = |f: &&FrontendId| {
-                statuses.get(*f) == Some(&PartnerStatus::Serving) && !down.contains_key(&((*f).clone(), link))
+                statuses.get(*f) == Some(&PartnerStatus::Serving)
+                    && !down.contains_key(&((*f).clone(), link))
             };
             let who = match partners().find(serves) {
                 Some(alone) => format!("only {alone} serves"),
                 None => "no frontend serves".to_owned(),
             };
             let name = network.link(link).map_or("", |link| link.name.as_str());
-            warnings.push(format!("{who} the clients on link {name}: {}", reasons.join("; ")));
+            warnings.push(format!(
+                "{who} the clients on link {name}: {}",
+                reasons.join("; ")
+            ));
         }
     }
     warnings
@@ -185,7 +262,10 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
 
 /// Pools that are full or nearly full.
 fn full_pools(replica: &Replica) -> Vec<Warning> {
-    let full = replica.full_pools.fills(&replica.machine).filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
+    let full = replica
+        .full_pools
+        .fills(&replica.machine)
+        .filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
     let mut full: Vec<Warning> = full
         .map(|PoolFill { name, used, slots, .. }| {
             let text = format!(
@@ -207,12 +287,17 @@ fn full_pools(replica: &Replica) -> Vec<Warning> {
 
 /// Frontends that run as two processes at once.
 fn duplicate_frontends(replica: &Replica) -> impl Iterator<Item = String> {
-    let has_heartbeat = |session: &SessionView| replica.manager.heartbeat_of(session.epoch).is_some();
+    let has_heartbeat =
+        |session: &SessionView| replica.manager.heartbeat_of(session.epoch).is_some();
     let sessions: Vec<SessionView> = replica.machine.sessions().filter(has_heartbeat).collect();
-    let current: Vec<FrontendId> =
-        sessions.iter().filter(|s| s.current).map(|s| s.frontend.clone()).collect();
-    let older =
-        sessions.into_iter().filter(move |s| !s.current && !s.closed && current.contains(&s.frontend));
+    let current: Vec<FrontendId> = sessions
+        .iter()
+        .filter(|s| s.current)
+        .map(|s| s.frontend.clone())
+        .collect();
+    let older = sessions
+        .into_iter()
+        .filter(move |s| !s.current && !s.closed && current.contains(&s.frontend));
     older.map(|session| {
         format!(
             "two processes run under the name {}, and only the last to claim it assigns new leases. Stop the \
@@ -225,10 +310,18 @@ fn duplicate_frontends(replica: &Replica) -> impl Iterator<Item = String> {
 /// The interfaces of frontends with a recent heartbeat.
 fn interfaces(replica: &Replica) -> impl Iterator<Item = (FrontendId, &InterfaceHealth)> {
     let current = replica.machine.sessions().filter(|session| session.current);
-    let heartbeats =
-        current.filter_map(|session| Some((session.frontend, replica.manager.heartbeat_of(session.epoch)?)));
-    heartbeats
-        .flat_map(|(frontend, heartbeat)| heartbeat.interfaces.iter().map(move |i| (frontend.clone(), i)))
+    let heartbeats = current.filter_map(|session| {
+        Some((
+            session.frontend,
+            replica.manager.heartbeat_of(session.epoch)?,
+        ))
+    });
+    heartbeats.flat_map(|(frontend, heartbeat)| {
+        heartbeat
+            .interfaces
+            .iter()
+            .map(move |i| (frontend.clone(), i))
+    })
 }
 
 /// Interfaces on which clients can impersonate a relay.
@@ -250,8 +343,9 @@ fn open_interfaces(replica: &Replica) -> Vec<String> {
 
 /// Interfaces whose link is not in the configuration.
 pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<String> {
-    let is_unknown =
-        |interface: &InterfaceHealth| !interface.link.is_empty() && !links.contains(interface.link.as_str());
+    let is_unknown = |interface: &InterfaceHealth| {
+        !interface.link.is_empty() && !links.contains(interface.link.as_str())
+    };
     // Frontends report an interface with a mistyped link a second time, with the link that was probably intended.
     let mut seen = BTreeSet::new();
     let unknown = interfaces(replica)
@@ -278,27 +372,44 @@ pub(super) fn unknown_links(replica: &Replica, links: &BTreeSet<&str>) -> Vec<St
 
 /// Links that neither a relay nor an interface can select. Empty until a frontend has reported its interfaces.
 pub(super) fn unselectable_links(replica: &Replica, network: &Network) -> Vec<String> {
-    if replica.machine.sessions().all(|session| replica.manager.heartbeat_of(session.epoch).is_none()) {
+    if replica
+        .machine
+        .sessions()
+        .all(|session| replica.manager.heartbeat_of(session.epoch).is_none())
+    {
         return Vec::new();
     }
-    let attached: BTreeSet<&String> = interfaces(replica).map(|(_, interface)| &interface.link).collect();
-    let direct = network.links.iter().filter(|link| link.prefixes.is_empty() && link.selectors.is_empty());
+    let attached: BTreeSet<&String> = interfaces(replica)
+        .map(|(_, interface)| &interface.link)
+        .collect();
+    let direct = network
+        .links
+        .iter()
+        .filter(|link| link.prefixes.is_empty() && link.selectors.is_empty());
     let warning = |name| {
         format!(
             "no message can select link {name}: it has neither `prefixes` nor `select`, and no running \
              frontend has an [[interface]] on it"
         )
     };
-    direct.map(|link| &link.name).filter(|name| !attached.contains(name)).map(warning).collect()
+    direct
+        .map(|link| &link.name)
+        .filter(|name| !attached.contains(name))
+        .map(warning)
+        .collect()
 }
 
 /// Warns about relationships in which no other frontend serves while this one is drained.
 pub(super) fn for_drain(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
     let statuses = replica.partner_statuses();
     let serves = |other: &FrontendId| statuses.get(other) == Some(&PartnerStatus::Serving);
-    let relationships = replica.machine.network().into_iter().flat_map(|n| n.relationships.iter());
-    let unserved =
-        relationships.filter(|r| r.has_partner(frontend) && !r.partner_of(frontend).is_some_and(serves));
+    let relationships = replica
+        .machine
+        .network()
+        .into_iter()
+        .flat_map(|n| n.relationships.iter());
+    let unserved = relationships
+        .filter(|r| r.has_partner(frontend) && !r.partner_of(frontend).is_some_and(serves));
     unserved
         .map(|r| {
             format!(
@@ -312,7 +423,8 @@ pub(super) fn for_drain(replica: &Replica, frontend: &FrontendId) -> Vec<String>
 
 /// Warns if an undrained frontend is not in the configuration.
 pub(super) fn for_undrain(replica: &Replica, frontend: &FrontendId) -> Vec<String> {
-    let is_unlisted = replica.machine.network().is_some() && !replica.machine.is_configured(frontend);
+    let is_unlisted =
+        replica.machine.network().is_some() && !replica.machine.is_configured(frontend);
     if !is_unlisted {
         return Vec::new();
     }

@@ -86,20 +86,38 @@ fn no_event(number: u64) -> Status {
 }
 
 fn events_after(replica: &Replica, after: u64) -> Result<v1::EventPiece, Status> {
-    let next = |number| replica.machine.events_after(number).next().map_or(0, |(next, _)| next);
+    let next = |number| {
+        replica
+            .machine
+            .events_after(number)
+            .next()
+            .map_or(0, |(next, _)| next)
+    };
     // Numbers jump at a restore, and those in between belong to the old cluster.
     if after > 0 && next(after - 1) > after && next(0) - 1 != after {
         return Err(match next(0) {
             oldest if oldest < after => no_event(after),
-            oldest => {
-                Status::out_of_range(format!("the oldest retained event is {oldest}: restart the watch"))
-            }
+            oldest => Status::out_of_range(format!(
+                "the oldest retained event is {oldest}: restart the watch"
+            )),
         });
     }
-    let events: Vec<_> = replica.machine.events_after(after).take(CHUNK_EVENTS).map(event_info).collect();
+    let events: Vec<_> = replica
+        .machine
+        .events_after(after)
+        .take(CHUNK_EVENTS)
+        .map(event_info)
+        .collect();
     let number = events.last().map_or(after, |event| event.number);
-    let position = Some(v1::EventPosition { incarnation: replica.revision().incarnation, number });
-    Ok(v1::EventPiece { events, position, cluster_time_ms: replica.machine.time().as_millis() })
+    let position = Some(v1::EventPosition {
+        incarnation: replica.revision().incarnation,
+        number,
+    });
+    Ok(v1::EventPiece {
+        events,
+        position,
+        cluster_time_ms: replica.machine.time().as_millis(),
+    })
 }
 
 async fn send_events(
@@ -125,19 +143,29 @@ async fn send_events(
     }
 }
 
-async fn send_pools(node: RaftNode<Replica>, chunks: ChunkSender<v1::PoolPiece>) -> Result<(), Status> {
+async fn send_pools(
+    node: RaftNode<Replica>,
+    chunks: ChunkSender<v1::PoolPiece>,
+) -> Result<(), Status> {
     let mut last_sent: Option<BTreeMap<u32, v1::PoolInfo>> = None;
     loop {
         require_current(&node, false)?;
         let (all, revision, time) = {
             let replica = lock(node.replica());
             let _records = replica.keep_records()?;
-            (pools::committed(&replica), replica.revision(), replica.machine.time())
+            (
+                pools::committed(&replica),
+                replica.revision(),
+                replica.machine.time(),
+            )
         };
         let is_whole = last_sent.is_none();
         let mut before = last_sent.take().unwrap_or_default();
-        let pools =
-            all.iter().filter(|pool| before.remove(&pool.id).as_ref() != Some(*pool)).cloned().collect();
+        let pools = all
+            .iter()
+            .filter(|pool| before.remove(&pool.id).as_ref() != Some(*pool))
+            .cloned()
+            .collect();
         let removed = before.into_keys().collect();
         last_sent = Some(all.into_iter().map(|pool| (pool.id, pool)).collect());
         let chunk = v1::PoolPiece {

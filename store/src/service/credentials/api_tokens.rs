@@ -17,13 +17,19 @@ impl CredentialsService {
         by: &str,
     ) -> Result<v1::CreateTokenAnswer, Status> {
         if self.identity(&args.role, &args.name)?.role().is_node() {
-            return Err(invalid("an API token must have the role admin, operator or viewer"));
+            return Err(invalid(
+                "an API token must have the role admin, operator or viewer",
+            ));
         }
         if !(1..=TTL_SECS_MAX).contains(&args.ttl_secs) {
-            return Err(invalid("an API token must be valid for between 1 second and 3650 days"));
+            return Err(invalid(
+                "an API token must be valid for between 1 second and 3650 days",
+            ));
         }
         if args.uses != 0 || args.certificate_secs != 0 {
-            return Err(invalid("`uses` and `certificate_secs` apply only to join tokens: omit them"));
+            return Err(invalid(
+                "`uses` and `certificate_secs` apply only to join tokens: omit them",
+            ));
         }
         let info = v1::TokenInfo {
             role: args.role.clone(),
@@ -40,9 +46,17 @@ impl CredentialsService {
         caller: Option<&Principal>,
         ttl_secs: u32,
     ) -> Result<v1::CreateTokenAnswer, Status> {
-        let Some(Principal { identity, expires_unix_secs, token: Some(parent), session: None, .. }) = caller
+        let Some(Principal {
+            identity,
+            expires_unix_secs,
+            token: Some(parent),
+            session: None,
+            ..
+        }) = caller
         else {
-            return Err(Status::failed_precondition("only an API token can open a session"));
+            return Err(Status::failed_precondition(
+                "only an API token can open a session",
+            ));
         };
         let ttl_secs = match ttl_secs {
             0 => SESSION_SECS_MAX,
@@ -61,14 +75,30 @@ impl CredentialsService {
         Ok(session)
     }
 
-    async fn issue(&self, info: v1::TokenInfo, parent: &str) -> Result<v1::CreateTokenAnswer, Status> {
+    async fn issue(
+        &self,
+        info: v1::TokenInfo,
+        parent: &str,
+    ) -> Result<v1::CreateTokenAnswer, Status> {
         self.admin.prepare_write().await?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(|error| Status::internal(error.to_string()))?;
         let hash = sha256(&secret);
-        let info = Some(v1::TokenInfo { id: id_of(&hash), api: true, ..info });
-        let row = v1::TokenRow { hash: hash.to_vec(), info: info.clone(), parent: parent.to_owned() };
+        let info = Some(v1::TokenInfo {
+            id: id_of(&hash),
+            api: true,
+            ..info
+        });
+        let row = v1::TokenRow {
+            hash: hash.to_vec(),
+            info: info.clone(),
+            parent: parent.to_owned(),
+        };
         self.commit(Change::CreateToken(row)).await?;
-        Ok(v1::CreateTokenAnswer { token: api_token(&secret), info, note: String::new() })
+        Ok(v1::CreateTokenAnswer {
+            token: api_token(&secret),
+            info,
+            note: String::new(),
+        })
     }
 }

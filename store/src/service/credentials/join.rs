@@ -26,7 +26,12 @@ const VIEWER_SECS: i64 = 365 * 86_400;
 impl CredentialsService {
     /// Handles one request at a time.
     pub(crate) async fn serve_joins(self, mut calls: mpsc::Receiver<JoinCall>) {
-        while let Some(JoinCall { request, peer, reply }) = calls.recv().await {
+        while let Some(JoinCall {
+            request,
+            peer,
+            reply,
+        }) = calls.recv().await
+        {
             if !reply.is_closed() {
                 reply.send(self.join(&request, peer).await).ok();
                 tokio::time::sleep(PAUSE).await;
@@ -34,10 +39,19 @@ impl CredentialsService {
         }
     }
 
-    async fn join(&self, request: &v1::JoinRequest, peer: SocketAddr) -> Result<v1::Joined, Status> {
+    async fn join(
+        &self,
+        request: &v1::JoinRequest,
+        peer: SocketAddr,
+    ) -> Result<v1::Joined, Status> {
         self.admin.prepare_write().await?;
         let hash = sha256(&request.secret);
-        let token = lock(&self.admin.replica).machine.tokens().iter().find(|row| row.hash == hash).cloned();
+        let token = lock(&self.admin.replica)
+            .machine
+            .tokens()
+            .iter()
+            .find(|row| row.hash == hash)
+            .cloned();
         let id = token.and_then(|row| row.info).map(|info| info.id);
         let mut audit = JoinAudit::new(&self.admin.replica, peer, id.as_deref());
         let result = self.redeem(request, &mut audit).await;
@@ -51,8 +65,9 @@ impl CredentialsService {
         request: &v1::JoinRequest,
         audit: &mut JoinAudit<'_>,
     ) -> Result<v1::Joined, Status> {
-        let key_of =
-            |csr: &[u8]| requested_key(csr).ok_or_else(|| invalid("invalid certificate signing request"));
+        let key_of = |csr: &[u8]| {
+            requested_key(csr).ok_or_else(|| invalid("invalid certificate signing request"))
+        };
         let key = key_of(&request.csr)?;
         let mut holder = v1::HolderRow {
             role: request.role.clone(),
@@ -67,14 +82,21 @@ impl CredentialsService {
             holder.address = members::node(name, &request.address)?.address;
             // Joining would revoke that node's certificate, which can cost the quorum.
             let members = self.admin.node.metrics_now().members;
-            let mut running = members.iter().filter(|m| m.is_reachable() || m.node.name == self.admin.name);
-            if let Some(other) = running.find(|m| m.node.name == name && m.node.address != holder.address) {
+            let mut running = members
+                .iter()
+                .filter(|m| m.is_reachable() || m.node.name == self.admin.name);
+            if let Some(other) =
+                running.find(|m| m.node.name == name && m.node.address != holder.address)
+            {
                 return Err(invalid(format!(
                     "{name} is running at {}; stop it first, or add a node with a token that has no name",
                     other.node.address
                 )));
             }
-            if let Some(other) = self.members().iter().find(|m| m.address == holder.address && m.name != name)
+            if let Some(other) = self
+                .members()
+                .iter()
+                .find(|m| m.address == holder.address && m.name != name)
             {
                 return Err(invalid(format!(
                     "{0} is the address of {1}; to replace that node, use a token created with `--name {1}`",
@@ -85,7 +107,9 @@ impl CredentialsService {
         let viewer = if role.is_node() && !request.viewer_csr.is_empty() {
             // A truncated name would detach the viewer from its node's revocation.
             if identity.viewer().node().as_ref() != Some(&identity) {
-                return Err(invalid("the node's name is too long: use at most 54 characters"));
+                return Err(invalid(
+                    "the node's name is too long: use at most 54 characters",
+                ));
             }
             Some((identity.viewer(), key_of(&request.viewer_csr)?))
         } else {
@@ -95,10 +119,17 @@ impl CredentialsService {
 
         audit.start(&identity);
         self.commit(Change::Join(holder.clone())).await?;
-        let stored = lock(&self.admin.replica).machine.joined(role.as_str(), name).cloned();
+        let stored = lock(&self.admin.replica)
+            .machine
+            .joined(role.as_str(), name)
+            .cloned();
         let stored = stored.filter(|stored| stored.key_hash == holder.key_hash);
-        let origin =
-            Origin::of_key(&key, stored.ok_or_else(|| refused(CredentialRefusal::Used))?.since_unix_secs);
+        let origin = Origin::of_key(
+            &key,
+            stored
+                .ok_or_else(|| refused(CredentialRefusal::Used))?
+                .since_unix_secs,
+        );
         if role == Role::Frontend {
             // The token is used up, so the caller must keep its key and retry.
             self.admin
@@ -129,7 +160,11 @@ impl CredentialsService {
                 .map(|(viewer, key)| sign(&viewer, &key, VIEWER_SECS))
                 .transpose()?
                 .unwrap_or_default(),
-            signer: if role == Role::Store { signer.text.clone() } else { String::new() },
+            signer: if role == Role::Store {
+                signer.text.clone()
+            } else {
+                String::new()
+            },
             cluster_files: Some(cluster_files),
         })
     }
@@ -139,7 +174,10 @@ impl CredentialsService {
         let (bound, lifetime_secs) = {
             let machine = &lock(&self.admin.replica).machine;
             let (token, earlier) = machine.check_token(holder, unix_secs()).map_err(refused)?;
-            (earlier.map_or(&token.name, |earlier| &earlier.name).clone(), i64::from(token.certificate_secs))
+            (
+                earlier.map_or(&token.name, |earlier| &earlier.name).clone(),
+                i64::from(token.certificate_secs),
+            )
         };
         if !bound.is_empty() {
             if !wanted.is_empty() && wanted != bound {
@@ -149,7 +187,11 @@ impl CredentialsService {
         }
         let role = holder.role.parse::<Role>().map_err(invalid)?;
         let taken = self.names_in_use(role);
-        let name = if wanted.is_empty() { unused_name(role, &taken) } else { wanted.to_owned() };
+        let name = if wanted.is_empty() {
+            unused_name(role, &taken)
+        } else {
+            wanted.to_owned()
+        };
         let identity = self.identity(&holder.role, &name)?;
         if taken.contains(&name) || identity.node().is_some() {
             return Err(refused(CredentialRefusal::NameTaken(name)));
@@ -169,5 +211,7 @@ fn unused_name(role: Role, taken: &BTreeSet<String>) -> String {
         }
     }
     let mut numbered = (1..=taken.len() + 1).map(|number| format!("{role}-{number}"));
-    numbered.find(|name| !taken.contains(name)).unwrap_or_default()
+    numbered
+        .find(|name| !taken.contains(name))
+        .unwrap_or_default()
 }

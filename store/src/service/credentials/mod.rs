@@ -55,20 +55,32 @@ impl Credentials for CredentialsService {
         } else {
             self.create(args, &call.record.name).await
         };
-        if let Ok(v1::CreateTokenAnswer { info: Some(info), .. }) = &result {
+        if let Ok(v1::CreateTokenAnswer {
+            info: Some(info), ..
+        }) = &result
+        {
             let kind = if info.api { "API token" } else { "token" };
             call.record.subject = format!("{kind} {} for {}", info.id, call.record.subject);
         }
         call.end(result)
     }
 
-    async fn list_tokens(&self, request: Request<v1::ListTokensRequest>) -> RpcResult<v1::ListTokensAnswer> {
+    async fn list_tokens(
+        &self,
+        request: Request<v1::ListTokensRequest>,
+    ) -> RpcResult<v1::ListTokensAnswer> {
         authorize(&self.admin.replica, &request, ADMIN, "")?;
         self.admin.ensure_current(request.get_ref().stale).await?;
         let (replica, now) = (lock(&self.admin.replica), unix_secs());
-        let tokens = replica.machine.tokens().iter().filter(|row| row.parent.is_empty());
+        let tokens = replica
+            .machine
+            .tokens()
+            .iter()
+            .filter(|row| row.parent.is_empty());
         let tokens = tokens.filter_map(|row| row.info.clone());
-        let tokens = tokens.filter(|token| now < token.expires_unix_secs).collect();
+        let tokens = tokens
+            .filter(|token| now < token.expires_unix_secs)
+            .collect();
         Ok(Response::new(v1::ListTokensAnswer { tokens }))
     }
 
@@ -78,7 +90,11 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::RevokeTokenAnswer> {
         let id = &request.get_ref().id;
         // Keeps a secret that was passed by mistake out of the audit log.
-        let shown = if id.bytes().all(|byte| byte.is_ascii_hexdigit()) { id } else { "(invalid ID)" };
+        let shown = if id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            id
+        } else {
+            "(invalid ID)"
+        };
         let call = self.audited(&request, &format!("token {shown}"))?;
         call.end(self.delete(id).await)
     }
@@ -88,7 +104,9 @@ impl Credentials for CredentialsService {
         request: Request<v1::CreateSessionRequest>,
     ) -> RpcResult<v1::CreateTokenAnswer> {
         require_role(&request, &Role::READERS)?;
-        self.log_in(principal(&request), request.get_ref().ttl_secs).await.map(Response::new)
+        self.log_in(principal(&request), request.get_ref().ttl_secs)
+            .await
+            .map(Response::new)
     }
 
     async fn delete_session(
@@ -102,13 +120,18 @@ impl Credentials for CredentialsService {
         Ok(Response::new(v1::RevokeTokenAnswer {}))
     }
 
-    async fn check_token(&self, request: Request<v1::CheckTokenRequest>) -> RpcResult<v1::CheckTokenAnswer> {
+    async fn check_token(
+        &self,
+        request: Request<v1::CheckTokenRequest>,
+    ) -> RpcResult<v1::CheckTokenAnswer> {
         require_role(&request, &[Role::Store])?;
         // Anyone can cause this call, so an established leader answers without a round of heartbeats.
         let is_leading = lock(&self.admin.replica).clock.is_some();
         self.admin.ensure_current(is_leading).await?;
         let found = find_token(&lock(&self.admin.replica), &request.get_ref().hash);
-        found.map(Response::new).map_err(|status| Status::not_found(status.message()))
+        found
+            .map(Response::new)
+            .map_err(|status| Status::not_found(status.message()))
     }
 
     async fn revoke_certificates(
@@ -117,13 +140,20 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::RevokeCertificatesAnswer> {
         let args = request.get_ref();
         let call = self.audited(&request, &format!("{} {}", args.role, args.name))?;
-        let caller = if call.record.token.is_empty() { call.caller.identity() } else { None };
+        let caller = if call.record.token.is_empty() {
+            call.caller.identity()
+        } else {
+            None
+        };
         call.end(self.revoke(args, caller).await)
     }
 
     async fn renew(&self, request: Request<v1::RenewRequest>) -> RpcResult<v1::RenewAnswer> {
         require_role(&request, &Role::ALL)?;
-        let mut answer = v1::RenewAnswer { cluster_files: Some(self.cluster_files()?), ..Default::default() };
+        let mut answer = v1::RenewAnswer {
+            cluster_files: Some(self.cluster_files()?),
+            ..Default::default()
+        };
         if let Some(peer) = request.extensions().get::<PeerInfo>() {
             match self.renew_if_due(&peer.chain) {
                 Ok(renewed) => answer.certificate = renewed.unwrap_or_default(),
@@ -167,30 +197,48 @@ impl CredentialsService {
             ));
         }
         self.admin.prepare_write().await?;
-        if identity.role() == Role::Store && self.members().iter().any(|member| member.name == *name) {
+        if identity.role() == Role::Store
+            && self.members().iter().any(|member| member.name == *name)
+        {
             return Err(Status::failed_precondition(format!(
                 "{name} is a member of the store: run `leasehold nodes remove {name}` first"
             )));
         }
         let known = self.names_in_use(identity.role()).contains(name);
         if !known
-            && let Some(role) = Role::ALL.into_iter().find(|role| self.names_in_use(*role).contains(name))
+            && let Some(role) = Role::ALL
+                .into_iter()
+                .find(|role| self.names_in_use(*role).contains(name))
         {
-            return Err(Status::not_found(format!("{name} has the role {role}: use `--role {role}`")));
+            return Err(Status::not_found(format!(
+                "{name} has the role {role}: use `--role {role}`"
+            )));
         }
-        let holder = v1::HolderRow { role: args.role.clone(), name: name.clone(), ..Default::default() };
+        let holder = v1::HolderRow {
+            role: args.role.clone(),
+            name: name.clone(),
+            ..Default::default()
+        };
         self.commit(Change::Revoke(holder)).await?;
         Ok(v1::RevokeCertificatesAnswer { known })
     }
 
     async fn commit(&self, change: Change) -> Result<(), Status> {
         self.admin.require_format(FORMAT_CREDENTIALS)?;
-        let command = v1::ChangeCredentials { unix_secs: unix_secs(), change: Some(change) };
-        let outcome = self.admin.propose(Command::Credentials(Box::new(command))).await?;
+        let command = v1::ChangeCredentials {
+            unix_secs: unix_secs(),
+            change: Some(change),
+        };
+        let outcome = self
+            .admin
+            .propose(Command::Credentials(Box::new(command)))
+            .await?;
         self.enforce_revocations();
         match outcome {
             Outcome::Credentials(result) => result.map_err(refused),
-            _ => Err(Status::unavailable("the cluster is still being bootstrapped: try again")),
+            _ => Err(Status::unavailable(
+                "the cluster is still being bootstrapped: try again",
+            )),
         }
     }
 
@@ -211,13 +259,16 @@ impl CredentialsService {
     fn signer(&self) -> Result<Signer, Status> {
         let loaded = Signer::load(&self.signer_file()?, self.tls()?.current().cas())
             .map_err(|error| error.to_string());
-        let missing = "it has no signing key; run `leasehold certs signer` on the machine that has the CA";
-        loaded.and_then(|signer| signer.ok_or_else(|| missing.to_owned())).map_err(|why| {
-            Status::failed_precondition(format!(
-                "store node {} cannot sign certificates: {why}",
-                self.admin.name
-            ))
-        })
+        let missing =
+            "it has no signing key; run `leasehold certs signer` on the machine that has the CA";
+        loaded
+            .and_then(|signer| signer.ok_or_else(|| missing.to_owned()))
+            .map_err(|why| {
+                Status::failed_precondition(format!(
+                    "store node {} cannot sign certificates: {why}",
+                    self.admin.name
+                ))
+            })
     }
 
     fn identity(&self, role: &str, name: &str) -> Result<Identity, Status> {
@@ -229,15 +280,29 @@ impl CredentialsService {
     fn members(&self) -> Vec<v1::StoreMember> {
         // A node that rejoins is briefly a member twice.
         let members = self.admin.node.metrics_now().members.into_iter();
-        let members: BTreeSet<_> = members.map(|member| (member.node.name, member.node.address)).collect();
-        members.into_iter().map(|(name, address)| v1::StoreMember { name, address }).collect()
+        let members: BTreeSet<_> = members
+            .map(|member| (member.node.name, member.node.address))
+            .collect();
+        members
+            .into_iter()
+            .map(|(name, address)| v1::StoreMember { name, address })
+            .collect()
     }
 
     fn cluster_files(&self) -> Result<v1::ClusterFiles, Status> {
-        let mut answer = v1::ClusterFiles { members: self.members(), ..Default::default() };
+        let mut answer = v1::ClusterFiles {
+            members: self.members(),
+            ..Default::default()
+        };
         if let Ok(tls) = self.tls() {
             answer.ca = read_public(&tls.files().ca)?;
-            answer.crl = tls.files().crl.as_deref().map(read_public).transpose()?.unwrap_or_default();
+            answer.crl = tls
+                .files()
+                .crl
+                .as_deref()
+                .map(read_public)
+                .transpose()?
+                .unwrap_or_default();
         }
         Ok(answer)
     }
@@ -246,12 +311,19 @@ impl CredentialsService {
     fn names_in_use(&self, role: Role) -> BTreeSet<String> {
         let members = self.members();
         let machine = &lock(&self.admin.replica).machine;
-        let holders = machine.holders().iter().filter(|holder| holder.role == role.as_str());
+        let holders = machine
+            .holders()
+            .iter()
+            .filter(|holder| holder.role == role.as_str());
         let mut names: BTreeSet<String> = holders.map(|holder| holder.name.clone()).collect();
         match role {
             Role::Store => names.extend(members.into_iter().map(|member| member.name)),
             Role::Frontend => {
-                names.extend(machine.sessions().map(|session| session.frontend.as_str().to_owned()));
+                names.extend(
+                    machine
+                        .sessions()
+                        .map(|session| session.frontend.as_str().to_owned()),
+                );
                 names.extend(machine.configured_frontends());
             }
             Role::Admin | Role::Operator | Role::Viewer => {
@@ -275,7 +347,10 @@ fn read_public(path: &Path) -> Result<String, Status> {
     let bytes = fs::read(path)
         .map_err(|error| Status::unavailable(format!("cannot read {}: {error}", path.display())))?;
     let text = String::from_utf8_lossy(&pem_text(bytes)).into_owned();
-    let items = text.split("-----BEGIN ").skip(1).filter(|item| !item.contains("PRIVATE KEY"));
+    let items = text
+        .split("-----BEGIN ")
+        .skip(1)
+        .filter(|item| !item.contains("PRIVATE KEY"));
     Ok(items.map(|item| format!("-----BEGIN {item}")).collect())
 }
 
@@ -288,7 +363,9 @@ async fn save(path: PathBuf, text: String) -> Result<(), Status> {
             ))
         })
     };
-    tokio::task::spawn_blocking(write).await.map_err(|error| Status::internal(error.to_string()))?
+    tokio::task::spawn_blocking(write)
+        .await
+        .map_err(|error| Status::internal(error.to_string()))?
 }
 
 fn invalid(why: impl ToString) -> Status {

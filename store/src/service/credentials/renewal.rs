@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use leasehold_proto::types::FrontendId;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::members;
-use leasehold_proto_grpc::tls::{CertificateDer, Material, RevokedBefore, certificate_info, root_subject};
+use leasehold_proto_grpc::tls::{
+    CertificateDer, Material, RevokedBefore, certificate_info, root_subject,
+};
 use tonic::Status;
 
 use super::{CredentialsService, invalid, save, unix_secs};
@@ -27,15 +29,25 @@ impl CredentialsService {
             let (cert, current) = (tls.files().cert.clone(), self.members());
             if current != saved || saved_at.elapsed() > SAVE_INTERVAL {
                 (saved, saved_at) = (current.clone(), Instant::now());
-                tokio::task::spawn_blocking(move || members::save(&cert, &current)).await.ok();
+                tokio::task::spawn_blocking(move || members::save(&cert, &current))
+                    .await
+                    .ok();
             }
-            let error = self.renew_own().await.err().map(|status| status.message().to_owned());
+            let error = self
+                .renew_own()
+                .await
+                .err()
+                .map(|status| status.message().to_owned());
             if error != last_error
                 && let Some(error) = error.as_deref()
             {
                 // Log reference: A store node cannot renew its own certificate, and keeps trying. Fix the problem
                 // given in `error` before the certificate expires.
-                tracing::warn!(event = "self_renewal_failed", error, "cannot renew this node's certificate");
+                tracing::warn!(
+                    event = "self_renewal_failed",
+                    error,
+                    "cannot renew this node's certificate"
+                );
             }
             last_error = error;
             tokio::time::sleep(INTERVAL).await;
@@ -47,7 +59,10 @@ impl CredentialsService {
         let revoked: RevokedBefore = (lock(&self.admin.replica).machine.holders().iter())
             .filter(|holder| holder.revoked_before_unix_secs > 0)
             .filter_map(|holder| {
-                Some((self.identity(&holder.role, &holder.name).ok()?, holder.revoked_before_unix_secs))
+                Some((
+                    self.identity(&holder.role, &holder.name).ok()?,
+                    holder.revoked_before_unix_secs,
+                ))
             })
             .collect();
         tls.set_revoked(revoked);
@@ -56,7 +71,9 @@ impl CredentialsService {
     async fn renew_own(&self) -> Result<(), Status> {
         let tls = self.tls()?;
         let own = tls.current();
-        let Some(renewed) = self.renew_if_due(own.certificates())? else { return Ok(()) };
+        let Some(renewed) = self.renew_if_due(own.certificates())? else {
+            return Ok(());
+        };
         // An operator may be halfway through replacing the key and certificate.
         if Material::load(tls.files()).map_err(invalid)?.certificates() != own.certificates() {
             return Ok(());
@@ -66,15 +83,24 @@ impl CredentialsService {
 
     /// Returns a new chain with the same identity, key and lifetime. It is due halfway through that lifetime, or when
     /// the signer belongs to a newer CA.
-    pub(super) fn renew_if_due(&self, chain: &[CertificateDer<'static>]) -> Result<Option<String>, Status> {
-        let Some(first) = chain.first() else { return Ok(None) };
+    pub(super) fn renew_if_due(
+        &self,
+        chain: &[CertificateDer<'static>],
+    ) -> Result<Option<String>, Status> {
+        let Some(first) = chain.first() else {
+            return Ok(None);
+        };
         let (old, now) = (certificate_info(first).map_err(invalid)?, unix_secs());
         // A user's offline certificate may be meant to grant temporary access.
         if !(old.renews || old.identity.role().is_node() && self.signer_file()?.exists()) {
             return Ok(None);
         }
         let own = self.tls()?.current();
-        let age = |ca: Option<String>| own.trusted().iter().position(|trusted| Some(trusted) == ca.as_ref());
+        let age = |ca: Option<String>| {
+            own.trusted()
+                .iter()
+                .position(|trusted| Some(trusted) == ca.as_ref())
+        };
         let has_newer_ca = || {
             own.trusted().len() > 1
                 && age(self.signer().ok().map(|signer| signer.ca)) > age(root_subject(chain))
@@ -97,7 +123,9 @@ impl CredentialsService {
             now,
             old.lifetime_secs(),
         );
-        signed.map(Some).map_err(|error| Status::failed_precondition(error.to_string()))
+        signed
+            .map(Some)
+            .map_err(|error| Status::failed_precondition(error.to_string()))
     }
 
     /// Refuses removed nodes. A store without data cannot tell, and accepts them so that it can be recovered.
@@ -108,9 +136,8 @@ impl CredentialsService {
                 let members = self.members();
                 members.is_empty() || members.iter().any(|member| member.name == name)
             }
-            Role::Frontend => {
-                FrontendId::new(name).is_ok_and(|id| lock(&self.admin.replica).machine.is_configured(&id))
-            }
+            Role::Frontend => FrontendId::new(name)
+                .is_ok_and(|id| lock(&self.admin.replica).machine.is_configured(&id)),
             Role::Admin | Role::Operator | Role::Viewer => true,
         };
         if is_member {

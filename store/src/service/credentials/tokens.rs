@@ -26,9 +26,18 @@ impl CredentialsService {
             self.identity(&args.role, name)?;
         }
         let checks = [
-            (TTL_SECS.contains(&args.ttl_secs), "a token must be valid for between 1 second and 365 days"),
-            (USES.contains(&args.uses), "a token must have between 1 and 1000 uses"),
-            (name.is_none() || args.uses == 1, "a token for a specific name can have only one use"),
+            (
+                TTL_SECS.contains(&args.ttl_secs),
+                "a token must be valid for between 1 second and 365 days",
+            ),
+            (
+                USES.contains(&args.uses),
+                "a token must have between 1 and 1000 uses",
+            ),
+            (
+                name.is_none() || args.uses == 1,
+                "a token for a specific name can have only one use",
+            ),
             (
                 CERTIFICATE_SECS.contains(&args.certificate_secs),
                 "the certificate lifetime must be between 2 seconds and 3650 days",
@@ -39,10 +48,23 @@ impl CredentialsService {
         }
         self.admin.prepare_write().await?;
         self.signer()?;
-        let ca_hash =
-            self.tls()?.current().ca_hash().ok_or_else(|| Status::internal("cannot find this node's CA"))?;
-        let store = self.members().into_iter().map(|member| member.address).collect();
-        let mut token = Token { role, name, store, ca_hash, secret: [0; 16] };
+        let ca_hash = self
+            .tls()?
+            .current()
+            .ca_hash()
+            .ok_or_else(|| Status::internal("cannot find this node's CA"))?;
+        let store = self
+            .members()
+            .into_iter()
+            .map(|member| member.address)
+            .collect();
+        let mut token = Token {
+            role,
+            name,
+            store,
+            ca_hash,
+            secret: [0; 16],
+        };
         getrandom::fill(&mut token.secret).map_err(|error| Status::internal(error.to_string()))?;
         let info = Some(v1::TokenInfo {
             id: token.id(),
@@ -55,8 +77,12 @@ impl CredentialsService {
             api: false,
         });
         let hash = sha256(&token.secret).to_vec();
-        self.commit(Change::CreateToken(v1::TokenRow { hash, info: info.clone(), parent: String::new() }))
-            .await?;
+        self.commit(Change::CreateToken(v1::TokenRow {
+            hash,
+            info: info.clone(),
+            parent: String::new(),
+        }))
+        .await?;
         Ok(v1::CreateTokenAnswer {
             token: token.to_string(),
             info,
@@ -67,8 +93,12 @@ impl CredentialsService {
     fn note(&self, token: &Token) -> Option<String> {
         if let Some(name) = &token.name {
             let is_known = self.names_in_use(token.role).contains(name);
-            return is_known
-                .then(|| format!("Joining revokes any earlier certificates of {} {name}.", token.role));
+            return is_known.then(|| {
+                format!(
+                    "Joining revokes any earlier certificates of {} {name}.",
+                    token.role
+                )
+            });
         }
         if token.role != Role::Frontend {
             return None;
@@ -87,8 +117,15 @@ impl CredentialsService {
     pub(super) async fn delete(&self, id: &str) -> Result<v1::RevokeTokenAnswer, Status> {
         self.admin.prepare_write().await?;
         let has_id = |row: &v1::TokenRow| row.info.as_ref().is_some_and(|info| info.id == id);
-        if !lock(&self.admin.replica).machine.tokens().iter().any(has_id) {
-            return Err(Status::not_found("no token has that ID; see `leasehold token list`"));
+        if !lock(&self.admin.replica)
+            .machine
+            .tokens()
+            .iter()
+            .any(has_id)
+        {
+            return Err(Status::not_found(
+                "no token has that ID; see `leasehold token list`",
+            ));
         }
         self.commit(Change::RevokeToken(id.to_owned())).await?;
         Ok(v1::RevokeTokenAnswer {})

@@ -45,7 +45,13 @@ impl Index {
         let replica = lock(replica);
         let latest = replica.recent.latest();
         let missed = self.at.and_then(|at| {
-            Some(replica.recent.after(at.incarnation, at.index)?.cloned().collect::<Vec<_>>())
+            Some(
+                replica
+                    .recent
+                    .after(at.incarnation, at.index)?
+                    .cloned()
+                    .collect::<Vec<_>>(),
+            )
         });
         if let Some(entries) = missed {
             drop(replica);
@@ -68,11 +74,15 @@ impl Index {
     }
 
     fn entries_of(&self, lease: &Lease) -> Vec<(u64, Prefix)> {
-        keys_of(lease).map(|key| (self.hasher.hash_one(key), lease.prefix)).collect()
+        keys_of(lease)
+            .map(|key| (self.hasher.hash_one(key), lease.prefix))
+            .collect()
     }
 
     fn count_relayed(&mut self, lease: &Lease, change: isize) {
-        let Some(key) = link_address_of(lease).map(|address| (address, lease.binding.link)) else { return };
+        let Some(key) = link_address_of(lease).map(|address| (address, lease.binding.link)) else {
+            return;
+        };
         let count = self.relayed.entry(key).or_default();
         *count = count.saturating_add_signed(change);
         if *count == 0 {
@@ -83,7 +93,9 @@ impl Index {
     /// Adds the links that have leases under the selection's link-address.
     pub(super) fn resolve_links(&self, mut selection: Selection) -> Selection {
         if let (Some(address), Some(links)) = (selection.relayed_under, &mut selection.links) {
-            let found = self.relayed.range((address, LinkId(0))..=(address, LinkId(u32::MAX)));
+            let found = self
+                .relayed
+                .range((address, LinkId(0))..=(address, LinkId(u32::MAX)));
             links.extend(found.map(|((_, link), _)| *link));
         }
         selection
@@ -119,9 +131,11 @@ impl Index {
         let selected = |lease: &SharedLease| selection.matches(&lease.unpack());
         match (selection.key(), &selection.links) {
             (Some(key), _) => self.with_key(key).filter(selected).collect(),
-            (None, Some(links)) => {
-                links.iter().flat_map(|link| self.with_key(Key::Link(*link))).filter(selected).collect()
-            }
+            (None, Some(links)) => links
+                .iter()
+                .flat_map(|link| self.with_key(Key::Link(*link)))
+                .filter(selected)
+                .collect(),
             (None, None) => self.leases.range(..).filter(selected).collect(),
         }
     }
@@ -135,8 +149,9 @@ impl Index {
         now: ClusterTime,
     ) -> Vec<Change> {
         changes.sort_by(|(one, _), (other, _)| client_of(one).cmp(&client_of(other)));
-        let mut clients: Vec<_> =
-            changes.chunk_by(|(one, _), (other, _)| client_of(one) == client_of(other)).collect();
+        let mut clients: Vec<_> = changes
+            .chunk_by(|(one, _), (other, _)| client_of(one) == client_of(other))
+            .collect();
         // If an address changes hands, report the end of the old lease first.
         clients.sort_by_key(|changes| !changes.iter().any(|(_, ended)| *ended));
         let complete = |changes: &[Change]| {
@@ -144,16 +159,25 @@ impl Index {
             let current = current.iter().map(SharedLease::unpack).filter(|lease| {
                 now < lease.valid_until && (selection.address.is_some() || selection.matches(lease))
             });
-            let all = current.map(|lease| (lease, false)).chain(changes.iter().cloned());
+            let all = current
+                .map(|lease| (lease, false))
+                .chain(changes.iter().cloned());
             // The last item for each address wins.
-            all.map(|change| (change.0.prefix, change)).collect::<BTreeMap<_, _>>().into_values()
+            all.map(|change| (change.0.prefix, change))
+                .collect::<BTreeMap<_, _>>()
+                .into_values()
         };
         clients.into_iter().flat_map(complete).collect()
     }
 
     fn with_key(&self, key: Key<'_>) -> impl Iterator<Item = SharedLease> {
         let hash = self.hasher.hash_one(key);
-        let found = self.by_key.range(..=(hash, Prefix::address(u128::MAX))).rev();
-        found.take_while(move |(other, _)| *other == hash).filter_map(|(_, prefix)| self.leases.get(*prefix))
+        let found = self
+            .by_key
+            .range(..=(hash, Prefix::address(u128::MAX)))
+            .rev();
+        found
+            .take_while(move |(other, _)| *other == hash)
+            .filter_map(|(_, prefix)| self.leases.get(*prefix))
     }
 }

@@ -53,8 +53,14 @@ pub(crate) struct LeasesService {
 
 impl LeasesService {
     pub(crate) fn new(node: RaftNode<Replica>) -> Self {
-        let [queries, watches] = [QUERIES_MAX, WATCHES_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
-        Self { node, index: Arc::default(), queries, watches }
+        let [queries, watches] =
+            [QUERIES_MAX, WATCHES_MAX].map(|permits| Arc::new(Semaphore::new(permits)));
+        Self {
+            node,
+            index: Arc::default(),
+            queries,
+            watches,
+        }
     }
 
     /// Keeps the index current once it is built, to avoid rebuilding it.
@@ -78,7 +84,9 @@ impl LeasesService {
             let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
             (index.catch_up(&replica), read(&index))
         };
-        spawn_blocking(work).await.map_err(|error| Status::internal(error.to_string()))
+        spawn_blocking(work)
+            .await
+            .map_err(|error| Status::internal(error.to_string()))
     }
 
     /// A lease as the lists show it. If it has ended, `lease` is its last active record.
@@ -88,7 +96,9 @@ impl LeasesService {
             return Box::new(view::lease(&replica, lease));
         }
         let state = match replica.machine.lease(lease.prefix) {
-            Some(new) if new.state == LeaseState::Abandoned && new.binding == lease.binding => new.state,
+            Some(new) if new.state == LeaseState::Abandoned && new.binding == lease.binding => {
+                new.state
+            }
             _ if lease.valid_until <= now => LeaseState::Expired,
             _ => LeaseState::Released,
         };
@@ -121,14 +131,21 @@ impl LeasesService {
                 && previous.as_deref().map(client_of) != Some(client_of(&lease))
                 && !send(chunks, Ok(chunk(at, std::mem::take(&mut next), true))).await
             {
-                return Err(Status::deadline_exceeded("the client did not read the response"));
+                return Err(Status::deadline_exceeded(
+                    "the client did not read the response",
+                ));
             }
             let info = with_info.then(|| self.info(&lease, false, at.time));
-            next.push(v1::HeldLease { info, ..to_wire(&lease, false, network.as_deref(), at.time) });
+            next.push(v1::HeldLease {
+                info,
+                ..to_wire(&lease, false, network.as_deref(), at.time)
+            });
             previous = Some(lease);
         }
         if !send(chunks, Ok(chunk(at, next, true))).await {
-            return Err(Status::deadline_exceeded("the client did not read the response"));
+            return Err(Status::deadline_exceeded(
+                "the client did not read the response",
+            ));
         }
         Ok(())
     }
@@ -141,7 +158,8 @@ impl LeasesService {
         with_info: bool,
         chunks: &ChunkSender,
     ) -> Result<(), Status> {
-        let not_retained = || Status::out_of_range("changes since that revision are no longer retained");
+        let not_retained =
+            || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
             let replica = lock(self.node.replica());
             let (recent, latest) = (&replica.recent, replica.recent.latest());
@@ -160,7 +178,10 @@ impl LeasesService {
         // A revision beyond the end of the log belongs to an earlier cluster.
         let is_ahead = || lock(self.node.replica()).recent.latest().index < index;
         if is_ahead()
-            && matches!(timeout(CHUNK_INTERVAL, self.node.linearizable()).await, Ok(Ok(_)))
+            && matches!(
+                timeout(CHUNK_INTERVAL, self.node.linearizable()).await,
+                Ok(Ok(_))
+            )
             && is_ahead()
         {
             return Err(Status::out_of_range(
@@ -169,7 +190,9 @@ impl LeasesService {
         }
         // Unlike a query, a watch accepts a link-address without leases, because its first client may be yet to come.
         if selection.relayed_under.is_some() {
-            (_, selection) = self.with_index(|index| index.resolve_links(selection)).await?;
+            (_, selection) = self
+                .with_index(|index| index.resolve_links(selection))
+                .await?;
         }
         let _watcher = self.node.register_watcher();
         let (mut sent_secs, mut sent_at) = (None, Instant::now());
@@ -177,20 +200,30 @@ impl LeasesService {
             updates.mark_unchanged();
             let (entries, latest, network) = {
                 let replica = lock(self.node.replica());
-                let entries = replica.recent.after(incarnation, index).ok_or_else(not_retained)?;
+                let entries = replica
+                    .recent
+                    .after(incarnation, index)
+                    .ok_or_else(not_retained)?;
                 let entries: Vec<_> = entries.take(ENTRY_BATCH).cloned().collect();
-                (entries, replica.recent.latest(), replica.machine.network().cloned())
+                (
+                    entries,
+                    replica.recent.latest(),
+                    replica.machine.network().cloned(),
+                )
             };
             let is_drained = entries.len() < ENTRY_BATCH;
             let mut next = Vec::new();
             for entry in entries.iter().filter(|entry| entry.at.unix_ms >= since_ms) {
-                let mut changes: Vec<_> =
-                    entry.changes().flat_map(|change| changes_of(&change, &selection)).collect();
+                let mut changes: Vec<_> = entry
+                    .changes()
+                    .flat_map(|change| changes_of(&change, &selection))
+                    .collect();
                 let now = entry.at.time;
                 if whole_clients && !changes.is_empty() {
                     let selection = selection.clone();
-                    (_, changes) =
-                        self.with_index(move |index| index.whole_clients(changes, &selection, now)).await?;
+                    (_, changes) = self
+                        .with_index(move |index| index.whole_clients(changes, &selection, now))
+                        .await?;
                 }
                 let leases: Vec<_> = changes
                     .iter()
@@ -208,7 +241,8 @@ impl LeasesService {
                 _ => latest,
             };
             // A node that is behind the caller sends nothing, so the caller moves to another node.
-            let is_due = sent_secs != Some(reached.unix_ms / 1000) || sent_at.elapsed() >= CHUNK_INTERVAL;
+            let is_due =
+                sent_secs != Some(reached.unix_ms / 1000) || sent_at.elapsed() >= CHUNK_INTERVAL;
             if is_due && reached.index >= index {
                 require_current_leases(&self.node, false)?;
                 next.push(chunk(reached, Vec::new(), is_drained));
@@ -224,7 +258,11 @@ impl LeasesService {
                 return Ok(());
             }
             if is_drained {
-                let due = if reached.index < index { Instant::now() } else { sent_at } + CHUNK_INTERVAL;
+                let due = if reached.index < index {
+                    Instant::now()
+                } else {
+                    sent_at
+                } + CHUNK_INTERVAL;
                 timeout_at(due, updates.changed()).await.ok();
             }
         }
@@ -234,10 +272,14 @@ impl LeasesService {
 /// The leases to report for a change, and whether each has ended. A lease that leaves the selection is reported as
 /// ended.
 fn changes_of(change: &HeldChange, selection: &Selection) -> impl Iterator<Item = Change> + use<> {
-    let [old, new] =
-        [&change.old, &change.new].map(|lease| lease.as_ref().filter(|lease| selection.matches(lease)));
+    let [old, new] = [&change.old, &change.new]
+        .map(|lease| lease.as_ref().filter(|lease| selection.matches(lease)));
     let ended = old.filter(|old| new.is_none_or(|new| new.binding != old.binding));
-    ended.cloned().map(|lease| (lease, true)).into_iter().chain(new.cloned().map(|lease| (lease, false)))
+    ended
+        .cloned()
+        .map(|lease| (lease, true))
+        .into_iter()
+        .chain(new.cloned().map(|lease| (lease, false)))
 }
 
 const READERS: [Role; 4] = [Role::Admin, Role::Operator, Role::Viewer, Role::Frontend];
@@ -255,14 +297,24 @@ impl Leases for LeasesService {
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
         let _records = lock(self.node.replica()).keep_records()?;
-        if lock(self.node.replica()).machine.is_receiving_handover(clock::unix_ms()) {
-            return Err(Status::unavailable("the frontends are handing over their leases after a restore"));
+        if lock(self.node.replica())
+            .machine
+            .is_receiving_handover(clock::unix_ms())
+        {
+            return Err(Status::unavailable(
+                "the frontends are handing over their leases after a restore",
+            ));
         }
         let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;
-        let (permit, service, (chunks, receiver)) =
-            (acquire_permit(&self.queries)?, self.clone(), mpsc::channel(2));
+        let (permit, service, (chunks, receiver)) = (
+            acquire_permit(&self.queries)?,
+            self.clone(),
+            mpsc::channel(2),
+        );
         tokio::spawn(async move {
-            let result = service.run_query(selection, request.with_info, &chunks).await;
+            let result = service
+                .run_query(selection, request.with_info, &chunks)
+                .await;
             drop(permit);
             // Without the status, the caller would mistake a partial result for a complete one.
             if let Err(status) = result {
@@ -280,11 +332,20 @@ impl Leases for LeasesService {
         let request = request.into_inner();
         require_current_leases(&self.node, false)?;
         let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;
-        let (permit, service, (chunks, receiver)) =
-            (acquire_permit(&self.watches)?, self.clone(), mpsc::channel(2));
+        let (permit, service, (chunks, receiver)) = (
+            acquire_permit(&self.watches)?,
+            self.clone(),
+            mpsc::channel(2),
+        );
         tokio::spawn(async move {
             if let Err(status) = service
-                .run_watch(selection, request.from, request.whole_clients, request.with_info, &chunks)
+                .run_watch(
+                    selection,
+                    request.from,
+                    request.whole_clients,
+                    request.with_info,
+                    &chunks,
+                )
                 .await
             {
                 send(&chunks, Err(status)).await;

@@ -29,13 +29,20 @@ pub(super) fn keys_of(lease: &Lease) -> impl Iterator<Item = Key<'_>> {
         .into_iter()
         .flat_map(relay_path::identifiers)
         .map(|(code, value)| Key::RelayOption(code, value));
-    [Key::Link(lease.binding.link), Key::Duid(lease.binding.duid.as_bytes())].into_iter().chain(relay_keys)
+    [
+        Key::Link(lease.binding.link),
+        Key::Duid(lease.binding.duid.as_bytes()),
+    ]
+    .into_iter()
+    .chain(relay_keys)
 }
 
 /// The link-address under which a lease was relayed.
 pub(super) fn link_address_of(lease: &Lease) -> Option<Prefix> {
     let path = relay_path::parse(lease.extra.as_ref()?.relay()?)?;
-    Some(Prefix::address(u128::from_be_bytes(path.link_address.try_into().ok()?)))
+    Some(Prefix::address(u128::from_be_bytes(
+        path.link_address.try_into().ok()?,
+    )))
 }
 
 pub(super) fn no_link(address: Prefix) -> Status {
@@ -56,8 +63,15 @@ pub(super) struct Selection {
 
 impl Selection {
     /// Fails if an address is invalid or cannot belong to any configured link.
-    pub(super) fn read(wire: Option<v1::LeaseSelection>, machine: &Machine) -> Result<Self, Status> {
-        let v1::LeaseSelection { by, link_address, only_prefixes } = wire.unwrap_or_default();
+    pub(super) fn read(
+        wire: Option<v1::LeaseSelection>,
+        machine: &Machine,
+    ) -> Result<Self, Status> {
+        let v1::LeaseSelection {
+            by,
+            link_address,
+            only_prefixes,
+        } = wire.unwrap_or_default();
         let read = |bytes: &[u8], field| {
             convert::address(bytes, field)
                 .map(Prefix::address)
@@ -65,16 +79,26 @@ impl Selection {
         };
         let link_at = |address: Prefix| {
             let network = machine.network();
-            let link = network.and_then(|network| network.link_at(address)).map(|link| link.id);
+            let link = network
+                .and_then(|network| network.link_at(address))
+                .map(|link| link.id);
             link.ok_or_else(|| no_link(address))
         };
-        let link_address =
-            (!link_address.is_empty()).then(|| read(&link_address, "link_address")).transpose()?;
+        let link_address = (!link_address.is_empty())
+            .then(|| read(&link_address, "link_address"))
+            .transpose()?;
         let rules = || {
-            let links = machine.network().into_iter().flat_map(|network| &network.links);
+            let links = machine
+                .network()
+                .into_iter()
+                .flat_map(|network| &network.links);
             links.flat_map(|link| link.selectors.iter().map(|rule| (link.id, rule)))
         };
-        let relayed_under = if rules().next().is_some() { link_address } else { None };
+        let relayed_under = if rules().next().is_some() {
+            link_address
+        } else {
+            None
+        };
         let links = link_address.map(|address| match link_at(address) {
             Err(_) if relayed_under.is_some() => Ok(rules()
                 .filter(|(_, rule)| rule.relay == Some(address.bits()))
@@ -83,16 +107,28 @@ impl Selection {
             link => link.map(|link| BTreeSet::from([link])),
         });
         let links = links.transpose()?;
-        let address = if let Some(By::Address(bytes)) = &by { Some(read(bytes, "address")?) } else { None };
+        let address = if let Some(By::Address(bytes)) = &by {
+            Some(read(bytes, "address")?)
+        } else {
+            None
+        };
         let is_known = |address: &Prefix| {
-            machine.network().is_some_and(|network| network.pools_at(*address).next().is_some())
+            machine
+                .network()
+                .is_some_and(|network| network.pools_at(*address).next().is_some())
                 || machine.reservations_at(*address).next().is_some()
                 || machine.lease_covering(address.bits()).is_some()
         };
         if let Some(address) = address.filter(|address| links.is_none() && !is_known(address)) {
             link_at(address)?;
         }
-        Ok(Self { address, by, links, relayed_under, only_prefixes })
+        Ok(Self {
+            address,
+            by,
+            links,
+            relayed_under,
+            only_prefixes,
+        })
     }
 
     /// Selects all leases of a client on its link.
@@ -118,15 +154,29 @@ impl Selection {
 
     pub(super) fn matches(&self, lease: &Lease) -> bool {
         (!self.only_prefixes || lease.binding.kind == IaKind::Pd)
-            && (self.links.as_ref().is_none_or(|links| links.contains(&lease.binding.link))
-                || self.relayed_under.is_some_and(|address| link_address_of(lease) == Some(address)))
-            && self.address.is_none_or(|address| lease.prefix.contains(address))
-            && self.key().is_none_or(|key| keys_of(lease).any(|other| other == key))
+            && (self
+                .links
+                .as_ref()
+                .is_none_or(|links| links.contains(&lease.binding.link))
+                || self
+                    .relayed_under
+                    .is_some_and(|address| link_address_of(lease) == Some(address)))
+            && self
+                .address
+                .is_none_or(|address| lease.prefix.contains(address))
+            && self
+                .key()
+                .is_none_or(|key| keys_of(lease).any(|other| other == key))
     }
 }
 
 pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool) -> v1::LeasePiece {
-    v1::LeasePiece { revision: Some(at.revision()), unix_ms: at.unix_ms, leases, is_latest }
+    v1::LeasePiece {
+        revision: Some(at.revision()),
+        unix_ms: at.unix_ms,
+        leases,
+        is_latest,
+    }
 }
 
 /// Converts a lease with its remaining lifetimes at `now`, which are zero if it has `ended`.
@@ -143,14 +193,28 @@ pub(super) fn to_wire(
     };
     let silent_secs =
         Lifetime::from_duration_floor(now.saturating_since(lease.client_last_contact)).to_wire();
-    let preferred_secs =
-        lease.preferred.finite_secs().map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
+    let preferred_secs = lease
+        .preferred
+        .finite_secs()
+        .map_or(u32::MAX, |secs| secs.saturating_sub(silent_secs));
     let link = network.and_then(|network| network.link(lease.binding.link));
-    let path = lease.extra.as_ref().and_then(|extra| relay_path::parse(extra.relay()?));
-    let from_relay =
-        path.as_ref().map(|path| path.link_address.clone()).filter(|address| !address.is_empty());
-    let from_link = link.and_then(|link| link.prefixes.first()).map(|prefix| prefix.ip().octets().to_vec());
-    let v1::Lease { relay, name, server_interface, .. } = lease.into();
+    let path = lease
+        .extra
+        .as_ref()
+        .and_then(|extra| relay_path::parse(extra.relay()?));
+    let from_relay = path
+        .as_ref()
+        .map(|path| path.link_address.clone())
+        .filter(|address| !address.is_empty());
+    let from_link = link
+        .and_then(|link| link.prefixes.first())
+        .map(|prefix| prefix.ip().octets().to_vec());
+    let v1::Lease {
+        relay,
+        name,
+        server_interface,
+        ..
+    } = lease.into();
     v1::HeldLease {
         prefix: Some(lease.prefix.into()),
         duid: lease.binding.duid.as_bytes().to_vec(),
@@ -158,7 +222,9 @@ pub(super) fn to_wire(
         iaid: lease.binding.iaid.0,
         link: link.map(|link| link.name.clone()).unwrap_or_default(),
         link_address: from_link.or(from_relay).unwrap_or_default(),
-        pool: network.and_then(|network| pool_prefix(network, lease.prefix)).map(Into::into),
+        pool: network
+            .and_then(|network| pool_prefix(network, lease.prefix))
+            .map(Into::into),
         preferred_left_secs: preferred_secs.min(valid.to_wire()),
         valid_left_secs: valid.to_wire(),
         silent_secs,

@@ -36,33 +36,67 @@ const ADMIN: &[Role] = &[Role::Admin];
 impl Members for MembersService {
     async fn add_member(&self, request: Request<v1::AddMemberRequest>) -> ChangeResult {
         let args = request.get_ref();
-        self.handle(&request, ADMIN, node(&args.name, &args.address).map(Change::Add), false).await
+        self.handle(
+            &request,
+            ADMIN,
+            node(&args.name, &args.address).map(Change::Add),
+            false,
+        )
+        .await
     }
 
     async fn promote_member(&self, request: Request<v1::PromoteMemberRequest>) -> ChangeResult {
-        self.handle(&request, ADMIN, name(&request.get_ref().name).map(Change::Promote), false).await
+        self.handle(
+            &request,
+            ADMIN,
+            name(&request.get_ref().name).map(Change::Promote),
+            false,
+        )
+        .await
     }
 
     async fn remove_member(&self, request: Request<v1::RemoveMemberRequest>) -> ChangeResult {
         let args = request.get_ref();
-        self.handle(&request, ADMIN, name(&args.name).map(Change::Remove), args.dry_run).await
+        self.handle(
+            &request,
+            ADMIN,
+            name(&args.name).map(Change::Remove),
+            args.dry_run,
+        )
+        .await
     }
 
     async fn replace_member(&self, request: Request<v1::ReplaceMemberRequest>) -> ChangeResult {
         let args = request.get_ref();
-        let new_name = if args.new_name.is_empty() { &args.name } else { &args.new_name };
-        let change =
-            name(&args.name).and_then(|old| Ok(Change::Replace(old, node(new_name, &args.address)?)));
+        let new_name = if args.new_name.is_empty() {
+            &args.name
+        } else {
+            &args.new_name
+        };
+        let change = name(&args.name)
+            .and_then(|old| Ok(Change::Replace(old, node(new_name, &args.address)?)));
         self.handle(&request, ADMIN, change, args.dry_run).await
     }
 
     async fn move_member(&self, request: Request<v1::MoveMemberRequest>) -> ChangeResult {
         let args = request.get_ref();
-        self.handle(&request, ADMIN, node(&args.name, &args.address).map(Change::Move), false).await
+        self.handle(
+            &request,
+            ADMIN,
+            node(&args.name, &args.address).map(Change::Move),
+            false,
+        )
+        .await
     }
 
     async fn move_leadership(&self, request: Request<v1::MoveLeadershipRequest>) -> ChangeResult {
-        self.handle(&request, &Role::OPERATORS, name(&request.get_ref().name).map(Change::Lead), false).await
+        self.handle(
+            &request,
+            &Role::OPERATORS,
+            name(&request.get_ref().name).map(Change::Lead),
+            false,
+        )
+        .await
     }
 }
 
@@ -101,7 +135,11 @@ impl MembersService {
     }
 
     /// A dry run has no `call`.
-    async fn step(&self, change: &Change, call: Option<&AuditedCall>) -> Result<v1::MemberChange, Status> {
+    async fn step(
+        &self,
+        change: &Change,
+        call: Option<&AuditedCall>,
+    ) -> Result<v1::MemberChange, Status> {
         let (node, dry_run) = (&self.admin.node, call.is_none());
         self.admin.prepare_write().await?;
         self.require_upgraded(change)?;
@@ -149,18 +187,36 @@ impl MembersService {
             node.reachable |= node.role == "leader";
         }
         let warnings = messages::warnings(&nodes);
-        Ok(v1::MemberChange { changed, waits_for, nodes, warnings })
+        Ok(v1::MemberChange {
+            changed,
+            waits_for,
+            nodes,
+            warnings,
+        })
     }
 
     /// Keeps a node that joined by token from being admitted again after its removal.
     async fn cancel_join(&self, change: &Change) -> Result<(), Status> {
-        let (Change::Remove(name) | Change::Replace(name, _)) = change else { return Ok(()) };
+        let (Change::Remove(name) | Change::Replace(name, _)) = change else {
+            return Ok(());
+        };
         let role = Role::Store.to_string();
-        if lock(&self.admin.replica).machine.joined(&role, name).is_some() {
-            let holder = v1::HolderRow { role, name: name.clone(), ..Default::default() };
+        if lock(&self.admin.replica)
+            .machine
+            .joined(&role, name)
+            .is_some()
+        {
+            let holder = v1::HolderRow {
+                role,
+                name: name.clone(),
+                ..Default::default()
+            };
             let change = Some(v1::change_credentials::Change::Leave(holder));
             self.admin
-                .propose(Command::Credentials(Box::new(v1::ChangeCredentials { unix_secs: 0, change })))
+                .propose(Command::Credentials(Box::new(v1::ChangeCredentials {
+                    unix_secs: 0,
+                    change,
+                })))
                 .await?;
         }
         Ok(())
@@ -170,14 +226,18 @@ impl MembersService {
     /// stop older nodes.
     async fn flush_records(&self) -> Result<(), Status> {
         if lock(&self.admin.replica).machine.format() >= FORMAT_SECOND {
-            self.admin.propose(Command::RecordEvents(Vec::new())).await?;
+            self.admin
+                .propose(Command::RecordEvents(Vec::new()))
+                .await?;
         }
         Ok(())
     }
 
     /// An older node knows only the members in its node file, and would readmit a removed one.
     fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
-        if matches!(change, Change::Lead(_)) || lock(&self.admin.replica).machine.format() >= FORMAT_SECOND {
+        if matches!(change, Change::Lead(_))
+            || lock(&self.admin.replica).machine.format() >= FORMAT_SECOND
+        {
             return Ok(());
         }
         let mut older = self.admin.node.older_members();
@@ -197,7 +257,12 @@ pub(crate) async fn record_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();
-        lock(node.replica()).record_event(&name, "votes", "joined with an empty data directory", false);
+        lock(node.replica()).record_event(
+            &name,
+            "votes",
+            "joined with an empty data directory",
+            false,
+        );
     }
 }
 
@@ -215,10 +280,16 @@ pub(super) fn node(node_name: &str, address: &str) -> Result<NodeAddress, Status
         return Err(Status::invalid_argument("the node's address is too long"));
     }
     tls::endpoint(address).map_err(|error| Status::invalid_argument(error.to_string()))?;
-    if address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_unspecified()) {
+    if address
+        .parse::<SocketAddr>()
+        .is_ok_and(|address| address.ip().is_unspecified())
+    {
         return Err(Status::invalid_argument(format!(
             "{address} is a wildcard address: specify the address that other nodes use to reach {name}"
         )));
     }
-    Ok(NodeAddress { name, address: address.to_owned() })
+    Ok(NodeAddress {
+        name,
+        address: address.to_owned(),
+    })
 }

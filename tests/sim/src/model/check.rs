@@ -32,7 +32,10 @@ pub struct Leases {
 
 impl Leases {
     fn rules(&self) -> Rules<'_> {
-        Rules { config: &self.config, milestones: &self.milestones }
+        Rules {
+            config: &self.config,
+            milestones: &self.milestones,
+        }
     }
 
     /// Checks safety (docs/design/safety.md#guarantees-and-assumptions) one step ahead: no promise that is possible
@@ -42,16 +45,25 @@ impl Leases {
     fn no_duplicate_possible(&self, world: &World) -> bool {
         (0..self.config.addresses).all(|address| {
             let mut owners = (0..CLIENTS).filter(|c| world.held_until[*c][address] > world.now);
-            let Some(owner) = owners.next() else { return true };
+            let Some(owner) = owners.next() else {
+                return true;
+            };
             let other = number(1 - owner);
             owners.next().is_none()
-                && world.sessions.iter().filter_map(|s| s.process.as_ref()).all(|process| {
-                    let acked_until = process.records[address].map_or(0, |r| r.acked_until);
-                    let may_promise = |acked| process.promise(&self.config, world.now, acked).is_some();
-                    let creates = process.may_create(&self.config, address, other) && may_promise(0);
-                    let extends = process.may_extend(address, other) && may_promise(acked_until);
-                    !creates && !extends
-                })
+                && world
+                    .sessions
+                    .iter()
+                    .filter_map(|s| s.process.as_ref())
+                    .all(|process| {
+                        let acked_until = process.records[address].map_or(0, |r| r.acked_until);
+                        let may_promise =
+                            |acked| process.promise(&self.config, world.now, acked).is_some();
+                        let creates =
+                            process.may_create(&self.config, address, other) && may_promise(0);
+                        let extends =
+                            process.may_extend(address, other) && may_promise(acked_until);
+                        !creates && !extends
+                    })
         })
     }
 
@@ -96,7 +108,11 @@ impl Leases {
         let rules = self.rules();
         match action {
             Action::Tick { stalled } => self.tick(world, stalled),
-            Action::Open { frontend, proved, presents } => {
+            Action::Open {
+                frontend,
+                proved,
+                presents,
+            } => {
                 world.open_session(rules, frontend, proved, presents);
                 if !self.config.successors_serve {
                     world.stop_process(world.sessions.len() - 1);
@@ -120,7 +136,9 @@ impl Leases {
             Action::Read(s) => world.read(rules, s)?,
             Action::Request(s, address, client) => world.assign(rules, s, address, client)?,
             Action::Renew(s, address, client) => world.renew(rules, s, address, client)?,
-            Action::Release(s, address, client) => world.client_release(rules, s, address, client)?,
+            Action::Release(s, address, client) => {
+                world.client_release(rules, s, address, client)?
+            }
             Action::PostRelease(s, address) => world.post_release(&self.config, s, address)?,
             Action::ReceiveRelease(s, address) => world.receive_release(rules, s, address)?,
             Action::Claim(s, address, client) => {
@@ -173,7 +191,10 @@ impl Model for Leases {
             Property::always(NOT_REFUSED, |_, world: &World| !world.promise_refused),
             Property::always(NO_OPEN_RANGE, |_, world: &World| {
                 let is_superseded = |owner: u8| world.sessions[usize::from(owner)].superseded;
-                world.ranges.iter().all(|r| r.closed || !r.owner.is_some_and(is_superseded))
+                world
+                    .ranges
+                    .iter()
+                    .all(|r| r.closed || !r.owner.is_some_and(is_superseded))
             }),
         ]
     }
@@ -203,18 +224,37 @@ pub struct Outcome {
 /// Explores all states, or stops once one of the named properties is violated. If none is named, any violation stops
 /// it.
 #[must_use]
-#[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the run time is only reported")]
+#[expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "the run time is only reported"
+)]
 pub fn explore(config: Config, threads: usize, until: &[&'static str]) -> Outcome {
     let started = std::time::Instant::now();
     let milestones = Arc::new(Milestones::default());
-    let model = Leases { config, milestones: Arc::clone(&milestones) };
+    let model = Leases {
+        config,
+        milestones: Arc::clone(&milestones),
+    };
     let until: BTreeSet<&'static str> = until.iter().copied().collect();
-    let finish = if until.is_empty() { HasDiscoveries::Any } else { HasDiscoveries::AnyOf(until) };
-    let checker = model.checker().threads(threads).finish_when(finish).spawn_bfs().join();
+    let finish = if until.is_empty() {
+        HasDiscoveries::Any
+    } else {
+        HasDiscoveries::AnyOf(until)
+    };
+    let checker = model
+        .checker()
+        .threads(threads)
+        .finish_when(finish)
+        .spawn_bfs()
+        .join();
     let mut violations: Vec<Counterexample> = checker
         .discoveries()
         .into_iter()
-        .map(|(property, path)| Counterexample { property, actions: path.into_actions() })
+        .map(|(property, path)| Counterexample {
+            property,
+            actions: path.into_actions(),
+        })
         .collect();
     violations.sort_by_key(|f| f.property);
     Outcome {

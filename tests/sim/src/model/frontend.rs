@@ -16,10 +16,19 @@ const LATE_SEND: Tick = 2;
 
 impl World {
     /// Assigns an address to a client: records the promise, marks it dirty and sends the Reply.
-    pub(super) fn assign(&mut self, rules: Rules<'_>, s: usize, address: usize, client: u8) -> Option<()> {
+    pub(super) fn assign(
+        &mut self,
+        rules: Rules<'_>,
+        s: usize,
+        address: usize,
+        client: u8,
+    ) -> Option<()> {
         let config = rules.config;
         let now = self.now;
-        if self.sessions[s].working_set.is_some_and(|set| set.added_for[address] > Some(set.synced.version)) {
+        if self.sessions[s]
+            .working_set
+            .is_some_and(|set| set.added_for[address] > Some(set.synced.version))
+        {
             rules.milestones.record(Milestone::AssignedByVoiding);
         }
         let process = self.sessions[s].process.as_mut()?;
@@ -29,7 +38,11 @@ impl World {
             Some(old) if config.has(Sabotage::AckCarriedOver) => old.acked_until,
             _ => 0,
         };
-        let promise = if carried > 0 { process.promise(config, now, carried)? } else { promise };
+        let promise = if carried > 0 {
+            process.promise(config, now, carried)?
+        } else {
+            promise
+        };
         process.records[address] = Some(Record {
             client,
             state: LeaseState::Active,
@@ -49,7 +62,13 @@ impl World {
     }
 
     /// Extends a client's lease: records the promise, marks it dirty and sends the Reply.
-    pub(super) fn renew(&mut self, rules: Rules<'_>, s: usize, address: usize, client: u8) -> Option<()> {
+    pub(super) fn renew(
+        &mut self,
+        rules: Rules<'_>,
+        s: usize,
+        address: usize,
+        client: u8,
+    ) -> Option<()> {
         let now = self.now;
         let process = self.sessions[s].process.as_mut()?;
         let acked_until = process.records[address]?.acked_until;
@@ -77,7 +96,12 @@ impl World {
         self.receive_release(rules, s, address)
     }
 
-    pub(super) fn receive_release(&mut self, rules: Rules<'_>, s: usize, address: usize) -> Option<()> {
+    pub(super) fn receive_release(
+        &mut self,
+        rules: Rules<'_>,
+        s: usize,
+        address: usize,
+    ) -> Option<()> {
         let process = self.sessions[s].process.as_mut()?;
         process.records[address].as_mut()?.state = LeaseState::Released;
         process.mark_dirty(address, Kind::Release, 0, process.skips(self.now));
@@ -95,7 +119,10 @@ impl World {
     ) -> Option<()> {
         let now = self.now;
         let session = &mut self.sessions[s];
-        let mut batch = session.process.as_mut()?.make_batch(rules.config, now, wants, only_acks);
+        let mut batch = session
+            .process
+            .as_mut()?
+            .make_batch(rules.config, now, wants, only_acks);
         batch.version = session.working_set.map_or(0, |set| set.synced.version);
         session.sent.push(batch);
         self.write_journal(rules, s);
@@ -116,21 +143,37 @@ impl World {
         let is_due = now + 1 + config.drift >= process.deadline;
         let may_be_extended = !process.superseded && !process.ended && is_due;
         let claims = process.claims.iter().any(Option::is_some);
-        process.has_dirty() || claims || process.owes_ack || (may_be_extended && !process.sent_this_tick)
+        process.has_dirty()
+            || claims
+            || process.owes_ack
+            || (may_be_extended && !process.sent_this_tick)
     }
 
     /// Applies all events of the next log entry in a process's stream.
     pub(super) fn read(&mut self, rules: Rules<'_>, s: usize) -> Option<()> {
         let bit = 1_u8 << s;
-        let index = self.log.iter().filter(|e| e.unread_by & bit != 0).map(|e| e.index).min()?;
+        let index = self
+            .log
+            .iter()
+            .filter(|e| e.unread_by & bit != 0)
+            .map(|e| e.index)
+            .min()?;
         let mut events: SmallVec<[Event; 4]> = SmallVec::new();
-        for entry in self.log.iter_mut().filter(|e| e.index == index && e.unread_by & bit != 0) {
+        for entry in self
+            .log
+            .iter_mut()
+            .filter(|e| e.index == index && e.unread_by & bit != 0)
+        {
             entry.unread_by &= !bit;
             events.push(entry.event);
         }
         for event in events {
             match event {
-                Event::Outcome { stamp, extended, refused } => {
+                Event::Outcome {
+                    stamp,
+                    extended,
+                    refused,
+                } => {
                     self.apply_outcome(rules, s, index, stamp, extended, refused)?;
                 }
                 // The response to a closing batch ends the process.
@@ -171,7 +214,11 @@ impl World {
         let skew = stamp.checked_signed_diff(batch.sent_at)?;
         process.skew = Some(process.skew.map_or(skew, |known| known.min(skew)));
         if extended {
-            let from = if rules.config.has(Sabotage::DeadlineFromResponse) { now } else { batch.sent_at };
+            let from = if rules.config.has(Sabotage::DeadlineFromResponse) {
+                now
+            } else {
+                batch.sent_at
+            };
             let deadline = from + rules.config.autonomy + rules.config.drift;
             process.deadline = process.deadline.max(deadline);
         }
@@ -204,7 +251,11 @@ impl World {
     /// conflict.
     fn reply(&mut self, config: &Config, client: u8, address: usize, promise: Promise) {
         self.promises += 1;
-        let late = if config.has(Sabotage::LateSend) { LATE_SEND } else { 0 };
+        let late = if config.has(Sabotage::LateSend) {
+            LATE_SEND
+        } else {
+            0
+        };
         let until = &mut self.held_until[usize::from(client)][address];
         // The client may still rely on an earlier, longer promise.
         *until = (*until).max(self.now + late + config.packet_delay + promise.valid);

@@ -25,27 +25,45 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn of_idle_process() -> Self {
-        Self { batches: vec![closing_batch()], built: Some(0), ..Self::default() }
+        Self {
+            batches: vec![closing_batch()],
+            built: Some(0),
+            ..Self::default()
+        }
     }
 
     /// A complete journal of a running process.
     fn mirror(rules: Rules<'_>, session: &Session) -> Option<Self> {
         let mut process = session.process?;
-        let mut batches: Vec<Batch> = session.sent.iter().filter(|b| !b.applied).copied().collect();
+        let mut batches: Vec<Batch> = session
+            .sent
+            .iter()
+            .filter(|b| !b.applied)
+            .copied()
+            .collect();
         let built = Some(number(batches.len()));
         while process.has_dirty() {
             batches.push(process.make_batch(rules.config, 0, None, false));
         }
         batches.push(closing_batch());
         for batch in &mut batches {
-            *batch = Batch { updates: batch.updates, closing: batch.closing, ..Batch::default() };
+            *batch = Batch {
+                updates: batch.updates,
+                closing: batch.closing,
+                ..Batch::default()
+            };
         }
-        Some(Self { batches, built, ..Self::default() })
+        Some(Self {
+            batches,
+            built,
+            ..Self::default()
+        })
     }
 
     /// Whether a successor would submit it.
     pub(super) fn is_usable(&self, sabotage: Sabotage) -> bool {
-        let is_trusted = !self.rebooted || self.sealed || sabotage == Sabotage::UnsealedJournalTrusted;
+        let is_trusted =
+            !self.rebooted || self.sealed || sabotage == Sabotage::UnsealedJournalTrusted;
         is_trusted && !self.batches.is_empty()
     }
 
@@ -63,7 +81,10 @@ impl Journal {
 }
 
 fn closing_batch() -> Batch {
-    Batch { closing: true, ..Batch::default() }
+    Batch {
+        closing: true,
+        ..Batch::default()
+    }
 }
 
 impl Session {
@@ -76,14 +97,24 @@ impl Session {
 impl World {
     /// Updates the journal, if the session has one that can be written.
     pub(super) fn write_journal(&mut self, rules: Rules<'_>, s: usize) {
-        if self.sessions[s].journal.as_ref().is_some_and(|j| j.failed.is_none()) {
+        if self.sessions[s]
+            .journal
+            .as_ref()
+            .is_some_and(|j| j.failed.is_none())
+        {
             self.rewrite_journal(rules, s);
         }
     }
 
     pub(super) fn write_journal_before_reply(&mut self, rules: Rules<'_>, s: usize) {
-        if self.sessions[s].journal.as_ref().is_some_and(|j| j.failed.is_some() && !j.batches.is_empty()) {
-            rules.milestones.record(Milestone::RepliedDespiteStaleJournal);
+        if self.sessions[s]
+            .journal
+            .as_ref()
+            .is_some_and(|j| j.failed.is_some() && !j.batches.is_empty())
+        {
+            rules
+                .milestones
+                .record(Milestone::RepliedDespiteStaleJournal);
         }
         if !rules.has(Sabotage::ReplyBeforeJournal) {
             self.write_journal(rules, s);
@@ -100,7 +131,10 @@ impl World {
         let session = &mut self.sessions[s];
         let journal = session.journal.as_mut()?;
         if erased {
-            *journal = Journal { failed: Some(0), ..Journal::default() };
+            *journal = Journal {
+                failed: Some(0),
+                ..Journal::default()
+            };
         } else {
             journal.failed = Some(number(session.sent.len() + 1));
         }
@@ -117,7 +151,9 @@ impl World {
         (journal.sealed, journal.rebooted) = (sealed, true);
         if !sealed {
             // Any earlier state could remain. Only a sabotage reads it, so one is enough: the one without the queue.
-            journal.batches.truncate(usize::from(journal.built.unwrap_or(0)));
+            journal
+                .batches
+                .truncate(usize::from(journal.built.unwrap_or(0)));
             journal.batches.push(closing_batch());
         }
         Some(())
@@ -128,7 +164,10 @@ impl World {
         let session = &mut self.sessions[s];
         let journal = session.journal.as_mut()?;
         let batch = *journal.batches.first()?;
-        if !journal.accepted && journal.built.is_none() && !rules.has(Sabotage::BatchNumberNotChecked) {
+        if !journal.accepted
+            && journal.built.is_none()
+            && !rules.has(Sabotage::BatchNumberNotChecked)
+        {
             rules.milestones.record(Milestone::StaleJournalRefused);
             return None;
         }

@@ -2,7 +2,10 @@
 //!
 //! They are recorded outside the model state, to keep the state space small.
 
-#![expect(clippy::disallowed_types, reason = "the checker's threads share one set, which only grows")]
+#![expect(
+    clippy::disallowed_types,
+    reason = "the checker's threads share one set, which only grows"
+)]
 
 use std::sync::atomic::{AtomicU32, Ordering};
 

@@ -34,7 +34,9 @@ mod store;
 mod updates;
 mod working_set;
 
-pub use check::{Counterexample, Leases, NO_OPEN_RANGE, NOT_FREED, NOT_REFUSED, ONE_OWNER, Outcome, explore};
+pub use check::{
+    Counterexample, Leases, NO_OPEN_RANGE, NOT_FREED, NOT_REFUSED, ONE_OWNER, Outcome, explore,
+};
 pub use config::{Config, Sabotage};
 pub use milestone::{Milestone, Milestones};
 pub use moves::Action;

@@ -90,7 +90,11 @@ impl Leases {
             self.journal_actions(world, s, actions);
             self.working_set_actions(world, s, actions);
         }
-        if world.copy.as_ref().is_some_and(|(_, batch)| batch.has_update()) {
+        if world
+            .copy
+            .as_ref()
+            .is_some_and(|(_, batch)| batch.has_update())
+        {
             actions.push(Action::DeliverCopy);
         }
         if world.sessions.len() < self.config.sessions {
@@ -98,14 +102,26 @@ impl Leases {
                 let mut older = world.sessions.iter().filter(|s| s.frontend == frontend);
                 let all_stopped = older.all(|s| s.process.is_none());
                 if all_stopped || self.config.zombies {
-                    actions.push(Action::Open { frontend, proved: false, presents: false });
+                    actions.push(Action::Open {
+                        frontend,
+                        proved: false,
+                        presents: false,
+                    });
                 }
                 if self.config.proofs && (all_stopped || self.config.has(Sabotage::FalseProof)) {
-                    actions.push(Action::Open { frontend, proved: true, presents: false });
+                    actions.push(Action::Open {
+                        frontend,
+                        proved: true,
+                        presents: false,
+                    });
                 }
                 // An accepted working set is a proof in itself, and a refused one changes nothing.
                 if self.config.working_set && all_stopped {
-                    actions.push(Action::Open { frontend, proved: false, presents: true });
+                    actions.push(Action::Open {
+                        frontend,
+                        proved: false,
+                        presents: true,
+                    });
                 }
             }
         }
@@ -133,11 +149,15 @@ impl Leases {
 
     fn process_actions(&self, world: &World, s: usize, actions: &mut Vec<Action>) {
         let session = &world.sessions[s];
-        let Some(process) = &session.process else { return };
+        let Some(process) = &session.process else {
+            return;
+        };
         if world.has_unread(s) {
             actions.push(Action::Read(s));
         }
-        if self.config.crashes && (self.config.partner_crashes || session.frontend < self.config.restarting) {
+        if self.config.crashes
+            && (self.config.partner_crashes || session.frontend < self.config.restarting)
+        {
             actions.push(Action::Crash(s));
         }
         if process.closing || session.sent.len() >= self.config.window {
@@ -147,7 +167,10 @@ impl Leases {
         if needs_to_send || session.awaited_responses() > session.sent.len() {
             actions.push(Action::Send(s, None));
         }
-        if session.working_set.is_some_and(|set| set.needed_version() > set.safe_version()) {
+        if session
+            .working_set
+            .is_some_and(|set| set.needed_version() > set.safe_version())
+        {
             actions.push(Action::SendVoiding(s));
         }
         if self.config.has(Sabotage::AckOvertakesUpdates) && process.owes_ack {
@@ -171,7 +194,9 @@ impl Leases {
 
     fn journal_actions(&self, world: &World, s: usize, actions: &mut Vec<Action>) {
         let session = &world.sessions[s];
-        let Some(journal) = &session.journal else { return };
+        let Some(journal) = &session.journal else {
+            return;
+        };
         if session.process.is_none() {
             if journal.is_usable(self.config.sabotage) {
                 actions.push(Action::Replay(s));
@@ -181,18 +206,32 @@ impl Leases {
         if journal.failed.is_some() {
             actions.push(Action::RewriteJournal(s));
         } else if self.config.journal_failures {
-            actions.push(Action::FailJournal { session: s, erased: true });
-            actions.push(Action::FailJournal { session: s, erased: false });
+            actions.push(Action::FailJournal {
+                session: s,
+                erased: true,
+            });
+            actions.push(Action::FailJournal {
+                session: s,
+                erased: false,
+            });
         }
         if self.config.reboots {
-            actions.push(Action::Reboot { session: s, sealed: true });
-            actions.push(Action::Reboot { session: s, sealed: false });
+            actions.push(Action::Reboot {
+                session: s,
+                sealed: true,
+            });
+            actions.push(Action::Reboot {
+                session: s,
+                sealed: false,
+            });
         }
     }
 
     fn working_set_actions(&self, world: &World, s: usize, actions: &mut Vec<Action>) {
         let session = &world.sessions[s];
-        let (Some(process), Some(set)) = (&session.process, &session.working_set) else { return };
+        let (Some(process), Some(set)) = (&session.process, &session.working_set) else {
+            return;
+        };
         for address in 0..self.config.addresses {
             let is_unreported = process.records[address].is_some_and(|r| r.is_unreported());
             if set.added_for[address].is_none() {
@@ -213,12 +252,20 @@ impl Leases {
 
     fn client_actions(&self, world: &World, s: usize, actions: &mut Vec<Action>) {
         let session = &world.sessions[s];
-        let Some(process) = &session.process else { return };
-        let may_reply = session.awaited_responses() == 0 || self.config.has(Sabotage::ReplyWithStaleJournal);
-        let may_promise = may_reply && world.promises < self.config.promises && process.skew.is_some();
+        let Some(process) = &session.process else {
+            return;
+        };
+        let may_reply =
+            session.awaited_responses() == 0 || self.config.has(Sabotage::ReplyWithStaleJournal);
+        let may_promise =
+            may_reply && world.promises < self.config.promises && process.skew.is_some();
         for address in 0..self.config.addresses {
-            let is_usable = session.working_set.is_none_or(|set| set.is_usable(&self.config, address));
-            if process.records[address].is_some_and(|r| r.release_due.is_some_and(|due| world.now < due)) {
+            let is_usable = session
+                .working_set
+                .is_none_or(|set| set.is_usable(&self.config, address));
+            if process.records[address]
+                .is_some_and(|r| r.release_due.is_some_and(|due| world.now < due))
+            {
                 actions.push(Action::ReceiveRelease(s, address));
             }
             for client in 0..number(CLIENTS) {
@@ -242,8 +289,9 @@ impl Leases {
                         actions.push(Action::PostRelease(s, address));
                     }
                 }
-                let is_unknown =
-                    process.records[address].as_ref().is_none_or(|r| r.state == LeaseState::Free);
+                let is_unknown = process.records[address]
+                    .as_ref()
+                    .is_none_or(|r| r.state == LeaseState::Free);
                 if self.config.adoption
                     && is_unknown
                     && process.skew.is_some()

@@ -18,7 +18,9 @@ impl World {
         if config.addresses > 1 {
             let mut other = self.clone();
             other.swap_addresses();
-            return self.with_clients_in_order().min(other.with_clients_in_order());
+            return self
+                .with_clients_in_order()
+                .min(other.with_clients_in_order());
         }
         self.with_clients_in_order()
     }
@@ -41,18 +43,29 @@ impl World {
 
     /// A cheap summary of a client, independent of its number. The two clients rarely have the same one.
     fn client_signature(&self, client: u8) -> ([u8; ADDRESSES], u32) {
-        let leases = self.leases.iter().map(|l| l.is_some_and(|l| l.client == client));
+        let leases = self
+            .leases
+            .iter()
+            .map(|l| l.is_some_and(|l| l.client == client));
         let processes = self.sessions.iter().filter_map(|s| s.process.as_ref());
         let records = processes.flat_map(|p| p.records.iter());
         let known = records.map(|r| r.as_ref().is_some_and(|r| r.client == client));
-        let marks = leases.chain(known).fold(0, |marks, bit| marks << 1 | u32::from(bit));
+        let marks = leases
+            .chain(known)
+            .fold(0, |marks, bit| marks << 1 | u32::from(bit));
         (self.held_until[usize::from(client)], marks)
     }
 
     /// Clears past times and fields that are never read again.
     fn clear_irrelevant(&mut self, config: &Config) {
         let (now, time) = (self.now, self.time);
-        let zero_if_expired = |until: u8| if until + config.packet_delay <= time { 0 } else { until };
+        let zero_if_expired = |until: u8| {
+            if until + config.packet_delay <= time {
+                0
+            } else {
+                until
+            }
+        };
         let zero_if_past = |until: u8| if until <= time { 0 } else { until };
         let clear_lease = |lease: &mut Lease, acked_matters: bool| {
             if lease.state != LeaseState::Active {
@@ -64,10 +77,20 @@ impl World {
         };
         // `acked_until` matters if it is later than the end of any session's autonomy, because it then delays that
         // session's full expiry. This includes sessions opened later.
-        let provable = if config.proofs || config.working_set { time } else { time + config.autonomy };
-        let end_of =
-            |s: &Session| (s.extended_at + config.autonomy).min(s.autonomy_ended_at.unwrap_or(provable));
-        let earliest = self.sessions.iter().filter(|s| !s.closed).map(end_of).fold(provable, u8::min);
+        let provable = if config.proofs || config.working_set {
+            time
+        } else {
+            time + config.autonomy
+        };
+        let end_of = |s: &Session| {
+            (s.extended_at + config.autonomy).min(s.autonomy_ended_at.unwrap_or(provable))
+        };
+        let earliest = self
+            .sessions
+            .iter()
+            .filter(|s| !s.closed)
+            .map(end_of)
+            .fold(provable, u8::min);
         for lease in self.leases.iter_mut().flatten() {
             let matters = lease.acked_until > earliest;
             clear_lease(lease, matters);
@@ -83,7 +106,11 @@ impl World {
         }
         for session in &mut self.sessions {
             if session.closed {
-                (session.extended_at, session.acked, session.autonomy_ended_at) = (0, 0, None);
+                (
+                    session.extended_at,
+                    session.acked,
+                    session.autonomy_ended_at,
+                ) = (0, 0, None);
             }
             session.clear_irrelevant_files(config);
             let has_process = session.process.is_some();
@@ -98,7 +125,9 @@ impl World {
                     batch.sent_at = 0;
                 }
             }
-            let Some(process) = session.process.as_mut() else { continue };
+            let Some(process) = session.process.as_mut() else {
+                continue;
+            };
             if process.deadline <= now && !config.has(Sabotage::LeadPastDeadline) {
                 process.deadline = 0;
             }
@@ -121,9 +150,21 @@ impl World {
         points.push(0);
         points.sort_unstable();
         points.dedup();
-        let awaited: SmallVec<[u8; ADDRESSES]> =
-            self.leases.iter().flatten().filter(|l| l.state.awaits_freeing()).map(|l| l.version).collect();
-        let position = |v: u8| awaited.iter().copied().filter(|a| *a <= v).max().unwrap_or(0);
+        let awaited: SmallVec<[u8; ADDRESSES]> = self
+            .leases
+            .iter()
+            .flatten()
+            .filter(|l| l.state.awaits_freeing())
+            .map(|l| l.version)
+            .collect();
+        let position = |v: u8| {
+            awaited
+                .iter()
+                .copied()
+                .filter(|a| *a <= v)
+                .max()
+                .unwrap_or(0)
+        };
         for session in &mut self.sessions {
             session.acked = position(session.acked);
             for batch in &mut session.sent {
@@ -168,7 +209,10 @@ impl World {
         }
         let copied = self.copy.as_mut().map(|(_, batch)| batch);
         let batches = self.sessions.iter_mut().flat_map(Session::batches_mut);
-        for update in batches.chain(copied).flat_map(|b| b.updates.iter_mut().flatten()) {
+        for update in batches
+            .chain(copied)
+            .flat_map(|b| b.updates.iter_mut().flatten())
+        {
             f(&mut update.base);
         }
         let processes = self.sessions.iter_mut().filter_map(|s| s.process.as_mut());
@@ -194,7 +238,10 @@ impl World {
         }
         let copied = self.copy.as_mut().map(|(_, batch)| batch);
         let batches = self.sessions.iter_mut().flat_map(Session::batches_mut);
-        for update in batches.chain(copied).flat_map(|b| b.updates.iter_mut().flatten()) {
+        for update in batches
+            .chain(copied)
+            .flat_map(|b| b.updates.iter_mut().flatten())
+        {
             other(&mut update.client);
         }
         for process in self.sessions.iter_mut().filter_map(|s| s.process.as_mut()) {
@@ -225,7 +272,12 @@ impl World {
             }
         }
         let copied = self.copy.as_mut().map(|(_, batch)| batch);
-        for batch in self.sessions.iter_mut().flat_map(Session::batches_mut).chain(copied) {
+        for batch in self
+            .sessions
+            .iter_mut()
+            .flat_map(Session::batches_mut)
+            .chain(copied)
+        {
             batch.updates.swap(0, 1);
             if let Some(address) = &mut batch.wants {
                 other(address);
@@ -236,7 +288,11 @@ impl World {
             process.records.swap(0, 1);
             process.claims.swap(0, 1);
         }
-        for set in self.sessions.iter_mut().filter_map(|s| s.working_set.as_mut()) {
+        for set in self
+            .sessions
+            .iter_mut()
+            .filter_map(|s| s.working_set.as_mut())
+        {
             set.added_for.swap(0, 1);
             set.synced.ranges.swap(0, 1);
             if let Some(listing) = &mut set.writing {
@@ -250,7 +306,11 @@ impl Session {
     /// Discards files that nothing will read, and counts versions of the working set from the synced one.
     fn clear_irrelevant_files(&mut self, config: &Config) {
         if self.process.is_none() {
-            if self.closed || self.journal.as_ref().is_some_and(|journal| !journal.is_usable(config.sabotage))
+            if self.closed
+                || self
+                    .journal
+                    .as_ref()
+                    .is_some_and(|journal| !journal.is_usable(config.sabotage))
             {
                 self.journal = None;
             }
@@ -264,9 +324,15 @@ impl Session {
                 }
             }
         }
-        let Some(set) = self.working_set.as_mut() else { return };
+        let Some(set) = self.working_set.as_mut() else {
+            return;
+        };
         if self.process.is_none() {
-            *set = WorkingSet { required: set.required, synced: set.synced, ..WorkingSet::default() };
+            *set = WorkingSet {
+                required: set.required,
+                synced: set.synced,
+                ..WorkingSet::default()
+            };
         }
         let synced = set.synced.version;
         let rebase = |version: &mut u8| *version = version.saturating_sub(synced);

@@ -24,17 +24,26 @@ impl Process {
         let now_at_most = now.checked_add_signed(self.skew?)?;
         let within = now < self.deadline || config.has(Sabotage::LeadPastDeadline);
         let lead = if within { config.mclt } else { 0 };
-        let valid = config.lifetime.min(acked_until.saturating_sub(now_at_most) + lead);
+        let valid = config
+            .lifetime
+            .min(acked_until.saturating_sub(now_at_most) + lead);
         // T1 is half of the lifetime that is granted.
         let ack_until = now_at_most + valid / 2 + config.lifetime;
-        (valid > 0).then_some(Promise { valid, valid_until: now_at_most + valid, ack_until })
+        (valid > 0).then_some(Promise {
+            valid,
+            valid_until: now_at_most + valid,
+            ack_until,
+        })
     }
 
     /// R1: a new assignment requires an owned range and an address that is free in this process's records.
     pub(super) fn may_create(&self, config: &Config, address: usize, client: u8) -> bool {
         let is_free = |r: &Record| r.state == LeaseState::Free;
-        let has_other =
-            self.records.iter().flatten().any(|r| r.client == client && r.state == LeaseState::Active);
+        let has_other = self
+            .records
+            .iter()
+            .flatten()
+            .any(|r| r.client == client && r.state == LeaseState::Active);
         !self.closing
             && (!self.superseded || config.has(Sabotage::SupersededServed))
             && self.owns[address]
@@ -58,9 +67,15 @@ impl Process {
     }
 
     pub(super) fn mark_dirty(&mut self, address: usize, kind: Kind, ack_until: Tick, skips: u8) {
-        let Some(record) = self.records[address].as_mut() else { return };
+        let Some(record) = self.records[address].as_mut() else {
+            return;
+        };
         record.release_due = None;
-        let base = if kind == Kind::Promise { 0 } else { record.version };
+        let base = if kind == Kind::Promise {
+            0
+        } else {
+            record.version
+        };
         match record.dirty.as_mut() {
             Some(pending) if pending.kind == Kind::Promise && kind == Kind::Release => {
                 pending.then_release = true;
@@ -71,7 +86,15 @@ impl Process {
                 (pending.kind, pending.then_release, pending.base) = (kind, false, base);
                 pending.skips = skips;
             }
-            None => record.dirty = Some(Dirty { kind, then_release: false, ack_until, base, skips }),
+            None => {
+                record.dirty = Some(Dirty {
+                    kind,
+                    then_release: false,
+                    ack_until,
+                    base,
+                    skips,
+                })
+            }
         }
     }
 
@@ -91,19 +114,28 @@ impl Process {
                     continue;
                 }
                 let claim = self.claims[address].take();
-                *update = claim.zip(self.promise(config, now, 0)).map(|(client, promise)| Update {
-                    kind: Kind::Adopt,
-                    client,
-                    valid_until: promise.valid_until,
-                    ack_until: promise.ack_until,
-                    base: 0,
-                    skips: 0,
-                });
+                *update = claim
+                    .zip(self.promise(config, now, 0))
+                    .map(|(client, promise)| Update {
+                        kind: Kind::Adopt,
+                        client,
+                        valid_until: promise.valid_until,
+                        ack_until: promise.ack_until,
+                        base: 0,
+                        skips: 0,
+                    });
             }
         }
         self.owes_ack = false;
         self.sent_this_tick = true;
-        Batch { sent_at: now, updates, acked: self.read, wants, closing: self.closing, ..Batch::default() }
+        Batch {
+            sent_at: now,
+            updates,
+            acked: self.read,
+            wants,
+            closing: self.closing,
+            ..Batch::default()
+        }
     }
 
     pub(super) fn apply_event(&mut self, config: &Config, now: Tick, s: usize, event: &Event) {
@@ -154,12 +186,28 @@ impl Process {
                 return;
             }
         }
-        let promises_in_flight = if is_same_client { record.promises_in_flight } else { 0 };
-        *record = Record { in_flight: record.in_flight, promises_in_flight, ..Record::from_lease(lease) };
+        let promises_in_flight = if is_same_client {
+            record.promises_in_flight
+        } else {
+            0
+        };
+        *record = Record {
+            in_flight: record.in_flight,
+            promises_in_flight,
+            ..Record::from_lease(lease)
+        };
     }
 
-    pub(super) fn settle(&mut self, address: usize, update: &Update, refused: Option<Refusal>, index: u8) {
-        let Some(record) = self.records[address].as_mut() else { return };
+    pub(super) fn settle(
+        &mut self,
+        address: usize,
+        update: &Update,
+        refused: Option<Refusal>,
+        index: u8,
+    ) {
+        let Some(record) = self.records[address].as_mut() else {
+            return;
+        };
         if update.kind == Kind::Adopt {
             // The result arrives as a lease event.
             return;

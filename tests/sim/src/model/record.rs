@@ -26,7 +26,8 @@ impl Record {
     }
 
     pub(super) fn has_own_end(&self) -> bool {
-        self.in_flight > self.promises_in_flight || self.dirty.is_some_and(|d| d.kind == Kind::Release)
+        self.in_flight > self.promises_in_flight
+            || self.dirty.is_some_and(|d| d.kind == Kind::Release)
     }
 
     pub(super) fn next_update(&mut self) -> Option<Update> {

@@ -11,7 +11,11 @@ use super::store::{Rules, number};
 impl Process {
     /// Notes that the process has read the proof of a session's death.
     pub(super) fn on_death(&mut self, config: &Config, now: Tick, dead: u8) {
-        let margin = if config.has(Sabotage::SkippedWithoutMargin) { 0 } else { config.packet_delay };
+        let margin = if config.has(Sabotage::SkippedWithoutMargin) {
+            0
+        } else {
+            config.packet_delay
+        };
         self.skips_from[usize::from(dead)] = Some(now + margin);
     }
 

@@ -97,11 +97,23 @@ pub(super) enum Refusal {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Event {
-    Lease { address: u8, lease: Lease },
-    Range { address: u8, owns: bool },
+    Lease {
+        address: u8,
+        lease: Lease,
+    },
+    Range {
+        address: u8,
+        owns: bool,
+    },
     Superseded,
-    Death { session: u8 },
-    Outcome { stamp: Tick, extended: bool, refused: [Option<Refusal>; ADDRESSES] },
+    Death {
+        session: u8,
+    },
+    Outcome {
+        stamp: Tick,
+        extended: bool,
+        refused: [Option<Refusal>; ADDRESSES],
+    },
 }
 
 /// An event that some process still has to read.
@@ -193,7 +205,9 @@ impl Session {
 
     /// The batches in flight and those in the journal.
     pub(super) fn batches_mut(&mut self) -> impl Iterator<Item = &mut Batch> {
-        self.sent.iter_mut().chain(self.journal.iter_mut().flat_map(|j| &mut j.batches))
+        self.sent
+            .iter_mut()
+            .chain(self.journal.iter_mut().flat_map(|j| &mut j.batches))
     }
 }
 
@@ -267,19 +281,39 @@ impl World {
 
     pub(super) fn emit(&mut self, unread_by: u8, event: Event) {
         if unread_by != 0 {
-            self.log.push(Entry { index: self.index, unread_by, event });
+            self.log.push(Entry {
+                index: self.index,
+                unread_by,
+                event,
+            });
         }
     }
 
     /// Whether no client holds an address and no promise or duplicate has yet to reach the store. Only a new promise
     /// can then cause a violation.
     pub(super) fn is_settled(&self) -> bool {
-        let is_held = self.held_until.iter().flatten().any(|held| *held > self.now);
+        let is_held = self
+            .held_until
+            .iter()
+            .flatten()
+            .any(|held| *held > self.now);
         let has_promise = |s: &Session| {
-            let batches = s.sent.iter().chain(s.journal.iter().flat_map(|j| &j.batches));
-            let updates = batches.filter(|b| !b.applied).flat_map(|b| b.updates.iter().flatten());
-            let dirty = s.process.iter().flat_map(|p| p.records.iter().flatten()).filter_map(|r| r.dirty);
-            updates.map(|u| u.kind).chain(dirty.map(|d| d.kind)).any(|kind| kind == Kind::Promise)
+            let batches = s
+                .sent
+                .iter()
+                .chain(s.journal.iter().flat_map(|j| &j.batches));
+            let updates = batches
+                .filter(|b| !b.applied)
+                .flat_map(|b| b.updates.iter().flatten());
+            let dirty = s
+                .process
+                .iter()
+                .flat_map(|p| p.records.iter().flatten())
+                .filter_map(|r| r.dirty);
+            updates
+                .map(|u| u.kind)
+                .chain(dirty.map(|d| d.kind))
+                .any(|kind| kind == Kind::Promise)
         };
         !is_held && self.copy.is_none() && !self.sessions.iter().any(has_promise)
     }

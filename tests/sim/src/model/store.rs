@@ -7,7 +7,8 @@
 use super::config::{Config, Sabotage};
 use super::milestone::{Milestone, Milestones};
 use super::state::{
-    ADDRESSES, Batch, Event, Kind, Lease, LeaseState, Process, Range, Record, Refusal, Session, Tick, World,
+    ADDRESSES, Batch, Event, Kind, Lease, LeaseState, Process, Range, Record, Refusal, Session,
+    Tick, World,
 };
 use smallvec::SmallVec;
 
@@ -24,7 +25,11 @@ impl Rules<'_> {
     }
 
     fn expiry_margin(&self) -> Tick {
-        if self.has(Sabotage::ExpiryWithoutMargin) { 0 } else { self.config.packet_delay }
+        if self.has(Sabotage::ExpiryWithoutMargin) {
+            0
+        } else {
+            self.config.packet_delay
+        }
     }
 
     fn full_expiry_margin(&self) -> Tick {
@@ -38,7 +43,9 @@ impl Rules<'_> {
     /// When a session's autonomy ends.
     fn deadline_of(&self, session: &Session) -> Tick {
         let deadline = session.extended_at + self.config.autonomy;
-        session.autonomy_ended_at.map_or(deadline, |at| deadline.min(at))
+        session
+            .autonomy_ended_at
+            .map_or(deadline, |at| deadline.min(at))
     }
 
     /// R4: the time by which everything that a session may have promised for a lease has ended.
@@ -47,13 +54,22 @@ impl Rules<'_> {
             return 0;
         }
         let deadline = self.deadline_of(session);
-        let promised =
-            if self.has(Sabotage::FullExpiryIgnoresAck) { deadline } else { deadline.max(acked_until) };
+        let promised = if self.has(Sabotage::FullExpiryIgnoresAck) {
+            deadline
+        } else {
+            deadline.max(acked_until)
+        };
         promised + self.config.mclt + self.full_expiry_margin()
     }
 
-    pub(super) fn is_fully_expired(&self, time: Tick, session: &Session, acked_until: Tick) -> bool {
-        (session.closed || session.is_terminated()) && time >= self.full_expiry(session, acked_until)
+    pub(super) fn is_fully_expired(
+        &self,
+        time: Tick,
+        session: &Session,
+        acked_until: Tick,
+    ) -> bool {
+        (session.closed || session.is_terminated())
+            && time >= self.full_expiry(session, acked_until)
     }
 
     /// R4 and R6: only the current session is extended, and only before its deadline.
@@ -68,13 +84,25 @@ impl Rules<'_> {
 impl World {
     /// R6: a new session supersedes the frontend's older one, whose ranges stay closed. R12: a working set that
     /// the store accepts is also a proof, and only the ranges that it lists stay closed.
-    pub(super) fn open_session(&mut self, rules: Rules<'_>, frontend: u8, proved: bool, presents: bool) {
+    pub(super) fn open_session(
+        &mut self,
+        rules: Rules<'_>,
+        frontend: u8,
+        proved: bool,
+        presents: bool,
+    ) {
         self.index += 1;
         let time = self.time;
-        let older = (0..self.sessions.len()).rev().find(|s| self.sessions[*s].frontend == frontend);
+        let older = (0..self.sessions.len())
+            .rev()
+            .find(|s| self.sessions[*s].frontend == frontend);
         self.open(frontend);
         if let Some(old) = older {
-            let listed = if presents { self.check_working_set(rules, old) } else { None };
+            let listed = if presents {
+                self.check_working_set(rules, old)
+            } else {
+                None
+            };
             let is_dead = proved || listed.is_some();
             let session = &mut self.sessions[old];
             session.superseded = true;
@@ -110,8 +138,13 @@ impl World {
             refused[address] = self.apply_update(rules, s, address, update).err();
             match refused[address] {
                 Some(Refusal::Fenced) => rules.milestones.record(Milestone::Fenced),
-                Some(Refusal::ChangedSince) => rules.milestones.record(Milestone::StaleReleaseRefused),
-                Some(_) if update.kind == Kind::Promise && !self.is_fenced(rules, s, address, update) => {
+                Some(Refusal::ChangedSince) => {
+                    rules.milestones.record(Milestone::StaleReleaseRefused)
+                }
+                Some(_)
+                    if update.kind == Kind::Promise
+                        && !self.is_fenced(rules, s, address, update) =>
+                {
                     self.promise_refused = true;
                 }
                 _ => {}
@@ -140,7 +173,14 @@ impl World {
             self.grant(rules, s, usize::from(address));
         }
         if self.sessions[s].process.is_some() && !is_copy {
-            self.emit(1 << s, Event::Outcome { stamp: time, extended, refused });
+            self.emit(
+                1 << s,
+                Event::Outcome {
+                    stamp: time,
+                    extended,
+                    refused,
+                },
+            );
         }
         self.settle(rules);
     }
@@ -155,7 +195,11 @@ impl World {
     /// Adds a session whose process has loaded the store's current records.
     pub(super) fn open(&mut self, frontend: u8) {
         let records = self.leases.map(|l| l.as_ref().map(Record::from_lease));
-        let process = Process { read: self.index, records, ..Default::default() };
+        let process = Process {
+            read: self.index,
+            records,
+            ..Default::default()
+        };
         self.sessions.push(Session {
             frontend,
             participated: false,
@@ -199,8 +243,12 @@ impl World {
             }
         }
         for address in 0..ADDRESSES {
-            let Some(mut lease) = self.leases[address] else { continue };
-            if lease.state == LeaseState::Active && time >= lease.valid_until + rules.expiry_margin() {
+            let Some(mut lease) = self.leases[address] else {
+                continue;
+            };
+            if lease.state == LeaseState::Active
+                && time >= lease.valid_until + rules.expiry_margin()
+            {
                 lease.state = LeaseState::Expired;
                 self.stamp(&mut lease, None);
                 self.leases[address] = Some(lease);
@@ -217,7 +265,8 @@ impl World {
     fn awaited_for(&self, rules: Rules<'_>, lease: &Lease) -> u8 {
         let mut mask = 0;
         for (s, session) in self.sessions.iter().enumerate() {
-            let is_silent = session.participated && !session.closed && session.acked < lease.version;
+            let is_silent =
+                session.participated && !session.closed && session.acked < lease.version;
             if is_silent && !rules.is_fully_expired(self.time, session, lease.acked_until) {
                 mask |= 1 << s;
             }
@@ -227,20 +276,30 @@ impl World {
 
     /// R2 and R12: no session is awaited, except those that the Release skips.
     fn may_free(&self, rules: Rules<'_>, lease: &Lease) -> bool {
-        rules.has(Sabotage::FreedUnacknowledged) || self.awaited_for(rules, lease) & !lease.skips == 0
+        rules.has(Sabotage::FreedUnacknowledged)
+            || self.awaited_for(rules, lease) & !lease.skips == 0
     }
 
     fn free(&mut self, rules: Rules<'_>, address: usize, lease: Lease) {
-        let by_full_expiry =
-            self.sessions.iter().any(|s| s.participated && !s.closed && s.acked < lease.version);
-        rules.milestones.record(if self.awaited_for(rules, &lease) & lease.skips != 0 {
-            Milestone::FreedBySkipping
-        } else if by_full_expiry {
-            Milestone::FreedByFullExpiry
-        } else {
-            Milestone::FreedByWatermark
-        });
-        let mut freed = Lease { state: LeaseState::Free, valid_until: 0, skips: 0, ..lease };
+        let by_full_expiry = self
+            .sessions
+            .iter()
+            .any(|s| s.participated && !s.closed && s.acked < lease.version);
+        rules
+            .milestones
+            .record(if self.awaited_for(rules, &lease) & lease.skips != 0 {
+                Milestone::FreedBySkipping
+            } else if by_full_expiry {
+                Milestone::FreedByFullExpiry
+            } else {
+                Milestone::FreedByWatermark
+            });
+        let mut freed = Lease {
+            state: LeaseState::Free,
+            valid_until: 0,
+            skips: 0,
+            ..lease
+        };
         if !rules.has(Sabotage::AckCarriedOver) {
             freed.acked_until = 0;
         }
@@ -274,17 +333,29 @@ impl World {
 
     pub(super) fn free_range(&mut self, s: usize, address: usize, clean: bool) {
         let unclean = self.ranges[address].unclean || !clean;
-        self.ranges[address] = Range { owner: None, closed: false, unclean };
+        self.ranges[address] = Range {
+            owner: None,
+            closed: false,
+            unclean,
+        };
         self.emit_range(s, address);
     }
 
     fn owned_by(&self, s: usize) -> SmallVec<[usize; ADDRESSES]> {
-        (0..ADDRESSES).filter(|a| self.ranges[*a].owner == Some(number(s))).collect()
+        (0..ADDRESSES)
+            .filter(|a| self.ranges[*a].owner == Some(number(s)))
+            .collect()
     }
 
     pub(super) fn emit_lease(&mut self, address: usize, readers: u8) {
         if let Some(lease) = self.leases[address] {
-            self.emit(readers, Event::Lease { address: number(address), lease });
+            self.emit(
+                readers,
+                Event::Lease {
+                    address: number(address),
+                    lease,
+                },
+            );
         }
     }
 
@@ -292,7 +363,13 @@ impl World {
     fn emit_range(&mut self, s: usize, address: usize) {
         let Range { owner, closed, .. } = self.ranges[address];
         let owns = owner == Some(number(s)) && !closed;
-        self.emit(self.readers() & 1 << s, Event::Range { address: number(address), owns });
+        self.emit(
+            self.readers() & 1 << s,
+            Event::Range {
+                address: number(address),
+                owns,
+            },
+        );
     }
 }
 

@@ -15,7 +15,8 @@ impl World {
         address: usize,
         update: &Update,
     ) -> Result<(), Refusal> {
-        if self.is_fenced(rules, s, address, update) && !rules.has(Sabotage::FullyExpiredNotFenced) {
+        if self.is_fenced(rules, s, address, update) && !rules.has(Sabotage::FullyExpiredNotFenced)
+        {
             return Err(Refusal::Fenced);
         }
         let record = self.leases[address];
@@ -36,9 +37,19 @@ impl World {
 
     /// R4: whether the session has fully expired, so that the update must be ignored. An acknowledgement for a
     /// different assignment does not prolong this session's promises.
-    pub(super) fn is_fenced(&self, rules: Rules<'_>, s: usize, address: usize, update: &Update) -> bool {
+    pub(super) fn is_fenced(
+        &self,
+        rules: Rules<'_>,
+        s: usize,
+        address: usize,
+        update: &Update,
+    ) -> bool {
         let same_assignment = self.leases[address].filter(|r| r.client == update.client);
-        rules.is_fully_expired(self.time, &self.sessions[s], same_assignment.map_or(0, |r| r.acked_until))
+        rules.is_fully_expired(
+            self.time,
+            &self.sessions[s],
+            same_assignment.map_or(0, |r| r.acked_until),
+        )
     }
 
     /// R1: a new assignment is accepted only if this session owns the range, which may be closed.
@@ -114,17 +125,29 @@ impl World {
         update: &Update,
         record: Lease,
     ) -> Result<(), Refusal> {
-        let by_others = if record.by == Some(number(s)) { record.others_version } else { record.version };
+        let by_others = if record.by == Some(number(s)) {
+            record.others_version
+        } else {
+            record.version
+        };
         let is_stale = by_others > update.base && !rules.has(Sabotage::StaleReleaseAccepted);
         if record.client != update.client || is_stale {
             self.emit_lease(address, self.readers() & (1 << s));
-            return Err(if is_stale { Refusal::ChangedSince } else { Refusal::OtherClient });
+            return Err(if is_stale {
+                Refusal::ChangedSince
+            } else {
+                Refusal::OtherClient
+            });
         }
         match record.state {
             LeaseState::Free => return Err(Refusal::UnknownLease),
             LeaseState::Active => {
                 let skips = self.skipped_by(rules, update);
-                let mut lease = Lease { state: LeaseState::Released, skips, ..record };
+                let mut lease = Lease {
+                    state: LeaseState::Released,
+                    skips,
+                    ..record
+                };
                 self.stamp(&mut lease, Some(number(s)));
                 self.leases[address] = Some(lease);
             }
@@ -144,7 +167,11 @@ impl World {
         update: &Update,
         has_record: bool,
     ) -> Result<(), Refusal> {
-        let Range { owner, closed, unclean } = self.ranges[address];
+        let Range {
+            owner,
+            closed,
+            unclean,
+        } = self.ranges[address];
         let is_others = owner.is_some_and(|o| o != number(s) || closed);
         let was_held = has_record && !rules.has(Sabotage::AdoptedAfterRecord);
         let is_held = self.leases[address].is_some_and(|l| l.state != LeaseState::Free);

@@ -36,7 +36,11 @@ impl WorkingSet {
 
     /// The first version in which every range of the set is listed.
     pub(super) fn needed_version(&self) -> u8 {
-        self.added_for.iter().flatten().copied().fold(self.synced.version, u8::max)
+        self.added_for
+            .iter()
+            .flatten()
+            .copied()
+            .fold(self.synced.version, u8::max)
     }
 
     /// The store is known to accept no file that is older than this version.
@@ -46,7 +50,9 @@ impl WorkingSet {
 
     /// Whether new leases may be assigned in a range.
     pub(super) fn is_usable(&self, config: &Config, address: usize) -> bool {
-        let Some(version) = self.added_for[address] else { return false };
+        let Some(version) = self.added_for[address] else {
+            return false;
+        };
         version <= self.safe_version() || config.has(Sabotage::AssignedBeforeSync)
     }
 
@@ -61,20 +67,30 @@ impl WorkingSet {
 
     pub(super) fn start_write(&mut self) {
         let ranges = self.added_for.map(|v| v.is_some());
-        self.writing = Some(Listing { version: self.next_version(), ranges });
+        self.writing = Some(Listing {
+            version: self.next_version(),
+            ranges,
+        });
     }
 }
 
 impl Record {
     /// Whether this is a new lease that the store has not answered.
     pub(super) fn is_unreported(&self) -> bool {
-        self.has_own_promise() && self.store_state.is_none_or(|state| state == LeaseState::Free)
+        self.has_own_promise()
+            && self
+                .store_state
+                .is_none_or(|state| state == LeaseState::Free)
     }
 }
 
 impl World {
     /// A successor presents the working set of session `s`. Returns the listed ranges if the store accepts it.
-    pub(super) fn check_working_set(&self, rules: Rules<'_>, s: usize) -> Option<[bool; ADDRESSES]> {
+    pub(super) fn check_working_set(
+        &self,
+        rules: Rules<'_>,
+        s: usize,
+    ) -> Option<[bool; ADDRESSES]> {
         let set = self.sessions[s].working_set?;
         if set.synced.version < set.required && !rules.has(Sabotage::VersionNotChecked) {
             rules.milestones.record(Milestone::VoidVersionRefused);

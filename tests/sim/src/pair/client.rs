@@ -53,7 +53,11 @@ pub struct Relay {
 impl Relay {
     #[must_use]
     pub fn new(number: u16, interface_id: &str) -> Self {
-        Self { number, interface_id: interface_id.to_owned(), mac: None }
+        Self {
+            number,
+            interface_id: interface_id.to_owned(),
+            mac: None,
+        }
     }
 
     fn address(&self) -> Ipv6Addr {
@@ -66,7 +70,11 @@ impl Relay {
             let mut w = Writer::new(&mut out, 1400);
             w.relay_header(
                 msg::RELAY_FORWARD,
-                &RelayHeader { hop_count: 0, link_address: self.address(), peer_address },
+                &RelayHeader {
+                    hop_count: 0,
+                    link_address: self.address(),
+                    peer_address,
+                },
             )?;
             if !self.interface_id.is_empty() {
                 w.option(opt::INTERFACE_ID, self.interface_id.as_bytes())?;
@@ -120,13 +128,19 @@ impl Client {
     /// A client that requests a prefix.
     #[must_use]
     pub fn with_prefix(number: u16) -> Self {
-        Self { kinds: vec![IaKind::Pd], ..Self::new(number) }
+        Self {
+            kinds: vec![IaKind::Pd],
+            ..Self::new(number)
+        }
     }
 
     /// A client that requests an address and a prefix.
     #[must_use]
     pub fn with_both(number: u16) -> Self {
-        Self { kinds: vec![IaKind::Na, IaKind::Pd], ..Self::new(number) }
+        Self {
+            kinds: vec![IaKind::Na, IaKind::Pd],
+            ..Self::new(number)
+        }
     }
 
     /// The first address or prefix that it holds.
@@ -142,7 +156,11 @@ impl Client {
     fn message(&self, kind: u8, elapsed: Duration) -> Vec<u8> {
         let mut out = Vec::new();
         let [_, a, b, c] = self.transaction.to_be_bytes();
-        let elapsed = if self.hides_elapsed_time { Duration::ZERO } else { elapsed };
+        let elapsed = if self.hides_elapsed_time {
+            Duration::ZERO
+        } else {
+            elapsed
+        };
         let with_server = !matches!(kind, msg::SOLICIT | msg::REBIND | msg::CONFIRM);
         let mut write = || {
             let mut w = Writer::new(&mut out, 1400);
@@ -151,7 +169,10 @@ impl Client {
             if with_server && let Some(server) = &self.server {
                 w.option(opt::SERVER_ID, server)?;
             }
-            w.option_u16(opt::ELAPSED_TIME, u16::try_from(elapsed.as_millis() / 10).unwrap_or(u16::MAX))?;
+            w.option_u16(
+                opt::ELAPSED_TIME,
+                u16::try_from(elapsed.as_millis() / 10).unwrap_or(u16::MAX),
+            )?;
             if self.rapid_commit && kind == msg::SOLICIT {
                 w.option(opt::RAPID_COMMIT, &[])?;
             }
@@ -160,7 +181,9 @@ impl Client {
                 for (kind, prefix) in self.leases.iter().filter(|l| l.0 == *ia_kind) {
                     match kind {
                         IaKind::Na => w.ia_address(prefix.bits(), LeaseTimes::default())?,
-                        IaKind::Pd => w.ia_prefix(prefix.bits(), prefix.len_bits(), LeaseTimes::default())?,
+                        IaKind::Pd => {
+                            w.ia_prefix(prefix.bits(), prefix.len_bits(), LeaseTimes::default())?
+                        }
                     }
                 }
                 w.end_option()?;
@@ -241,7 +264,12 @@ impl Client {
     }
 
     /// Like [`Client::obtain`], but reaches just the frontend `only`, if set.
-    pub fn obtain_at(&mut self, pair: &mut Pair, only: Option<&str>, timeout: Duration) -> Option<Response> {
+    pub fn obtain_at(
+        &mut self,
+        pair: &mut Pair,
+        only: Option<&str>,
+        timeout: Duration,
+    ) -> Option<Response> {
         let until = pair.now() + timeout;
         while pair.now() < until {
             let left = until.saturating_since(pair.now());
@@ -275,7 +303,9 @@ impl Client {
     fn read(&self, reply: &SentReply) -> Option<(Response, Option<Vec<u8>>)> {
         let payload = match reply.bytes.first() {
             Some(&msg::RELAY_REPLY) => {
-                unwrap_relay_reply(&reply.bytes).expect("frontend responses are valid").payload
+                unwrap_relay_reply(&reply.bytes)
+                    .expect("frontend responses are valid")
+                    .payload
             }
             _ => &reply.bytes,
         };
@@ -285,7 +315,8 @@ impl Client {
             return None;
         }
         let leases = message.ias.iter().flat_map(|ia| ia.leases());
-        let prefix = |bits, len: u8| Prefix::containing(bits, u32::from(len)).expect("a checked length");
+        let prefix =
+            |bits, len: u8| Prefix::containing(bits, u32::from(len)).expect("a checked length");
         let times = message.ias.first().map_or((0, 0, 0), |ia| {
             let preferred = ia.leases().next().map_or(0, |l| l.preferred_secs);
             (preferred, ia.timers.t1_secs, ia.timers.t2_secs)
@@ -295,9 +326,16 @@ impl Client {
             is_reply: message.kind == ServerMessageKind::Reply,
             latency: Duration::ZERO,
             sent: 0,
-            leases: leases.map(|l| (prefix(l.bits, l.len_bits), l.valid_secs)).collect(),
+            leases: leases
+                .map(|l| (prefix(l.bits, l.len_bits), l.valid_secs))
+                .collect(),
             times,
-            statuses: message.ias.iter().filter_map(|ia| ia.status).map(|s| s.code).collect(),
+            statuses: message
+                .ias
+                .iter()
+                .filter_map(|ia| ia.status)
+                .map(|s| s.code)
+                .collect(),
         };
         Some((response, message.server_id.map(<[u8]>::to_vec)))
     }
@@ -308,13 +346,21 @@ impl Client {
             return;
         }
         self.server = server;
-        self.leases
-            .retain(|held| !response.leases.iter().any(|(prefix, valid)| *prefix == held.1 && *valid == 0));
+        self.leases.retain(|held| {
+            !response
+                .leases
+                .iter()
+                .any(|(prefix, valid)| *prefix == held.1 && *valid == 0)
+        });
         if kind == msg::SOLICIT {
             self.leases.clear();
         }
         for (prefix, valid) in &response.leases {
-            let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
+            let kind = if prefix.is_address() {
+                IaKind::Na
+            } else {
+                IaKind::Pd
+            };
             if *valid > 0 && !self.leases.contains(&(kind, *prefix)) {
                 self.leases.push((kind, *prefix));
             }

@@ -13,7 +13,9 @@ pub use network::{network, pool_of};
 
 use crate::disk::Disk;
 use leasehold_frontend_core::engine::leases::Notification;
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, ToStore};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::LocalTime;
@@ -149,14 +151,21 @@ impl Pair {
             network: Box::new(network),
             about: Default::default(),
         });
-        assert!(matches!(outcome, Outcome::NetworkApplied { .. }), "{outcome:?}");
+        assert!(
+            matches!(outcome, Outcome::NetworkApplied { .. }),
+            "{outcome:?}"
+        );
     }
 
     /// Applies a command and immediately sends its events to the frontends.
     pub fn command(&mut self, command: Command) -> Outcome {
         let applied = self.apply(vec![command]);
         self.pump_manager();
-        applied.outcomes.into_iter().next().unwrap_or(Outcome::NotBootstrapped)
+        applied
+            .outcomes
+            .into_iter()
+            .next()
+            .unwrap_or(Outcome::NotBootstrapped)
     }
 
     /// Starts a frontend's process with nothing in memory.
@@ -274,7 +283,11 @@ impl Pair {
 
     #[must_use]
     pub fn engine(&self, name: &str) -> &Engine {
-        &self.fronts.get(name).expect("the frontend is running").engine
+        &self
+            .fronts
+            .get(name)
+            .expect("the frontend is running")
+            .engine
     }
 
     /// The current time on the shared clock.
@@ -383,11 +396,15 @@ impl Pair {
         let front = self.front(name);
         front.engine.begin_batch(now);
         while let Some(bytes) = front.inbox.pop_front() {
-            let raw = v1::StoreMessage::decode(&bytes[..]).expect("the store's messages can be read");
+            let raw =
+                v1::StoreMessage::decode(&bytes[..]).expect("the store's messages can be read");
             let message = FromStore::try_from(&raw).expect("the store's messages are valid");
             front.engine.apply(now, message, &mut front.sink);
             let ends_connection = |n: &Notification| {
-                matches!(n, Notification::SessionOver | Notification::ConnectionRefused(_))
+                matches!(
+                    n,
+                    Notification::SessionOver | Notification::ConnectionRefused(_)
+                )
             };
             if front.engine.notifications().iter().any(ends_connection) {
                 front.inbox.clear();
@@ -418,7 +435,12 @@ impl Pair {
         let connection = front.connection;
         if may_send {
             for (to, bytes) in replies {
-                self.replies.push(SentReply { by: name.to_owned(), at: now, to: to.address, bytes });
+                self.replies.push(SentReply {
+                    by: name.to_owned(),
+                    at: now,
+                    to: to.address,
+                    bytes,
+                });
             }
         }
         let Some(id) = connection else { return };
@@ -427,7 +449,8 @@ impl Pair {
                 hello.host = hello.host.or(host);
             }
             let bytes = v1::FrontendMessage::from(&message).encode_to_vec();
-            let raw = v1::FrontendMessage::decode(&bytes[..]).expect("a frontend's messages can be read");
+            let raw =
+                v1::FrontendMessage::decode(&bytes[..]).expect("a frontend's messages can be read");
             let message = ToStore::try_from(&raw).expect("a frontend's messages are valid");
             self.manager.receive(now, id, message, &self.machine);
         }
@@ -456,7 +479,9 @@ impl Pair {
                 match output {
                     ManagerOutput::Send(id, message) => {
                         let bytes = v1::StoreMessage::from(&message).encode_to_vec();
-                        if let Some(front) = self.fronts.values_mut().find(|f| f.connection == Some(id)) {
+                        if let Some(front) =
+                            self.fronts.values_mut().find(|f| f.connection == Some(id))
+                        {
                             front.inbox.push_back(bytes);
                         }
                     }
@@ -472,7 +497,8 @@ impl Pair {
                     ManagerOutput::Propose { token, command } => {
                         let applied = self.apply(vec![command]);
                         let outcome = applied.outcomes.into_iter().next().ok_or(());
-                        self.manager.on_proposal_outcome(self.now, token, outcome, &self.machine);
+                        self.manager
+                            .on_proposal_outcome(self.now, token, outcome, &self.machine);
                     }
                 }
             }
@@ -481,24 +507,32 @@ impl Pair {
 
     fn apply(&mut self, commands: Vec<Command>) -> Applied {
         self.index += 1;
-        let entropy =
-            Some((u128::from(self.machine.cluster_id().0) << 64 | u128::from(self.index)).to_be_bytes());
-        let batch = CommandBatch { entropy, ..CommandBatch::new(self.clock.stamp(self.now), commands) };
+        let entropy = Some(
+            (u128::from(self.machine.cluster_id().0) << 64 | u128::from(self.index)).to_be_bytes(),
+        );
+        let batch = CommandBatch {
+            entropy,
+            ..CommandBatch::new(self.clock.stamp(self.now), commands)
+        };
         let batch = CommandBatch::decode(&batch.encode()).expect("an entry can be read");
         let applied = self.machine.apply(LogIndex(self.index), &batch);
         if self.index.is_multiple_of(self.entries_per_check) {
-            if let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine) {
+            if let Err(violation) = leasehold_store_core::machine::invariants::check(&self.machine)
+            {
                 panic!("machine: {violation}");
             }
             for (name, front) in &self.fronts {
                 assert_eq!(front.engine.check_invariants(), Ok(()), "{name}");
             }
         }
-        self.manager.on_applied(self.now, LogIndex(self.index), &applied, &self.machine);
+        self.manager
+            .on_applied(self.now, LogIndex(self.index), &applied, &self.machine);
         applied
     }
 
     fn front(&mut self, name: &str) -> &mut Frontend {
-        self.fronts.get_mut(name).unwrap_or_else(|| panic!("`{name}` is not running"))
+        self.fronts
+            .get_mut(name)
+            .unwrap_or_else(|| panic!("`{name}` is not running"))
     }
 }

@@ -3,7 +3,9 @@
 use super::Pair;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::ClusterId;
-use leasehold_store_core::machine::{Bootstrap, Command, Machine, OldRows, Outcome, RestoreOptions};
+use leasehold_store_core::machine::{
+    Bootstrap, Command, Machine, OldRows, Outcome, RestoreOptions,
+};
 use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager};
 
 impl Pair {
@@ -16,7 +18,9 @@ impl Pair {
     pub fn restore(&mut self, rows: OldRows, mut options: RestoreOptions) {
         self.set_store_up(false);
         let incarnation = self.machine.newest_epoch().incarnation() + 1;
-        options.predecessors.extend((1..incarnation).rev().map(|n| ClusterId(n.into())));
+        options
+            .predecessors
+            .extend((1..incarnation).rev().map(|n| ClusterId(n.into())));
         (self.machine, self.index) = (Machine::default(), 0);
         self.manager = SessionManager::new(ManagerSettings::default());
         self.clock = LeaderClock::start(ClusterTime::ZERO, self.now);
@@ -28,7 +32,10 @@ impl Pair {
             server_duid_seed: [9; 16],
             restored: Some(options),
         };
-        assert_eq!(self.command(Command::Bootstrap(bootstrap)), Outcome::Bootstrapped);
+        assert_eq!(
+            self.command(Command::Bootstrap(bootstrap)),
+            Outcome::Bootstrapped
+        );
         self.clock = LeaderClock::start(self.machine.time(), self.now);
         self.manager.become_leader(self.now, &self.machine);
         self.set_store_up(true);

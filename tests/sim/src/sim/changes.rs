@@ -77,7 +77,9 @@ pub(super) fn change(
         }
         9 => {
             let old = network.pools[pool].name.clone();
-            let new = old.strip_suffix("-new").map_or_else(|| format!("{old}-new"), str::to_owned);
+            let new = old
+                .strip_suffix("-new")
+                .map_or_else(|| format!("{old}-new"), str::to_owned);
             let listed = network.relationships.iter_mut().flat_map(|r| &mut r.pools);
             for name in listed.filter(|name| **name == old) {
                 name.clone_from(&new);
@@ -106,7 +108,11 @@ pub(super) fn change(
     }
 }
 
-fn change_auto(auto: &mut v1::Auto, frontends: &[&'static str], rng: &mut SmallRng) -> &'static str {
+fn change_auto(
+    auto: &mut v1::Auto,
+    frontends: &[&'static str],
+    rng: &mut SmallRng,
+) -> &'static str {
     if rng.random_bool(0.5) {
         auto.shards = if auto.shards == 2 { 4 } else { 2 };
         return "the number of shards is changed";
@@ -120,7 +126,10 @@ fn change_auto(auto: &mut v1::Auto, frontends: &[&'static str], rng: &mut SmallR
 
 /// One end of a pool, as a number.
 pub(super) fn bound(bytes: &[u8]) -> u128 {
-    bytes.try_into().map(u128::from_be_bytes).unwrap_or_default()
+    bytes
+        .try_into()
+        .map(u128::from_be_bytes)
+        .unwrap_or_default()
 }
 
 /// Raises or lowers lifetimes, MCLT or autonomy, within limits that fit the length of a run.
@@ -140,6 +149,10 @@ fn change_durations(pool: &mut v1::Pool, rng: &mut SmallRng) {
 fn resize(pool: &mut v1::Pool, by: u32, down: bool) {
     let step = u128::from(by) << (128 - pool.length_bits);
     let (first, last) = (bound(&pool.first), bound(&pool.last));
-    let moved = if down { last.saturating_sub(step).max(first) } else { last + step };
+    let moved = if down {
+        last.saturating_sub(step).max(first)
+    } else {
+        last + step
+    };
     pool.last = moved.to_be_bytes().to_vec();
 }

@@ -31,7 +31,8 @@ impl World {
             FromStore::Welcome(welcome) => {
                 let front = &mut self.fronts[slot];
                 // Two restores that know nothing of each other use the same epochs.
-                let same = front.session == welcome.epoch && front.claims.cluster == welcome.cluster;
+                let same =
+                    front.session == welcome.epoch && front.claims.cluster == welcome.cluster;
                 // The store may notify a superseded session again, using the index of the last applied entry.
                 if same && welcome.index.0 + 1 < front.claims.read.0 {
                     let read = front.claims.read;
@@ -59,7 +60,9 @@ impl World {
                 self.fronts[slot].claims.read = entry.index;
                 for event in &entry.events {
                     match event {
-                        StoreEvent::Range(range) => self.record_ranges(slot, std::slice::from_ref(range)),
+                        StoreEvent::Range(range) => {
+                            self.record_ranges(slot, std::slice::from_ref(range))
+                        }
                         StoreEvent::Network(network) => self.prune_claims(slot, network),
                         StoreEvent::Superseded { .. } => self.fronts[slot].claims.ranges.clear(),
                         StoreEvent::Batch(outcome) => {
@@ -95,7 +98,10 @@ impl World {
         let id = &front.id;
         front.claims.ranges.retain(|range, _| {
             network.pool(range.pool).is_some_and(|p| {
-                network.relationships.iter().any(|r| r.id == p.relationship && r.has_partner(id))
+                network
+                    .relationships
+                    .iter()
+                    .any(|r| r.id == p.relationship && r.has_partner(id))
             })
         });
     }
@@ -103,12 +109,20 @@ impl World {
     fn record_ranges(&mut self, slot: usize, records: &[RangeRecord]) {
         for record in records {
             let front = &self.fronts[slot];
-            let is_owned = record.owner == front.session && !record.closed && !record.owner.is_none();
+            let is_owned =
+                record.owner == front.session && !record.closed && !record.owner.is_none();
             let is_owned = is_owned && !front.claims.returned.contains_key(&record.range);
-            let bounds = front.engine.network().and_then(|n| n.pool(record.range.pool)).and_then(|pool| {
-                let (first, last) = pool.geometry.slots_of(record.range.index)?;
-                Some((pool.geometry.prefix_at(first).bits(), pool.geometry.prefix_at(last).last_bits()))
-            });
+            let bounds = front
+                .engine
+                .network()
+                .and_then(|n| n.pool(record.range.pool))
+                .and_then(|pool| {
+                    let (first, last) = pool.geometry.slots_of(record.range.index)?;
+                    Some((
+                        pool.geometry.prefix_at(first).bits(),
+                        pool.geometry.prefix_at(last).last_bits(),
+                    ))
+                });
             if is_owned && let Some(bounds) = bounds {
                 self.fronts[slot].claims.ranges.insert(record.range, bounds);
                 self.check_claim(slot, record.range, bounds);
@@ -122,19 +136,27 @@ impl World {
         let front = &self.fronts[slot];
         let status = front.engine.status(front.clock.local(self.now)).leases;
         !status.is_superseded
-            && status.pools.iter().any(|p| p.pool == pool && p.autonomy_left > Duration::ZERO)
+            && status
+                .pools
+                .iter()
+                .any(|p| p.pool == pool && p.autonomy_left > Duration::ZERO)
     }
 
     fn check_claim(&mut self, slot: usize, range: RangeId, (first, last): (u128, u128)) {
-        let overlapping = |(_, other): &(&RangeId, &(u128, u128))| other.0 <= last && first <= other.1;
-        let rival = (0..self.fronts.len()).filter(|s| *s != slot && self.fronts[*s].up).find_map(|s| {
-            let other = self.fronts[s].claims.ranges.iter().find(overlapping)?;
-            self.may_assign(s, other.0.pool).then_some((s, *other.0))
-        });
+        let overlapping =
+            |(_, other): &(&RangeId, &(u128, u128))| other.0 <= last && first <= other.1;
+        let rival = (0..self.fronts.len())
+            .filter(|s| *s != slot && self.fronts[*s].up)
+            .find_map(|s| {
+                let other = self.fronts[s].claims.ranges.iter().find(overlapping)?;
+                self.may_assign(s, other.0.pool).then_some((s, *other.0))
+            });
         let Some((rival, theirs)) = rival else { return };
         let is_excused = |slot| self.is_overridden(slot) || self.is_misled(slot);
         if self.may_assign(slot, range.pool) && !is_excused(slot) && !is_excused(rival) {
-            self.fail(format!("R1: frontend {slot} owns {range:?} and frontend {rival} owns {theirs:?}"));
+            self.fail(format!(
+                "R1: frontend {slot} owns {range:?} and frontend {rival} owns {theirs:?}"
+            ));
         }
     }
 }

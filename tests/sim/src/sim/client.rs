@@ -33,7 +33,11 @@ pub(super) enum Attachment {
 impl Attachment {
     /// The name of the client's link.
     pub(super) fn link(self) -> &'static str {
-        if self == Self::Direct { "direct" } else { "relayed" }
+        if self == Self::Direct {
+            "direct"
+        } else {
+            "relayed"
+        }
     }
 }
 
@@ -108,7 +112,11 @@ fn retransmission(message: u8) -> (Duration, Duration, u32) {
         msg::CONFIRM => (1, 4, 4),
         _ => (1, 4, 4),
     };
-    (Duration::from_secs(first), Duration::from_secs(max_timeout), max_count)
+    (
+        Duration::from_secs(first),
+        Duration::from_secs(max_timeout),
+        max_count,
+    )
 }
 
 #[derive(Debug)]
@@ -142,13 +150,23 @@ pub(super) struct Client {
 impl Client {
     /// A client that has not been on the network before.
     pub(super) fn new(number: usize, plan: ClientPlan, clock: DriftClock) -> Self {
-        let identity = if let Quirk::CloneOf(original) = plan.quirk { original } else { number };
-        let low = u16::try_from(identity).expect("a run has fewer than 65,536 clients").to_be_bytes();
+        let identity = if let Quirk::CloneOf(original) = plan.quirk {
+            original
+        } else {
+            number
+        };
+        let low = u16::try_from(identity)
+            .expect("a run has fewer than 65,536 clients")
+            .to_be_bytes();
         let duid = vec![0, 3, 0, 1, 2, 0, 0, 0, low[0], low[1]];
         let associations = [(IaKind::Na, plan.addresses), (IaKind::Pd, plan.prefixes)]
             .into_iter()
             .flat_map(|(kind, count)| (1..=u32::from(count)).map(move |iaid| (kind, iaid)))
-            .map(|(kind, iaid)| Association { kind, iaid, leases: Vec::new() })
+            .map(|(kind, iaid)| Association {
+                kind,
+                iaid,
+                leases: Vec::new(),
+            })
             .collect();
         Self {
             number,
@@ -193,18 +211,31 @@ impl Client {
             let matching = self.hints.iter().filter(|h| h.0 == a.kind && h.1 == a.iaid);
             matching.map(|h| h.2).take(1).collect()
         };
-        self.associations.iter().map(|a| (a.kind, a.iaid, hints(a))).collect()
+        self.associations
+            .iter()
+            .map(|a| (a.kind, a.iaid, hints(a)))
+            .collect()
     }
 
     fn next_deadline(&self) -> LocalTime {
-        let expiry = self.associations.iter().flat_map(|a| &a.leases).map(|l| l.1).min();
+        let expiry = self
+            .associations
+            .iter()
+            .flat_map(|a| &a.leases)
+            .map(|l| l.1)
+            .min();
         let expiry = expiry.unwrap_or(LocalTime::NEVER);
-        let sends = self.exchange.as_ref().map_or(LocalTime::NEVER, |e| e.next_at);
+        let sends = self
+            .exchange
+            .as_ref()
+            .map_or(LocalTime::NEVER, |e| e.next_at);
         match self.state {
             ClientState::Away(until) => until,
             ClientState::Bound => self.t1.min(self.t2).min(expiry),
             ClientState::Renewing => sends.min(self.t2).min(expiry),
-            ClientState::Rebinding | ClientState::Confirming | ClientState::Informing => sends.min(expiry),
+            ClientState::Rebinding | ClientState::Confirming | ClientState::Informing => {
+                sends.min(expiry)
+            }
             ClientState::Soliciting
             | ClientState::Requesting
             | ClientState::Releasing
@@ -232,7 +263,13 @@ impl World {
         let deadline = client.next_deadline();
         if deadline != LocalTime::NEVER {
             let (at, generation) = (client.clock.when(deadline), client.generation);
-            self.at(at, Event::ClientWake { client: number, generation });
+            self.at(
+                at,
+                Event::ClientWake {
+                    client: number,
+                    generation,
+                },
+            );
         }
     }
 
@@ -253,8 +290,10 @@ impl World {
         }
         client.hints.clone_from(&lost);
         // If the client has only just returned, the response may still be in flight, which does not count as silence.
-        let timed_out =
-            client.exchange.as_ref().is_some_and(|e| now.saturating_since(e.started) >= RESPONSE_TIMEOUT);
+        let timed_out = client
+            .exchange
+            .as_ref()
+            .is_some_and(|e| now.saturating_since(e.started) >= RESPONSE_TIMEOUT);
         if timed_out && matches!(client.state, ClientState::Renewing | ClientState::Rebinding) {
             self.counts.expired_unanswered += lost.len() as u64;
             trace!(self, "client {number} lost {lost:?}: no response");
@@ -277,9 +316,13 @@ impl World {
             {
                 self.client_solicit(number, now);
             }
-            ClientState::Bound if client.t2 <= now => self.client_start_exchange(number, now, msg::REBIND),
+            ClientState::Bound if client.t2 <= now => {
+                self.client_start_exchange(number, now, msg::REBIND)
+            }
             ClientState::Bound if client.t1 <= now => self.client_at_t1(number, now),
-            ClientState::Renewing if client.t2 <= now => self.client_start_exchange(number, now, msg::REBIND),
+            ClientState::Renewing if client.t2 <= now => {
+                self.client_start_exchange(number, now, msg::REBIND)
+            }
             _ if sends => self.client_try_transmit(number, now),
             _ => {}
         }
@@ -294,8 +337,19 @@ impl World {
         }
         self.counts.client_returns += 1;
         // Confirm covers only addresses (RFC 9915 §18.2.3), so a client with prefixes rebinds (§18.2.12).
-        let with_prefixes = client.associations.iter().any(|a| a.kind == IaKind::Pd && !a.leases.is_empty());
-        self.client_start_exchange(number, now, if with_prefixes { msg::REBIND } else { msg::CONFIRM });
+        let with_prefixes = client
+            .associations
+            .iter()
+            .any(|a| a.kind == IaKind::Pd && !a.leases.is_empty());
+        self.client_start_exchange(
+            number,
+            now,
+            if with_prefixes {
+                msg::REBIND
+            } else {
+                msg::CONFIRM
+            },
+        );
     }
 
     pub(super) fn client_solicit(&mut self, number: usize, now: LocalTime) {
@@ -357,8 +411,10 @@ impl World {
         let (first, _, _) = retransmission(message);
         self.record_asking(number);
         let client = &mut self.clients[number];
-        let with_server =
-            !matches!(message, msg::SOLICIT | msg::REBIND | msg::CONFIRM | msg::INFORMATION_REQUEST);
+        let with_server = !matches!(
+            message,
+            msg::SOLICIT | msg::REBIND | msg::CONFIRM | msg::INFORMATION_REQUEST
+        );
         let (state, ias) = match message {
             msg::SOLICIT => (ClientState::Soliciting, client.hinted()),
             msg::REQUEST => (ClientState::Requesting, client.hinted()),
@@ -366,14 +422,26 @@ impl World {
             msg::REBIND => (ClientState::Rebinding, client.used()),
             msg::CONFIRM => (
                 ClientState::Confirming,
-                client.used().into_iter().filter(|i| i.0 == IaKind::Na && !i.2.is_empty()).collect(),
+                client
+                    .used()
+                    .into_iter()
+                    .filter(|i| i.0 == IaKind::Na && !i.2.is_empty())
+                    .collect(),
             ),
             msg::INFORMATION_REQUEST => (ClientState::Informing, Vec::new()),
-            msg::RELEASE => {
-                (ClientState::Releasing, client.used().into_iter().filter(|i| !i.2.is_empty()).collect())
-            }
+            msg::RELEASE => (
+                ClientState::Releasing,
+                client
+                    .used()
+                    .into_iter()
+                    .filter(|i| !i.2.is_empty())
+                    .collect(),
+            ),
             _ => {
-                let held = client.used().into_iter().filter(|i| i.0 == IaKind::Na && !i.2.is_empty());
+                let held = client
+                    .used()
+                    .into_iter()
+                    .filter(|i| i.0 == IaKind::Na && !i.2.is_empty());
                 (ClientState::Declining, held.take(1).collect::<Vec<_>>())
             }
         };
@@ -393,7 +461,14 @@ impl World {
             msg::RELEASE | msg::DECLINE => {
                 // The client stops using a lease before it sends the Release or Decline (RFC 9915 §18.2.7, §18.2.8).
                 for (kind, iaid, prefixes) in ias {
-                    self.exempt_while_paused(Owner { client: number, kind, iaid }, &prefixes);
+                    self.exempt_while_paused(
+                        Owner {
+                            client: number,
+                            kind,
+                            iaid,
+                        },
+                        &prefixes,
+                    );
                     for prefix in prefixes {
                         if message == msg::DECLINE {
                             self.clients[number].declined.insert(prefix);
@@ -405,7 +480,8 @@ impl World {
             msg::RENEW | msg::REBIND => {
                 let client = self.identity(number);
                 for (kind, iaid, prefixes) in ias {
-                    self.oracle.retain_used(Owner { client, kind, iaid }, &prefixes);
+                    self.oracle
+                        .retain_used(Owner { client, kind, iaid }, &prefixes);
                 }
             }
             _ => {}
@@ -413,9 +489,18 @@ impl World {
         self.client_try_transmit(number, now);
     }
 
-    pub(super) fn client_drop_lease(&mut self, number: usize, kind: IaKind, iaid: u32, prefix: Prefix) {
+    pub(super) fn client_drop_lease(
+        &mut self,
+        number: usize,
+        kind: IaKind,
+        iaid: u32,
+        prefix: Prefix,
+    ) {
         let associations = &mut self.clients[number].associations;
-        for association in associations.iter_mut().filter(|a| a.kind == kind && a.iaid == iaid) {
+        for association in associations
+            .iter_mut()
+            .filter(|a| a.kind == kind && a.iaid == iaid)
+        {
             association.leases.retain(|l| l.0 != prefix);
         }
         let client = self.identity(number);
@@ -427,9 +512,15 @@ impl World {
     fn client_try_transmit(&mut self, number: usize, now: LocalTime) {
         let jitter = self.rng.random_range(90..=110u32);
         let client = &mut self.clients[number];
-        let Some(exchange) = client.exchange.as_mut() else { return };
+        let Some(exchange) = client.exchange.as_mut() else {
+            return;
+        };
         let (_, max_timeout, max_count) = retransmission(exchange.message);
-        let max_timeout = if self.plan.waiting.is_some() { RETRANSMISSION_MAX } else { max_timeout };
+        let max_timeout = if self.plan.waiting.is_some() {
+            RETRANSMISSION_MAX
+        } else {
+            max_timeout
+        };
         if max_count > 0 && exchange.sent >= max_count {
             self.client_give_up(number, now);
             return;
@@ -452,14 +543,20 @@ impl World {
                 client.exchange = None;
                 client.state = ClientState::Bound;
             }
-            ClientState::Releasing | ClientState::Declining => self.client_finish_release(number, now),
+            ClientState::Releasing | ClientState::Declining => {
+                self.client_finish_release(number, now)
+            }
             _ => self.client_solicit(number, now),
         }
     }
 
     /// Ends a Release or Decline, whether it was answered or not.
     pub(super) fn client_finish_release(&mut self, number: usize, now: LocalTime) {
-        let more = if self.healed_at.is_none() { self.rng.random_range(0..120) } else { 0 };
+        let more = if self.healed_at.is_none() {
+            self.rng.random_range(0..120)
+        } else {
+            0
+        };
         let client = &mut self.clients[number];
         client.exchange = None;
         client.hints.clear();
@@ -467,7 +564,12 @@ impl World {
     }
 
     /// The end of a lifetime that starts now on the client's clock, in local and in true time.
-    pub(super) fn client_expiry(&self, number: usize, now: LocalTime, secs: u32) -> (LocalTime, Nanos) {
+    pub(super) fn client_expiry(
+        &self,
+        number: usize,
+        now: LocalTime,
+        secs: u32,
+    ) -> (LocalTime, Nanos) {
         let until = now + Duration::from_secs(u64::from(secs));
         (until, self.clients[number].clock.when(until))
     }

@@ -15,7 +15,8 @@ use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
 use leasehold_frontend_core::codec::reply::{ServerMessage, ServerMessageKind};
 use leasehold_frontend_core::codec::wire::{msg, opt, status};
 use leasehold_frontend_core::codec::{
-    EncodeError, LeaseTimes, RawOption, RelayHeader, Timers, TransactionId, Writer, encode_relay_forward,
+    EncodeError, LeaseTimes, RawOption, RelayHeader, Timers, TransactionId, Writer,
+    encode_relay_forward,
 };
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{IaKind, Prefix};
@@ -50,7 +51,11 @@ impl World {
     /// Sends a client's message, through its relays if it has any.
     pub(super) fn client_datagram(&mut self, number: usize, message: Vec<u8>, address: Ipv6Addr) {
         let xid = [message[1], message[2], message[3]];
-        let transmission = Transmission { client: number, xid, sent_at: self.now };
+        let transmission = Transmission {
+            client: number,
+            xid,
+            sent_at: self.now,
+        };
         match self.clients[number].plan.attachment {
             Attachment::Direct => self.send_to_frontends(transmission, message, address, true),
             Attachment::Relayed(levels) => {
@@ -64,7 +69,10 @@ impl World {
 
     fn client_message(&self, number: usize, now: LocalTime) -> Vec<u8> {
         let client = &self.clients[number];
-        let exchange = client.exchange.as_ref().expect("a message is sent only within an exchange");
+        let exchange = client
+            .exchange
+            .as_ref()
+            .expect("a message is sent only within an exchange");
         let mut out = Vec::new();
         let mut write = || -> Result<(), EncodeError> {
             let mut w = Writer::new(&mut out, MESSAGE_MAX);
@@ -79,12 +87,16 @@ impl World {
                 Quirk::NoElapsedTime => 0,
                 _ => now.saturating_since(exchange.started).as_millis() / 10,
             };
-            w.option_u16(opt::ELAPSED_TIME, u16::try_from(elapsed).unwrap_or(u16::MAX))?;
+            w.option_u16(
+                opt::ELAPSED_TIME,
+                u16::try_from(elapsed).unwrap_or(u16::MAX),
+            )?;
             w.code_list(opt::ORO, &[opt::DNS_SERVERS, opt::SOL_MAX_RT])?;
             if exchange.message == msg::SOLICIT && client.plan.rapid_commit {
                 w.option(opt::RAPID_COMMIT, &[])?;
             }
-            let may_accept = !matches!(exchange.message, msg::CONFIRM | msg::RELEASE | msg::DECLINE);
+            let may_accept =
+                !matches!(exchange.message, msg::CONFIRM | msg::RELEASE | msg::DECLINE);
             if client.plan.accepts_reconfigure && may_accept {
                 w.option(opt::RECONF_ACCEPT, &[])?;
             }
@@ -93,7 +105,9 @@ impl World {
                 for prefix in prefixes {
                     match kind {
                         IaKind::Na => w.ia_address(prefix.bits(), LeaseTimes::default())?,
-                        IaKind::Pd => w.ia_prefix(prefix.bits(), prefix.len_bits(), LeaseTimes::default())?,
+                        IaKind::Pd => {
+                            w.ia_prefix(prefix.bits(), prefix.len_bits(), LeaseTimes::default())?
+                        }
                     }
                 }
                 w.end_option()?;
@@ -108,18 +122,24 @@ impl World {
     pub(super) fn client_receive(&mut self, number: usize, slot: usize, bytes: &[u8]) {
         match bytes.first() {
             Some(&msg::RECONFIGURE) => return self.client_handle_reconfigure(number, bytes),
-            Some(&msg::ADDR_REG_REPLY) => return self.client_handle_registration_reply(number, slot, bytes),
+            Some(&msg::ADDR_REG_REPLY) => {
+                return self.client_handle_registration_reply(number, slot, bytes);
+            }
             _ => {}
         }
         let message = match ServerMessage::decode(bytes) {
             Ok(message) => message,
             Err(error) => {
-                self.fail(format!("client {number} cannot read what frontend {slot} sent: {error}"));
+                self.fail(format!(
+                    "client {number} cannot read what frontend {slot} sent: {error}"
+                ));
                 return;
             }
         };
         let client = &self.clients[number];
-        let Some(exchange) = &client.exchange else { return };
+        let Some(exchange) = &client.exchange else {
+            return;
+        };
         // RFC 9915 §16.3, §16.10: a message that does not answer this exchange is dropped.
         let is_match = message.transaction_id.0 == exchange.xid
             && message.client_id == Some(&client.duid[..])
@@ -137,7 +157,9 @@ impl World {
             (ClientState::Soliciting, ServerMessageKind::Reply) if !message.rapid_commit => return,
             (ClientState::Away(_) | ClientState::Bound, _)
             | (_, ServerMessageKind::Advertise | ServerMessageKind::AddrRegReply) => return,
-            (ClientState::Releasing | ClientState::Declining, _) => self.client_finish_release(number, now),
+            (ClientState::Releasing | ClientState::Declining, _) => {
+                self.client_finish_release(number, now)
+            }
             (ClientState::Confirming, _) => self.client_on_confirm_reply(number, now, &message),
             (_, ServerMessageKind::Reply) => {
                 if !self.client_accept_key(number, &message) {
@@ -152,7 +174,11 @@ impl World {
             }
         }
         // An Advertise without leases leaves the exchange open.
-        if self.clients[number].exchange.as_ref().is_none_or(|e| e.first_sent_at != first_sent_at) {
+        if self.clients[number]
+            .exchange
+            .as_ref()
+            .is_none_or(|e| e.first_sent_at != first_sent_at)
+        {
             self.count_exchange(message_type, self.now - first_sent_at);
         }
         self.client_schedule_wake(number);
@@ -161,7 +187,10 @@ impl World {
     fn count_exchange(&mut self, message_type: u8, duration: Nanos) {
         let counts = &mut self.counts;
         let (exchanges, total_ms) = match message_type {
-            msg::RENEW | msg::REBIND => (&mut counts.renewal_exchanges, &mut counts.renewal_exchanges_ms),
+            msg::RENEW | msg::REBIND => (
+                &mut counts.renewal_exchanges,
+                &mut counts.renewal_exchanges_ms,
+            ),
             _ => (&mut counts.other_exchanges, &mut counts.other_exchanges_ms),
         };
         *exchanges += 1;
@@ -187,8 +216,16 @@ impl World {
         self.client_start_exchange(number, now, msg::REQUEST);
     }
 
-    fn client_on_confirm_reply(&mut self, number: usize, now: LocalTime, message: &ServerMessage<'_>) {
-        if message.status.is_some_and(|s| s.code == status::NOT_ON_LINK) {
+    fn client_on_confirm_reply(
+        &mut self,
+        number: usize,
+        now: LocalTime,
+        message: &ServerMessage<'_>,
+    ) {
+        if message
+            .status
+            .is_some_and(|s| s.code == status::NOT_ON_LINK)
+        {
             self.fail(format!("client {number} received NotOnLink"));
             return;
         }
@@ -206,23 +243,39 @@ impl World {
     }
 
     /// Handles a Reply to a Request, Renew, Rebind, or Solicit with Rapid Commit.
-    fn client_on_reply(&mut self, number: usize, slot: usize, now: LocalTime, message: &ServerMessage<'_>) {
-        let renews = matches!(self.clients[number].state, ClientState::Renewing | ClientState::Rebinding);
+    fn client_on_reply(
+        &mut self,
+        number: usize,
+        slot: usize,
+        now: LocalTime,
+        message: &ServerMessage<'_>,
+    ) {
+        let renews = matches!(
+            self.clients[number].state,
+            ClientState::Renewing | ClientState::Rebinding
+        );
         let previous_responder = self.clients[number].answered_by.replace(slot);
         let mut no_binding = false;
         let (mut t1, mut t2) = (u32::MAX, u32::MAX);
         for ia in &message.ias {
             let (kind, iaid) = (ia.kind, ia.iaid);
-            let Some(ia_index) =
-                self.clients[number].associations.iter().position(|a| a.kind == kind && a.iaid == iaid)
+            let Some(ia_index) = self.clients[number]
+                .associations
+                .iter()
+                .position(|a| a.kind == kind && a.iaid == iaid)
             else {
-                self.fail(format!("client {number} received an IA that it does not have"));
+                self.fail(format!(
+                    "client {number} received an IA that it does not have"
+                ));
                 return;
             };
             if ia.status.is_some_and(|s| s.code == status::NO_BINDING) {
                 no_binding = true;
-                let held: Vec<Prefix> =
-                    self.clients[number].associations[ia_index].leases.iter().map(|l| l.0).collect();
+                let held: Vec<Prefix> = self.clients[number].associations[ia_index]
+                    .leases
+                    .iter()
+                    .map(|l| l.0)
+                    .collect();
                 self.check_withdrawn(slot, number, (kind, iaid), &held, "sent NoBinding");
             }
             if ia.timers.t1_secs > ia.timers.t2_secs {
@@ -238,7 +291,9 @@ impl World {
                     return;
                 };
                 if lease.preferred_secs > lease.valid_secs {
-                    self.fail(format!("client {number} received a preferred lifetime above the valid one"));
+                    self.fail(format!(
+                        "client {number} received a preferred lifetime above the valid one"
+                    ));
                 }
                 if lease.valid_secs == 0 {
                     if renews
@@ -247,7 +302,13 @@ impl World {
                             .iter()
                             .any(|l| l.0 == prefix && l.1 > now)
                     {
-                        self.check_withdrawn(slot, number, (kind, iaid), &[prefix], "sent a zero lifetime");
+                        self.check_withdrawn(
+                            slot,
+                            number,
+                            (kind, iaid),
+                            &[prefix],
+                            "sent a zero lifetime",
+                        );
                     }
                     self.client_drop_lease(number, kind, iaid, prefix);
                     continue;
@@ -269,10 +330,19 @@ impl World {
                 t2 = t2.min(or_default(ia.timers.t2_secs, 48));
             }
         }
-        self.client_after_reply(number, now, (t1, t2), no_binding, message.server_id.map(<[u8]>::to_vec));
+        self.client_after_reply(
+            number,
+            now,
+            (t1, t2),
+            no_binding,
+            message.server_id.map(<[u8]>::to_vec),
+        );
     }
 
-    #[expect(clippy::too_many_arguments, reason = "the arguments do not form a natural type")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "the arguments do not form a natural type"
+    )]
     fn client_accept_lease(
         &mut self,
         number: usize,
@@ -287,7 +357,11 @@ impl World {
         let identity = self.identity(number);
         let by = (slot, self.fronts[slot].generation);
         let association = &mut self.clients[number].associations[ia_index];
-        let owner = Owner { client: identity, kind: association.kind, iaid: association.iaid };
+        let owner = Owner {
+            client: identity,
+            kind: association.kind,
+            iaid: association.iaid,
+        };
         match association.leases.iter_mut().find(|l| l.0 == prefix) {
             Some(lease) => {
                 lease.1 = until;
@@ -299,23 +373,40 @@ impl World {
                 association.leases.push((prefix, until));
                 self.counts.leases += 1;
                 self.record_new_owner(number, prefix);
-                if self.last_clients.insert(prefix, identity).is_some_and(|other| other != identity) {
+                if self
+                    .last_clients
+                    .insert(prefix, identity)
+                    .is_some_and(|other| other != identity)
+                {
                     self.counts.addresses_reused += 1;
                 }
             }
         }
-        trace!(self, "client {number} holds {prefix} for {valid_secs} s by frontend {slot}");
+        trace!(
+            self,
+            "client {number} holds {prefix} for {valid_secs} s by frontend {slot}"
+        );
         self.record_served(number, prefix, until_true);
-        match self.oracle.record_promise(self.now, owner, prefix, until_true, by) {
+        match self
+            .oracle
+            .record_promise(self.now, owner, prefix, until_true, by)
+        {
             Ok(()) => {}
             // An operator override caused the conflict, so it is not a violation, whoever holds the lease now.
-            Err(conflict) if conflict.by.iter().any(|b| self.operator.overridden.contains(b)) => {
+            Err(conflict)
+                if conflict
+                    .by
+                    .iter()
+                    .any(|b| self.operator.overridden.contains(b)) =>
+            {
                 self.counts.duplicates_after_override += 1;
-                self.oracle.record_override(self.now, owner, prefix, until_true, by);
+                self.oracle
+                    .record_override(self.now, owner, prefix, until_true, by);
             }
             Err(_) if self.is_affected_by_unnoticed_loss(prefix) => {
                 self.counts.duplicates_after_unnoticed_loss += 1;
-                self.oracle.record_override(self.now, owner, prefix, until_true, by);
+                self.oracle
+                    .record_override(self.now, owner, prefix, until_true, by);
             }
             Err(conflict) => self.fail_as(Kind::Safety, conflict.violation),
         }
@@ -330,7 +421,10 @@ impl World {
         no_binding: bool,
         server: Option<Vec<u8>>,
     ) {
-        let renews = matches!(self.clients[number].state, ClientState::Renewing | ClientState::Rebinding);
+        let renews = matches!(
+            self.clients[number].state,
+            ClientState::Renewing | ClientState::Rebinding
+        );
         let client = &mut self.clients[number];
         client.exchange = None;
         client.last_reply_at = now;
@@ -362,14 +456,30 @@ impl World {
     }
 }
 
-fn relayed(client: Ipv6Addr, port: &[u8], levels: usize, message: &[u8]) -> Result<Vec<u8>, EncodeError> {
-    let interface_id = [RawOption { code: opt::INTERFACE_ID, data: port }];
+fn relayed(
+    client: Ipv6Addr,
+    port: &[u8],
+    levels: usize,
+    message: &[u8],
+) -> Result<Vec<u8>, EncodeError> {
+    let interface_id = [RawOption {
+        code: opt::INTERFACE_ID,
+        data: port,
+    }];
     let inner = ForwardLevel {
-        header: RelayHeader { hop_count: 0, link_address: RELAY_LINK_ADDRESS, peer_address: client },
+        header: RelayHeader {
+            hop_count: 0,
+            link_address: RELAY_LINK_ADDRESS,
+            peer_address: client,
+        },
         options: &interface_id,
     };
     let outer = ForwardLevel {
-        header: RelayHeader { hop_count: 1, link_address: Ipv6Addr::UNSPECIFIED, peer_address: RELAYS[0] },
+        header: RelayHeader {
+            hop_count: 1,
+            link_address: Ipv6Addr::UNSPECIFIED,
+            peer_address: RELAYS[0],
+        },
         options: &[],
     };
     let chain = [outer, inner];

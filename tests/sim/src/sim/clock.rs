@@ -34,12 +34,17 @@ pub(super) struct DriftClock {
 impl DriftClock {
     /// A clock that starts at `offset_ns` and advances `rate_ppb` nanoseconds per true second.
     pub(super) fn new(offset_ns: u64, rate_ppb: u64) -> Self {
-        Self { since: 0, local_base: offset_ns, rate_ppb }
+        Self {
+            since: 0,
+            local_base: offset_ns,
+            rate_ppb,
+        }
     }
 
     /// The local time at a true time.
     pub(super) fn local(&self, at: Nanos) -> LocalTime {
-        let elapsed = u128::from(at - self.since) * u128::from(self.rate_ppb) / u128::from(TRUE_RATE);
+        let elapsed =
+            u128::from(at - self.since) * u128::from(self.rate_ppb) / u128::from(TRUE_RATE);
         LocalTime::from_nanos(self.local_base + u64::try_from(elapsed).unwrap_or(u64::MAX / 2))
     }
 
@@ -68,10 +73,16 @@ mod tests {
             for at in [0, 1, 7, secs(1), secs(86_400) + 3] {
                 let local = clock.local(at);
                 let back = clock.when(local);
-                assert!(back <= at && clock.local(back) >= local, "rate {rate}, at {at}");
+                assert!(
+                    back <= at && clock.local(back) >= local,
+                    "rate {rate}, at {at}"
+                );
             }
         }
-        assert_eq!(DriftClock::new(0, TRUE_RATE).when(LocalTime::NEVER), u64::MAX);
+        assert_eq!(
+            DriftClock::new(0, TRUE_RATE).when(LocalTime::NEVER),
+            u64::MAX
+        );
     }
 
     #[test]

@@ -96,8 +96,14 @@ impl World {
             front_life: life,
             node,
             node_life: self.store.nodes[node].generation,
-            up: Pipe { received_at: self.now, ..Pipe::default() },
-            down: Pipe { received_at: self.now, ..Pipe::default() },
+            up: Pipe {
+                received_at: self.now,
+                ..Pipe::default()
+            },
+            down: Pipe {
+                received_at: self.now,
+                ..Pipe::default()
+            },
             front_open: true,
             node_open: true,
             broken: false,
@@ -111,7 +117,9 @@ impl World {
 
     /// Notifies the frontend that the connection is established.
     pub(super) fn dialled(&mut self, id: u64) {
-        let Some(connection) = self.connections.all.get(&id) else { return };
+        let Some(connection) = self.connections.all.get(&id) else {
+            return;
+        };
         if connection.front_open {
             let slot = connection.slot;
             self.front_deliver(slot, Input::Connected { connection: id });
@@ -132,18 +140,33 @@ impl World {
     /// A frontend sends a message to the store.
     pub(super) fn send_up(&mut self, id: u64, message: &ToStore) {
         let bytes: Arc<[u8]> = v1::FrontendMessage::from(message).encode_to_vec().into();
-        if self.connections.all.get(&id).is_some_and(|c| c.front_open && !c.broken) {
+        if self
+            .connections
+            .all
+            .get(&id)
+            .is_some_and(|c| c.front_open && !c.broken)
+        {
             let delay = self.pipe_delay(id);
-            let Some(connection) = self.connections.all.get_mut(&id) else { return };
+            let Some(connection) = self.connections.all.get_mut(&id) else {
+                return;
+            };
             let at = (self.now + delay).max(connection.up.last_arrival + 1);
             connection.up.last_arrival = at;
-            self.at(at, Event::Up { connection: id, bytes });
+            self.at(
+                at,
+                Event::Up {
+                    connection: id,
+                    bytes,
+                },
+            );
         }
     }
 
     /// Delivers a message to its node, or buffers it if that direction is cut.
     pub(super) fn deliver_up(&mut self, id: u64, bytes: Arc<[u8]>) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if connection.broken || !connection.node_open {
             return;
         }
@@ -151,7 +174,12 @@ impl World {
         if self.store.nodes[node].generation != connection.node_life {
             return;
         }
-        if self.connections.cuts.get(&(slot, node)).is_some_and(|c| c.0 > 0) || !connection.up.held.is_empty()
+        if self
+            .connections
+            .cuts
+            .get(&(slot, node))
+            .is_some_and(|c| c.0 > 0)
+            || !connection.up.held.is_empty()
         {
             connection.up.held.push_back(bytes);
             return;
@@ -160,7 +188,9 @@ impl World {
         let message = v1::FrontendMessage::decode(&bytes[..]).map_err(|e| e.to_string());
         match message.and_then(|m| ToStore::try_from(&m).map_err(|e| e.to_string())) {
             Ok(message) => self.store_receive(node, slot, id, message),
-            Err(error) => self.fail(format!("the store cannot read what frontend {slot} sent: {error}")),
+            Err(error) => self.fail(format!(
+                "the store cannot read what frontend {slot} sent: {error}"
+            )),
         }
     }
 
@@ -169,22 +199,37 @@ impl World {
     /// The store sends a message to a frontend.
     pub(super) fn send_down(&mut self, id: u64, message: &FromStore) {
         let bytes: Arc<[u8]> = v1::StoreMessage::from(message).encode_to_vec().into();
-        if self.connections.all.get(&id).is_some_and(|c| c.node_open && !c.broken) {
+        if self
+            .connections
+            .all
+            .get(&id)
+            .is_some_and(|c| c.node_open && !c.broken)
+        {
             let delay = self.pipe_delay(id);
-            let Some(connection) = self.connections.all.get_mut(&id) else { return };
+            let Some(connection) = self.connections.all.get_mut(&id) else {
+                return;
+            };
             let at = (self.now + delay).max(connection.down.last_arrival + 1);
             connection.down.last_arrival = at;
             if let FromStore::Welcome(_) = message {
                 let slot = connection.slot;
                 self.record_admission(slot);
             }
-            self.at(at, Event::Down { connection: id, bytes });
+            self.at(
+                at,
+                Event::Down {
+                    connection: id,
+                    bytes,
+                },
+            );
         }
     }
 
     /// Delivers a message to its frontend, or buffers it if that direction is cut.
     pub(super) fn deliver_down(&mut self, id: u64, bytes: Arc<[u8]>) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if connection.broken || !connection.front_open {
             return;
         }
@@ -192,19 +237,31 @@ impl World {
         if self.fronts[slot].generation != connection.front_life {
             return;
         }
-        if self.connections.cuts.get(&(slot, node)).is_some_and(|c| c.1 > 0)
+        if self
+            .connections
+            .cuts
+            .get(&(slot, node))
+            .is_some_and(|c| c.1 > 0)
             || !connection.down.held.is_empty()
         {
             connection.down.held.push_back(bytes);
             return;
         }
         connection.down.received_at = self.now;
-        self.front_deliver(slot, Input::Store { connection: id, bytes });
+        self.front_deliver(
+            slot,
+            Input::Store {
+                connection: id,
+                bytes,
+            },
+        );
     }
 
     /// Closes the store's end. Messages already sent still arrive.
     pub(super) fn close_from_store(&mut self, id: u64) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         connection.node_open = false;
         let at = self.now.max(connection.down.last_arrival) + ms(1);
         self.at(at, Event::DownClosed { connection: id });
@@ -212,7 +269,9 @@ impl World {
 
     /// Closes the frontend's end. Messages already sent still arrive.
     pub(super) fn close_from_front(&mut self, id: u64) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if !connection.front_open {
             return;
         }
@@ -230,7 +289,9 @@ impl World {
 
     /// Notifies the store's end that the connection has closed.
     pub(super) fn on_up_closed(&mut self, id: u64) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if std::mem::take(&mut connection.node_open) {
             let (node, life) = (connection.node, connection.node_life);
             if self.store.nodes[node].generation == life {
@@ -242,7 +303,9 @@ impl World {
 
     /// Notifies the frontend's end that the connection has closed.
     pub(super) fn on_down_closed(&mut self, id: u64) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if !connection.down.held.is_empty() && !connection.broken {
             // The end of the stream is held back like the messages before it.
             connection.broken = true;
@@ -257,20 +320,30 @@ impl World {
     }
 
     fn remove_if_closed(&mut self, id: u64) {
-        if self.connections.all.get(&id).is_some_and(|c| !c.front_open && !c.node_open) {
+        if self
+            .connections
+            .all
+            .get(&id)
+            .is_some_and(|c| !c.front_open && !c.node_open)
+        {
             self.connections.all.remove(&id);
         }
     }
 
     /// Breaks a connection, losing the messages in flight. Each end notices after its own random delay.
     fn break_connection(&mut self, id: u64, notice_max: Nanos) {
-        let Some(connection) = self.connections.all.get_mut(&id) else { return };
+        let Some(connection) = self.connections.all.get_mut(&id) else {
+            return;
+        };
         if connection.broken {
             return;
         }
         connection.broken = true;
         self.counts.connections_broken += 1;
-        let (up, down) = (self.rng.random_range(0..=notice_max), self.rng.random_range(0..=notice_max));
+        let (up, down) = (
+            self.rng.random_range(0..=notice_max),
+            self.rng.random_range(0..=notice_max),
+        );
         self.after(up, Event::UpClosed { connection: id });
         self.after(down, Event::DownClosed { connection: id });
     }
@@ -290,22 +363,37 @@ impl World {
     }
 
     fn connections_where(&self, predicate: impl Fn(&Connection) -> bool) -> Vec<u64> {
-        self.connections.all.iter().filter(|(_, c)| predicate(c)).map(|(id, _)| *id).collect()
+        self.connections
+            .all
+            .iter()
+            .filter(|(_, c)| predicate(c))
+            .map(|(id, _)| *id)
+            .collect()
     }
 
     /// After a cut has ended, delivers the messages that were held back.
     pub(super) fn release_held(&mut self) {
         for id in self.connections_where(|c| !c.up.held.is_empty() || !c.down.held.is_empty()) {
-            let Some(connection) = self.connections.all.get(&id) else { continue };
+            let Some(connection) = self.connections.all.get(&id) else {
+                continue;
+            };
             let (slot, node) = (connection.slot, connection.node);
             if !self.connections.is_cut_up(slot, node) {
-                let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.up.held));
+                let held = self
+                    .connections
+                    .all
+                    .get_mut(&id)
+                    .map(|c| std::mem::take(&mut c.up.held));
                 for bytes in held.unwrap_or_default() {
                     self.deliver_up(id, bytes);
                 }
             }
             if !self.connections.is_cut_down(slot, node) {
-                let held = self.connections.all.get_mut(&id).map(|c| std::mem::take(&mut c.down.held));
+                let held = self
+                    .connections
+                    .all
+                    .get_mut(&id)
+                    .map(|c| std::mem::take(&mut c.down.held));
                 for bytes in held.unwrap_or_default() {
                     self.deliver_down(id, bytes);
                 }
@@ -315,12 +403,16 @@ impl World {
 
     /// Emulates keepalives by breaking a connection that has been idle for too long.
     pub(super) fn check_keepalive(&mut self, slot: usize) {
-        let Some(id) = self.fronts[slot].connection else { return };
+        let Some(id) = self.fronts[slot].connection else {
+            return;
+        };
         if self.connections.slow.contains_key(&slot) {
             // Slow connections are kept alive by something else, such as a proxy.
             return;
         }
-        let Some(connection) = self.connections.all.get(&id) else { return };
+        let Some(connection) = self.connections.all.get(&id) else {
+            return;
+        };
         let now = self.now;
         let silent = |pipe: &Pipe| now.saturating_sub(pipe.received_at) > KEEPALIVE_TIMEOUT;
         if silent(&connection.down) || silent(&connection.up) {

@@ -36,7 +36,12 @@ pub(super) fn cut(slot: usize, up: bool, down: bool) -> Fault {
 
 /// Partitions a frontend from its clients in both directions.
 pub(super) fn client_cut(slot: usize) -> Fault {
-    Fault::ClientCut { slot, path: Path::All, deaf: true, mute: true }
+    Fault::ClientCut {
+        slot,
+        path: Path::All,
+        deaf: true,
+        mute: true,
+    }
 }
 
 impl Plan {
@@ -44,7 +49,13 @@ impl Plan {
     /// one batch. Meanwhile the store has expired these leases, and frees them as soon as that is acknowledged.
     #[must_use]
     pub fn update_backlog(seed: u64) -> Self {
-        let setup = Setup { clients: 40, addresses: 24, valid_secs: 60, mclt_secs: 60, autonomy_secs: 200 };
+        let setup = Setup {
+            clients: 40,
+            addresses: 24,
+            valid_secs: 60,
+            mclt_secs: 60,
+            autonomy_secs: 200,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.network.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
         plan.updates_per_batch_max = 1;
@@ -60,7 +71,13 @@ impl Plan {
     /// the frontend reconnects with its stale updates.
     #[must_use]
     pub fn disconnected_past_full_expiry(seed: u64) -> Self {
-        let setup = Setup { clients: 16, addresses: 6, valid_secs: 300, mclt_secs: 20, autonomy_secs: 60 };
+        let setup = Setup {
+            clients: 16,
+            addresses: 6,
+            valid_secs: 300,
+            mclt_secs: 20,
+            autonomy_secs: 60,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let at = WARMED_UP + secs(10) + rng.random_range(0..secs(10));
         let cut_at = at + ms(700) + rng.random_range(0..ms(800));
@@ -68,7 +85,11 @@ impl Plan {
         let full_expiry = cut_at + secs(60 + 20 + 8);
         plan.script.push((at, Step::Clients(ClientAction::Release)));
         plan.during(0, full_expiry, client_cut(OTHER));
-        plan.during(cut_at, full_expiry + secs(30) + rng.random_range(0..secs(10)), cut(SERVING, true, true));
+        plan.during(
+            cut_at,
+            full_expiry + secs(30) + rng.random_range(0..secs(10)),
+            cut(SERVING, true, true),
+        );
         plan
     }
 
@@ -76,7 +97,13 @@ impl Plan {
     /// request the leases they lost, and it must not resume assigning them, because its partner soon will.
     #[must_use]
     pub fn reconnect_after_full_expiry(seed: u64) -> Self {
-        let setup = Setup { clients: 40, addresses: 24, valid_secs: 60, mclt_secs: 60, autonomy_secs: 60 };
+        let setup = Setup {
+            clients: 40,
+            addresses: 24,
+            valid_secs: 60,
+            mclt_secs: 60,
+            autonomy_secs: 60,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.updates_per_batch_max = 1;
         let cut_at = WARMED_UP + secs(10) + rng.random_range(0..secs(10));
@@ -84,7 +111,14 @@ impl Plan {
         let reconnect_at = full_expiry + rng.random_range(0..secs(6));
         plan.during(0, reconnect_at + secs(25), client_cut(OTHER));
         plan.during(cut_at, reconnect_at, cut(SERVING, true, true));
-        plan.during(reconnect_at, Nanos::MAX, Fault::StoreSlow { slot: SERVING, duration: secs(10) });
+        plan.during(
+            reconnect_at,
+            Nanos::MAX,
+            Fault::StoreSlow {
+                slot: SERVING,
+                duration: secs(10),
+            },
+        );
         plan
     }
 
@@ -92,12 +126,19 @@ impl Plan {
     /// its partner. The Releases reach the store afterwards.
     #[must_use]
     pub fn release_unreported(seed: u64) -> Self {
-        let setup = Setup { clients: 16, addresses: 8, valid_secs: 300, mclt_secs: 300, autonomy_secs: 300 };
+        let setup = Setup {
+            clients: 16,
+            addresses: 8,
+            valid_secs: 300,
+            mclt_secs: 300,
+            autonomy_secs: 300,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let at = WARMED_UP + rng.random_range(0..secs(10));
         let reconnect_at = at + secs(100) + rng.random_range(0..secs(10));
         plan.during(at, reconnect_at, cut(SERVING, true, true));
-        plan.script.push((at + secs(1), Step::Clients(ClientAction::Release)));
+        plan.script
+            .push((at + secs(1), Step::Clients(ClientAction::Release)));
         plan.during(0, at + secs(10), client_cut(OTHER));
         plan.during(at + secs(10), reconnect_at + secs(2), client_cut(SERVING));
         plan
@@ -107,7 +148,13 @@ impl Plan {
     /// then the partner serves the clients.
     #[must_use]
     pub fn store_lost(seed: u64) -> Self {
-        let setup = Setup { clients: 24, addresses: 16, valid_secs: 100, mclt_secs: 100, autonomy_secs: 200 };
+        let setup = Setup {
+            clients: 24,
+            addresses: 16,
+            valid_secs: 100,
+            mclt_secs: 100,
+            autonomy_secs: 200,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let lost_at = plan.disconnect_under_churn(&mut rng);
         plan.script.push((lost_at, Step::Inject(Fault::StoreLost)));
@@ -118,10 +165,17 @@ impl Plan {
     /// serves the clients.
     #[must_use]
     pub fn shorter_autonomy(seed: u64) -> Self {
-        let setup = Setup { clients: 24, addresses: 16, valid_secs: 100, mclt_secs: 20, autonomy_secs: 250 };
+        let setup = Setup {
+            clients: 24,
+            addresses: 16,
+            valid_secs: 100,
+            mclt_secs: 20,
+            autonomy_secs: 250,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let changed_at = plan.disconnect_under_churn(&mut rng);
-        plan.script.push((changed_at - secs(35), Step::Autonomy { secs: 5 }));
+        plan.script
+            .push((changed_at - secs(35), Step::Autonomy { secs: 5 }));
         plan
     }
 
@@ -141,13 +195,22 @@ impl Plan {
     /// A disconnected frontend keeps assigning leases while its successor on another machine serves the same clients.
     #[must_use]
     pub fn duplicate_frontend(seed: u64) -> Self {
-        let setup = Setup { clients: 24, addresses: 10, valid_secs: 100, mclt_secs: 100, autonomy_secs: 100 };
+        let setup = Setup {
+            clients: 24,
+            addresses: 10,
+            valid_secs: 100,
+            mclt_secs: 100,
+            autonomy_secs: 100,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let at = WARMED_UP + rng.random_range(0..secs(10));
         let cut_at = at + secs(1) + rng.random_range(0..ms(500));
         plan.script.push((at, Step::Clients(ClientAction::Release)));
         plan.during(cut_at, cut_at + secs(80), cut(SERVING, true, true));
-        plan.script.push((cut_at + ms(100), Step::Inject(Fault::FrontTwin { frontend: 0 })));
+        plan.script.push((
+            cut_at + ms(100),
+            Step::Inject(Fault::FrontTwin { frontend: 0 }),
+        ));
         plan.during(0, cut_at + secs(80), client_cut(OTHER));
         plan
     }
@@ -155,7 +218,13 @@ impl Plan {
     /// Replies are delayed, and clients leave without a Release. Their lifetimes run from the arrival of the Reply.
     #[must_use]
     pub fn late_replies(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 8, valid_secs: 40, mclt_secs: 40, autonomy_secs: 200 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs: 40,
+            mclt_secs: 40,
+            autonomy_secs: 200,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.network_conditions = (0.0, 0.0, rng.random_range(0.5..0.9));
         for c in &mut plan.clients {
@@ -180,10 +249,23 @@ impl Plan {
     /// frontend's request, not from the response.
     #[must_use]
     pub fn slow_store(seed: u64) -> Self {
-        let setup = Setup { clients: 16, addresses: 8, valid_secs: 30, mclt_secs: 30, autonomy_secs: 60 };
+        let setup = Setup {
+            clients: 16,
+            addresses: 8,
+            valid_secs: 30,
+            mclt_secs: 30,
+            autonomy_secs: 60,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let cut_at = WARMED_UP + secs(60) + rng.random_range(0..secs(20));
-        plan.during(WARMED_UP, Nanos::MAX, Fault::StoreSlow { slot: SERVING, duration: secs(40) });
+        plan.during(
+            WARMED_UP,
+            Nanos::MAX,
+            Fault::StoreSlow {
+                slot: SERVING,
+                duration: secs(40),
+            },
+        );
         plan.during(cut_at, Nanos::MAX, cut(SERVING, true, false));
         plan.during(0, cut_at + secs(60 + 30 + 7), client_cut(OTHER));
         plan.faults_for = cut_at + secs(240);
@@ -194,14 +276,21 @@ impl Plan {
     /// receives those that its successor assigns. The store does not wait for it.
     #[must_use]
     pub fn superseded(seed: u64) -> Self {
-        let setup = Setup { clients: 40, addresses: 24, valid_secs: 20, mclt_secs: 20, autonomy_secs: 150 };
+        let setup = Setup {
+            clients: 40,
+            addresses: 24,
+            valid_secs: 20,
+            mclt_secs: 20,
+            autonomy_secs: 150,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.lingering = secs(80)..secs(120);
         let at = secs(8) + rng.random_range(0..secs(5));
         let cut_at = at + secs(20) + rng.random_range(0..secs(5));
         // Lifetime + safety margin.
         let freed_at = cut_at + secs(20 + 8);
-        plan.script.push((at, Step::Inject(Fault::FrontTwin { frontend: 0 })));
+        plan.script
+            .push((at, Step::Inject(Fault::FrontTwin { frontend: 0 })));
         plan.during(cut_at, Nanos::MAX, cut(SERVING, true, false));
         plan.during(cut_at, freed_at, client_cut(TWIN));
         plan.during(0, freed_at, client_cut(OTHER));
@@ -212,13 +301,21 @@ impl Plan {
     /// has reassigned the leases.
     #[must_use]
     pub fn rolled_back(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 8, valid_secs: 120, mclt_secs: 120, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs: 120,
+            mclt_secs: 120,
+            autonomy_secs: 120,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         let at = WARMED_UP + rng.random_range(0..secs(10));
         let cut_at = at + secs(1) + rng.random_range(0..ms(500));
-        plan.script.push((at - secs(1), Step::Clients(ClientAction::Save)));
+        plan.script
+            .push((at - secs(1), Step::Clients(ClientAction::Save)));
         plan.script.push((at, Step::Clients(ClientAction::Release)));
-        plan.script.push((cut_at + secs(25), Step::Clients(ClientAction::RollBack)));
+        plan.script
+            .push((cut_at + secs(25), Step::Clients(ClientAction::RollBack)));
         plan.during(cut_at, cut_at + secs(60), cut(SERVING, true, true));
         plan.during(cut_at + secs(24), cut_at + secs(60), client_cut(SERVING));
         plan
@@ -228,8 +325,13 @@ impl Plan {
     /// must therefore be freed long before they expire.
     #[must_use]
     pub fn tight_pool(seed: u64) -> Self {
-        let setup =
-            Setup { clients: 12, addresses: 15, valid_secs: 5000, mclt_secs: 5000, autonomy_secs: 60 };
+        let setup = Setup {
+            clients: 12,
+            addresses: 15,
+            valid_secs: 5000,
+            mclt_secs: 5000,
+            autonomy_secs: 60,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.network.relationships[0].answering = v1::Answering::Any.into();
         plan.network.pools[0].preferred_lifetime_secs = 40;
@@ -248,17 +350,31 @@ impl Plan {
     /// for ranges to move between the partners.
     #[must_use]
     pub fn resent(seed: u64) -> Self {
-        let setup = Setup { clients: 16, addresses: 8, valid_secs: 60, mclt_secs: 60, autonomy_secs: 300 };
+        let setup = Setup {
+            clients: 16,
+            addresses: 8,
+            valid_secs: 60,
+            mclt_secs: 60,
+            autonomy_secs: 300,
+        };
         let (mut plan, mut rng) = Self::from_setup(seed, &setup);
         plan.network.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
         for c in &mut plan.clients {
             c.churn_percent = 50;
         }
-        plan.during(secs(20), Nanos::MAX, Fault::StoreSlow { slot: SERVING, duration: secs(10) });
+        plan.during(
+            secs(20),
+            Nanos::MAX,
+            Fault::StoreSlow {
+                slot: SERVING,
+                duration: secs(10),
+            },
+        );
         plan.faults_for = secs(900);
         let mut at = secs(30);
         while at < plan.faults_for {
-            plan.script.push((at, Step::Inject(Fault::ConnectionReset { slot: SERVING })));
+            plan.script
+                .push((at, Step::Inject(Fault::ConnectionReset { slot: SERVING })));
             at += rng.random_range(secs(20)..secs(40));
         }
         plan
@@ -287,10 +403,19 @@ impl Plan {
         plan.clients = (0..setup.clients).map(|_| client.clone()).collect();
         let network = &mut plan.network;
         network.links.retain(|l| l.name == "direct");
-        network.pools.retain(|p| p.link == "direct" && p.kind == i32::from(v1::IaKind::Na));
+        network
+            .pools
+            .retain(|p| p.link == "direct" && p.kind == i32::from(v1::IaKind::Na));
         for pool in &mut network.pools {
-            let first = pool.first.as_slice().try_into().map(u128::from_be_bytes).unwrap_or_default();
-            pool.last = (first + u128::from(setup.addresses) - 1).to_be_bytes().to_vec();
+            let first = pool
+                .first
+                .as_slice()
+                .try_into()
+                .map(u128::from_be_bytes)
+                .unwrap_or_default();
+            pool.last = (first + u128::from(setup.addresses) - 1)
+                .to_be_bytes()
+                .to_vec();
             pool.range_bits = Some(0);
             pool.valid_lifetime_secs = setup.valid_secs;
             pool.preferred_lifetime_secs = setup.valid_secs;

@@ -31,8 +31,14 @@ impl World {
             }
         }
         for command in &batch.commands {
-            let Some(session) = command.session_batch() else { continue };
-            for update in session.updates.iter().filter(|u| u.kind == UpdateKind::Promise) {
+            let Some(session) = command.session_batch() else {
+                continue;
+            };
+            for update in session
+                .updates
+                .iter()
+                .filter(|u| u.kind == UpdateKind::Promise)
+            {
                 // If two sessions update the lease in one entry, the other may have created it legitimately.
                 if update_counts.get(&update.prefix) != Some(&1) {
                     continue;
@@ -47,11 +53,19 @@ impl World {
                 });
                 // The range may belong to the address's previous pool.
                 let contains_lease = |range: &RangeId| {
-                    machine.pool(range.pool).is_some_and(|p| p.range_of(update.prefix) == Some(*range))
+                    machine
+                        .pool(range.pool)
+                        .is_some_and(|p| p.range_of(update.prefix) == Some(*range))
                 };
-                if !owners.iter().any(|(range, owner)| *owner == session.epoch && contains_lease(range)) {
+                if !owners
+                    .iter()
+                    .any(|(range, owner)| *owner == session.epoch && contains_lease(range))
+                {
                     let version = record.map(|r| r.version);
-                    ungranted.push(UngrantedUpdate { prefix: update.prefix, version });
+                    ungranted.push(UngrantedUpdate {
+                        prefix: update.prefix,
+                        version,
+                    });
                 }
             }
         }
@@ -61,10 +75,17 @@ impl World {
     /// Checks that these updates changed nothing.
     pub(super) fn check_ungranted(&mut self, ungranted: &[UngrantedUpdate], index: LogIndex) {
         for UngrantedUpdate { prefix, version } in ungranted {
-            let now = self.store.reference.lease(*prefix).map(|r| (r.version, r.state));
-            let changed = now.is_some_and(|(v, state)| Some(v) != *version && state != LeaseState::Free);
+            let now = self
+                .store
+                .reference
+                .lease(*prefix)
+                .map(|r| (r.version, r.state));
+            let changed =
+                now.is_some_and(|(v, state)| Some(v) != *version && state != LeaseState::Free);
             if changed {
-                self.fail(format!("R1: {prefix} was leased by entry {index} outside its session's grants"));
+                self.fail(format!(
+                    "R1: {prefix} was leased by entry {index} outside its session's grants"
+                ));
             }
         }
     }
@@ -72,21 +93,24 @@ impl World {
     /// Checks and counts the effects of an entry, including the outcomes of operator commands.
     pub(super) fn check_entry(&mut self, batch: &CommandBatch, applied: &Applied, index: LogIndex) {
         if self.store.reference.counters().times_bounded > 0 {
-            self.fail(format!("R3: the store clamped times from a correct frontend in entry {index}"));
+            self.fail(format!(
+                "R3: the store clamped times from a correct frontend in entry {index}"
+            ));
         }
         for (command, outcome) in batch.commands.iter().zip(&applied.outcomes) {
             if let Outcome::SessionOpened(epoch) = outcome {
                 self.counts.sessions += 1;
-                let proven = self
-                    .store
-                    .reference
-                    .sessions()
-                    .filter(|s| s.superseded_by == Some(*epoch) && s.proven_terminated.is_some());
+                let proven =
+                    self.store.reference.sessions().filter(|s| {
+                        s.superseded_by == Some(*epoch) && s.proven_terminated.is_some()
+                    });
                 self.counts.termination_proofs += proven.count() as u64;
             }
             self.record_operator_outcome(command, outcome);
             self.record_reconfigure_outcome(outcome);
-            if let (Command::JournalBatch { batch, .. }, Outcome::BatchApplied(_)) = (command, outcome) {
+            if let (Command::JournalBatch { batch, .. }, Outcome::BatchApplied(_)) =
+                (command, outcome)
+            {
                 self.counts.journals_applied += u64::from(batch.closing);
                 self.counts.journal_updates += batch.updates.len() as u64;
             }
@@ -108,10 +132,17 @@ impl World {
                     if !lease.confirmation.is_confirmed() || lease.epoch.is_none() {
                         trace!(
                             self,
-                            "  {} is {:?} for {:?}", lease.prefix, lease.confirmation, lease.binding.duid
+                            "  {} is {:?} for {:?}",
+                            lease.prefix,
+                            lease.confirmation,
+                            lease.binding.duid
                         );
                     }
-                    let key = (lease.prefix, lease.binding.duid.as_bytes().to_vec(), lease.binding.iaid.0);
+                    let key = (
+                        lease.prefix,
+                        lease.binding.duid.as_bytes().to_vec(),
+                        lease.binding.iaid.0,
+                    );
                     let highest = self.acknowledged.entry(key).or_default();
                     *highest = (*highest).max(lease.acked_until);
                     self.check_registration_conflict(lease.prefix.bits(), index);
@@ -126,7 +157,10 @@ impl World {
                 }
                 StoreEvent::Batch(outcome) => {
                     for refused in &outcome.refused {
-                        trace!(self, "  {} is refused: {:?}", refused.prefix, refused.refusal);
+                        trace!(
+                            self,
+                            "  {} is refused: {:?}", refused.prefix, refused.refusal
+                        );
                     }
                 }
                 StoreEvent::Superseded { .. } => self.counts.sessions_superseded += 1,
@@ -146,7 +180,10 @@ impl World {
                 }
                 StoreEvent::Network(_) => {
                     self.disasters.changed_at = self.now;
-                    if batch.commands.iter().any(|c| matches!(c, Command::Session(b) if b.handover.is_some()))
+                    if batch
+                        .commands
+                        .iter()
+                        .any(|c| matches!(c, Command::Session(b) if b.handover.is_some()))
                     {
                         self.record_restored_network();
                     }
@@ -161,10 +198,17 @@ impl World {
 
     /// Tracks the highest `acked_until` of each assignment, which the store discards when the address is freed.
     fn record_acknowledged(&mut self, update: &LeaseUpdate) {
-        let record = self.store.reference.lease(update.prefix).filter(|l| l.binding == update.binding);
+        let record = self
+            .store
+            .reference
+            .lease(update.prefix)
+            .filter(|l| l.binding == update.binding);
         if let Some(record) = record {
             let duid = update.binding.duid.as_bytes().to_vec();
-            let highest = self.acknowledged.entry((update.prefix, duid, update.binding.iaid.0)).or_default();
+            let highest = self
+                .acknowledged
+                .entry((update.prefix, duid, update.binding.iaid.0))
+                .or_default();
             *highest = (*highest).max(record.acked_until);
         }
     }

@@ -26,7 +26,10 @@ pub(super) enum Fault {
     /// A frontend stops cleanly, and starts again.
     FrontStop { frontend: usize },
     /// A frontend's machine or disk fails.
-    Machine { frontend: usize, fault: MachineFault },
+    Machine {
+        frontend: usize,
+        fault: MachineFault,
+    },
     /// A second process with the same frontend name starts.
     FrontTwin { frontend: usize },
     /// A frontend is partitioned from the store, in one or both directions.
@@ -37,7 +40,12 @@ pub(super) enum Fault {
     /// up.
     StoreSlow { slot: usize, duration: Nanos },
     /// Drops a frontend's messages from (`deaf`) or to (`mute`) the clients on `path`.
-    ClientCut { slot: usize, path: Path, deaf: bool, mute: bool },
+    ClientCut {
+        slot: usize,
+        path: Path,
+        deaf: bool,
+        mute: bool,
+    },
     /// A frontend's client link loses carrier, and the frontend reports it.
     LinkDown { slot: usize },
     /// A frontend's connections break.
@@ -90,7 +98,11 @@ impl World {
     /// Draws the faults of the whole run.
     pub(super) fn schedule_faults(&mut self) {
         let baseline = self.plan.network_conditions;
-        self.conditions = NetworkConditions { loss: baseline.0, repeat: baseline.1, slow: baseline.2 };
+        self.conditions = NetworkConditions {
+            loss: baseline.0,
+            repeat: baseline.1,
+            slow: baseline.2,
+        };
         let mut at = secs(30);
         let gap = self.plan.fault_gap;
         while gap > 0 && at + secs(1) < self.plan.faults_for {
@@ -106,40 +118,90 @@ impl World {
         let slot = frontend * 2 + usize::from(self.rng.random_bool(0.2));
         let node = self.rng.random_range(0..self.store.nodes.len());
         // Sometimes long enough that autonomy ends.
-        let long = if self.rng.random_bool(0.4) { secs(120)..secs(600) } else { secs(2)..secs(60) };
+        let long = if self.rng.random_bool(0.4) {
+            secs(120)..secs(600)
+        } else {
+            secs(2)..secs(60)
+        };
         let long = self.rng.random_range(long);
         let short = self.rng.random_range(ms(200)..secs(30));
         if self.plan.operator != Operator::Quiet && self.rng.random_bool(0.2) {
             return match self.rng.random_range(0..10) {
                 0..3 => (Fault::Declare { frontend }, long),
                 3..5 => (Fault::Drain { frontend }, long),
-                _ => (Fault::Configure { seed: self.rng.random() }, long * 2),
+                _ => (
+                    Fault::Configure {
+                        seed: self.rng.random(),
+                    },
+                    long * 2,
+                ),
             };
         }
         match self.rng.random_range(0..100) {
-            0..12 => (Fault::FrontCrash { frontend }, self.rng.random_range(ms(100)..secs(120))),
-            12..22 => {
-                (Fault::FrontPause { frontend, duration: if long > secs(300) { short } else { long } }, 0)
-            }
-            22..25 => (Fault::FrontFreeze { frontend, duration: short.max(ms(1100)) }, 0),
-            25..27 => (Fault::FrontFreeze { frontend, duration: self.rng.random_range(ms(10)..ms(1000)) }, 0),
-            27..32 => (Fault::FrontStop { frontend }, self.rng.random_range(secs(1)..secs(60))),
+            0..12 => (
+                Fault::FrontCrash { frontend },
+                self.rng.random_range(ms(100)..secs(120)),
+            ),
+            12..22 => (
+                Fault::FrontPause {
+                    frontend,
+                    duration: if long > secs(300) { short } else { long },
+                },
+                0,
+            ),
+            22..25 => (
+                Fault::FrontFreeze {
+                    frontend,
+                    duration: short.max(ms(1100)),
+                },
+                0,
+            ),
+            25..27 => (
+                Fault::FrontFreeze {
+                    frontend,
+                    duration: self.rng.random_range(ms(10)..ms(1000)),
+                },
+                0,
+            ),
+            27..32 => (
+                Fault::FrontStop { frontend },
+                self.rng.random_range(secs(1)..secs(60)),
+            ),
             32..37 => (Fault::FrontTwin { frontend }, long),
-            37..40 => (Fault::StoreSlow { slot, duration: long }, long),
+            37..40 => (
+                Fault::StoreSlow {
+                    slot,
+                    duration: long,
+                },
+                long,
+            ),
             40..55 => {
-                let (up, down) =
-                    [(true, true), (true, true), (true, false), (false, true)][self.rng.random_range(0..4)];
+                let (up, down) = [(true, true), (true, true), (true, false), (false, true)]
+                    [self.rng.random_range(0..4)];
                 (Fault::StoreCut { slot, up, down }, long)
             }
             55..58 => (Fault::NodeCut { slot, node }, long),
             58..61 => (Fault::LinkDown { slot }, long),
             61..68 => {
-                let path = [Path::Direct, Path::Relayed, Path::All, Path::All][self.rng.random_range(0..4)];
-                let (deaf, mute) = [(true, true), (true, false), (false, true)][self.rng.random_range(0..3)];
-                (Fault::ClientCut { slot, path, deaf, mute }, long)
+                let path = [Path::Direct, Path::Relayed, Path::All, Path::All]
+                    [self.rng.random_range(0..4)];
+                let (deaf, mute) =
+                    [(true, true), (true, false), (false, true)][self.rng.random_range(0..3)];
+                (
+                    Fault::ClientCut {
+                        slot,
+                        path,
+                        deaf,
+                        mute,
+                    },
+                    long,
+                )
             }
             68..72 => (Fault::ConnectionReset { slot }, 0),
-            72..80 => (Fault::NodeCrash { node }, self.rng.random_range(ms(500)..secs(90))),
+            72..80 => (
+                Fault::NodeCrash { node },
+                self.rng.random_range(ms(500)..secs(90)),
+            ),
             80..82 => (Fault::NodeLost { node }, long),
             82..90 => (Fault::NodePartition { node }, short),
             90..93 => (Fault::Depose, 0),
@@ -154,7 +216,9 @@ impl World {
 
     /// The slot in which a process of the frontend runs, if there is one.
     fn running_slot(&self, frontend: usize) -> Option<usize> {
-        [frontend * 2, frontend * 2 + 1].into_iter().find(|s| self.fronts[*s].up)
+        [frontend * 2, frontend * 2 + 1]
+            .into_iter()
+            .find(|s| self.fronts[*s].up)
     }
 
     pub(super) fn inject_fault(&mut self, fault: Fault) {
@@ -177,7 +241,10 @@ impl World {
                 }
             }
             Fault::FrontFreeze { frontend, duration } => {
-                if let Some(slot) = self.running_slot(frontend).filter(|s| !self.fronts[*s].is_paused()) {
+                if let Some(slot) = self
+                    .running_slot(frontend)
+                    .filter(|s| !self.fronts[*s].is_paused())
+                {
                     self.counts.frontend_clock_jumps += 1;
                     self.front_pause(slot, duration, true);
                 }
@@ -195,7 +262,9 @@ impl World {
                 }
             }
             Fault::FrontTwin { frontend } => {
-                let idle = [frontend * 2, frontend * 2 + 1].into_iter().find(|s| !self.fronts[*s].up);
+                let idle = [frontend * 2, frontend * 2 + 1]
+                    .into_iter()
+                    .find(|s| !self.fronts[*s].up);
                 if let Some(slot) = idle {
                     self.counts.duplicate_frontends += 1;
                     self.disasters.changed_at = self.now;
@@ -217,7 +286,12 @@ impl World {
                 self.counts.frontend_store_delays += 1;
                 self.connections.slow.insert(slot, duration);
             }
-            Fault::ClientCut { slot, path, deaf, mute } => {
+            Fault::ClientCut {
+                slot,
+                path,
+                deaf,
+                mute,
+            } => {
                 self.counts.frontend_client_partitions += 1;
                 for index in path.indexes() {
                     self.fronts[slot].rx_blocked[*index] += u32::from(deaf);
@@ -235,7 +309,9 @@ impl World {
             Fault::Disaster(disaster) => self.strike(disaster),
             Fault::NodePartition { node } => self.partition_node(node),
             Fault::Depose => self.depose(true),
-            Fault::Storm { loss, repeat, slow } => self.conditions = NetworkConditions { loss, repeat, slow },
+            Fault::Storm { loss, repeat, slow } => {
+                self.conditions = NetworkConditions { loss, repeat, slow }
+            }
             Fault::Declare { frontend } => {
                 let frontend = self.name_of(frontend);
                 self.declare_down(frontend);
@@ -246,7 +322,8 @@ impl World {
             }
             Fault::Configure { seed } => {
                 let mut rng = SmallRng::seed_from_u64(seed);
-                let description = change(&mut self.operator.network, &self.plan.frontends, &mut rng);
+                let description =
+                    change(&mut self.operator.network, &self.plan.frontends, &mut rng);
                 self.plan.limit_durations(&mut self.operator.network);
                 trace!(self, "an operator changes the configuration: {description}");
                 self.submit_network();
@@ -260,8 +337,14 @@ impl World {
         }
         trace!(self, "fault cleared: {fault:?}");
         match fault {
-            Fault::Machine { frontend, fault: MachineFault::Disk(_) } => self.repair_disks(frontend),
-            Fault::Machine { fault: MachineFault::Reverted(_), .. } => {}
+            Fault::Machine {
+                frontend,
+                fault: MachineFault::Disk(_),
+            } => self.repair_disks(frontend),
+            Fault::Machine {
+                fault: MachineFault::Reverted(_),
+                ..
+            } => {}
             Fault::FrontCrash { frontend }
             | Fault::FrontStop { frontend }
             | Fault::Machine { frontend, .. } => {
@@ -282,7 +365,12 @@ impl World {
             Fault::StoreSlow { slot, .. } => {
                 self.connections.slow.remove(&slot);
             }
-            Fault::ClientCut { slot, path, deaf, mute } => {
+            Fault::ClientCut {
+                slot,
+                path,
+                deaf,
+                mute,
+            } => {
                 for index in path.indexes() {
                     self.fronts[slot].rx_blocked[*index] -= u32::from(deaf);
                     self.fronts[slot].tx_blocked[*index] -= u32::from(mute);
@@ -296,8 +384,11 @@ impl World {
             }
             Fault::Storm { .. } => {
                 let baseline = self.plan.network_conditions;
-                self.conditions =
-                    NetworkConditions { loss: baseline.0, repeat: baseline.1, slow: baseline.2 };
+                self.conditions = NetworkConditions {
+                    loss: baseline.0,
+                    repeat: baseline.1,
+                    slow: baseline.2,
+                };
             }
             Fault::Declare { frontend } => {
                 let frontend = self.name_of(frontend);
@@ -305,7 +396,10 @@ impl World {
             }
             Fault::Drain { frontend } => {
                 let frontend = self.name_of(frontend);
-                self.submit(Command::Drain { frontend, on: false });
+                self.submit(Command::Drain {
+                    frontend,
+                    on: false,
+                });
             }
             Fault::Configure { .. } => {
                 self.operator.network = self.plan.network.clone();
@@ -336,7 +430,10 @@ impl World {
     }
 
     fn repair_disks(&mut self, frontend: usize) {
-        for disk in self.fronts[frontend * 2..][..2].iter_mut().flat_map(|front| &mut front.disk) {
+        for disk in self.fronts[frontend * 2..][..2]
+            .iter_mut()
+            .flat_map(|front| &mut front.disk)
+        {
             disk.health = DiskHealth::Good;
         }
     }

@@ -59,14 +59,18 @@ impl World {
         let mut violation = None;
         for ia in &message.ias {
             for lease in ia.leases() {
-                let Ok(prefix) = Prefix::new(lease.bits, u32::from(lease.len_bits)) else { continue };
+                let Ok(prefix) = Prefix::new(lease.bits, u32::from(lease.len_bits)) else {
+                    continue;
+                };
                 self.record_answer_for(slot, prefix);
                 if lease.valid_secs == 0 {
                     continue;
                 }
-                violation = violation.or_else(|| self.check_not_registered(slot, &duid, ia.iaid, prefix));
-                violation = violation
-                    .or_else(|| self.check_lease(slot, &duid, ia.kind, ia.iaid, prefix, lease.valid_secs));
+                violation =
+                    violation.or_else(|| self.check_not_registered(slot, &duid, ia.iaid, prefix));
+                violation = violation.or_else(|| {
+                    self.check_lease(slot, &duid, ia.kind, ia.iaid, prefix, lease.valid_secs)
+                });
             }
         }
         if let Some(violation) = violation
@@ -91,13 +95,23 @@ impl World {
     ) -> Option<String> {
         let is_infinite = valid_secs == u32::MAX;
         let key = (prefix, duid.to_vec(), iaid);
-        let until = if is_infinite { Nanos::MAX } else { self.now + secs(u64::from(valid_secs)) };
+        let until = if is_infinite {
+            Nanos::MAX
+        } else {
+            self.now + secs(u64::from(valid_secs))
+        };
         let front = &self.fronts[slot];
         let machine = &self.store.reference;
         let now_at_least = machine.time();
-        let valid = if is_infinite { Duration::MAX } else { Duration::from_secs(u64::from(valid_secs)) };
+        let valid = if is_infinite {
+            Duration::MAX
+        } else {
+            Duration::from_secs(u64::from(valid_secs))
+        };
         // The Reply may have been computed with the current bound or the one before the last store message.
-        let bound = front.engine.cluster_time_at_most(front.clock.local(self.now));
+        let bound = front
+            .engine
+            .cluster_time_at_most(front.clock.local(self.now));
         let computed = bound.max(front.bound_before).unwrap_or(now_at_least);
         let known = self.promised.get(&key).copied().unwrap_or_default();
         let latest = PromisedExpiry {
@@ -112,7 +126,9 @@ impl World {
             && self.plan.sabotage == Sabotage::None
             && bound + front.clock_lag + Duration::from_millis(1) < now_at_least
         {
-            return Some(format!("bounds cluster time by {bound:?}, but it is {now_at_least:?}"));
+            return Some(format!(
+                "bounds cluster time by {bound:?}, but it is {now_at_least:?}"
+            ));
         }
         if self.is_fixed(slot, duid, prefix, valid) {
             self.counts.fixed_promises += 1;
@@ -126,32 +142,49 @@ impl World {
             binding.duid.as_bytes() == duid && binding.kind == kind && binding.iaid.0 == iaid
         });
         // Remaining time according to the record, and according to the highest acknowledgement for this assignment.
-        let left = record.as_ref().map_or(Duration::ZERO, |r| r.valid_until.saturating_since(now_at_least));
-        let highest_acked =
-            self.acknowledged.get(&(prefix, duid.to_vec(), iaid)).copied().unwrap_or_default();
+        let left = record.as_ref().map_or(Duration::ZERO, |r| {
+            r.valid_until.saturating_since(now_at_least)
+        });
+        let highest_acked = self
+            .acknowledged
+            .get(&(prefix, duid.to_vec(), iaid))
+            .copied()
+            .unwrap_or_default();
         // A handover can raise the acknowledged time without an update.
-        let highest_acked = record.as_ref().map_or(highest_acked, |r| r.acked_until.max(highest_acked));
+        let highest_acked = record
+            .as_ref()
+            .map_or(highest_acked, |r| r.acked_until.max(highest_acked));
         let acknowledged = highest_acked.saturating_since(now_at_least);
         // The Reply may have been computed under the current configuration or an earlier one.
         let networks = front.networks_before.iter().chain(front.engine.network());
         let contains_lease = |p: &&Pool| p.kind == kind && p.range_of(prefix).is_some();
-        let pools: Vec<&Pool> =
-            networks.clone().filter_map(|n| n.pools.iter().find(contains_lease)).collect();
+        let pools: Vec<&Pool> = networks
+            .clone()
+            .filter_map(|n| n.pools.iter().find(contains_lease))
+            .collect();
         // A pending reply may have been computed up to `commit_wait` earlier.
         let commit_wait = |p: &Pool| Duration::from_millis(u64::from(p.commit_wait_ms));
         let promised = |p: &&Pool| {
-            acknowledged.saturating_add(p.mclt.as_duration()).min(p.valid.as_duration()) + commit_wait(p)
+            acknowledged
+                .saturating_add(p.mclt.as_duration())
+                .min(p.valid.as_duration())
+                + commit_wait(p)
         };
         let lead = pools.iter().map(promised).max();
         // A briefly paused clock lags until the store next responds. The safety margin covers this.
         let slack = front.clock_lag;
         let lead = lead.map(|l| l.saturating_add(slack));
         // A remaining lifetime can also be delayed by the commit of another lease in the same Reply.
-        let waited =
-            if record.is_some() { networks.flat_map(|n| &n.pools).map(commit_wait).max() } else { None };
+        let waited = if record.is_some() {
+            networks.flat_map(|n| &n.pools).map(commit_wait).max()
+        } else {
+            None
+        };
         let left = left.saturating_add(slack + waited.unwrap_or_default());
         match lead {
-            None if valid > left => Some(format!("leases {prefix}, which is in no pool of that kind")),
+            None if valid > left => {
+                Some(format!("leases {prefix}, which is in no pool of that kind"))
+            }
             Some(lead) if valid > lead.max(left) => Some(format!(
                 "promises {prefix} for {valid_secs} s, more than R3's bound of {:.3} s",
                 lead.max(left).as_secs_f64()
@@ -174,8 +207,10 @@ impl World {
             return;
         }
         let nodes = self.store.nodes.iter().filter(|n| n.up).map(|n| &n.machine);
-        let machines: Vec<&Machine> =
-            nodes.chain(std::iter::once(&self.store.reference)).filter(|m| m.applied() >= index).collect();
+        let machines: Vec<&Machine> = nodes
+            .chain(std::iter::once(&self.store.reference))
+            .filter(|m| m.applied() >= index)
+            .collect();
         let is_refused = |prefix| outcome.refused.iter().any(|r| r.prefix == prefix);
         let mut lost = None;
         for update in batch.updates.iter().filter(|u| !is_refused(u.prefix)) {
@@ -189,9 +224,13 @@ impl World {
                     lease.version > index
                         || (lease.version == index && lease.state == LeaseState::Free)
                         || (lease.binding == update.binding
-                            && (update.kind != UpdateKind::Promise || lease.acked_until >= update.ack_until))
+                            && (update.kind != UpdateKind::Promise
+                                || lease.acked_until >= update.ack_until))
                 });
-                let is_forgotten = self.forgotten_at.get(&update.prefix).is_some_and(|at| *at >= index);
+                let is_forgotten = self
+                    .forgotten_at
+                    .get(&update.prefix)
+                    .is_some_and(|at| *at >= index);
                 if !kept && !is_forgotten {
                     lost = Some(format!(
                         "{:?} of {} was acknowledged as of index {index} and is not in the store",
@@ -200,9 +239,15 @@ impl World {
                 }
             }
         }
-        for refused in outcome.refused.iter().filter(|r| r.refusal == UpdateRefusal::OtherClient) {
-            let promised =
-                batch.updates.iter().any(|u| u.prefix == refused.prefix && u.kind == UpdateKind::Promise);
+        for refused in outcome
+            .refused
+            .iter()
+            .filter(|r| r.refusal == UpdateRefusal::OtherClient)
+        {
+            let promised = batch
+                .updates
+                .iter()
+                .any(|u| u.prefix == refused.prefix && u.kind == UpdateKind::Promise);
             if promised && !self.is_overridden(slot) {
                 lost = Some(format!(
                     "R8: a promise of {} was refused because another client holds it",
@@ -211,7 +256,9 @@ impl World {
             }
         }
         if index.0 > self.store.log.len() as u64 {
-            lost = Some(format!("index {index} was acknowledged and is not committed"));
+            lost = Some(format!(
+                "index {index} was acknowledged and is not committed"
+            ));
         }
         if let Some(lost) = lost {
             self.fail(lost);
@@ -229,10 +276,16 @@ impl World {
         how: &str,
     ) {
         let mut violations = Vec::new();
-        let owner = Owner { client: self.identity(client), kind: ia.0, iaid: ia.1 };
+        let owner = Owner {
+            client: self.identity(client),
+            kind: ia.0,
+            iaid: ia.1,
+        };
         for prefix in prefixes {
             let declined = self.clients[client].declined.contains(prefix);
-            let Some(by) = self.oracle.promiser(self.now, owner, *prefix) else { continue };
+            let Some(by) = self.oracle.promiser(self.now, owner, *prefix) else {
+                continue;
+            };
             let overridden = self.is_overridden(slot) || self.operator.overridden.contains(&by);
             if self.is_revoked_from(client, *prefix) {
                 self.counts.withdrawn_by_command += 1;
@@ -255,23 +308,37 @@ impl World {
             }
             let record = self.store.reference.lease(*prefix).map_or_else(
                 || "without a record".to_owned(),
-                |l| format!("recorded as {} of client {:?}", l.state.name(), l.binding.duid),
+                |l| {
+                    format!(
+                        "recorded as {} of client {:?}",
+                        l.state.name(),
+                        l.binding.duid
+                    )
+                },
             );
             violations.push(format!("{prefix}, {record},"));
         }
         if !violations.is_empty() {
             self.fail_as(
                 Kind::Stability,
-                format!("client {client} holds {} and was {how}", violations.join(" ")),
+                format!(
+                    "client {client} holds {} and was {how}",
+                    violations.join(" ")
+                ),
             );
         }
     }
 
     /// Stability: long after the faults have ended, a client that renews does not lose its lease.
     pub(super) fn check_silence(&mut self, client: usize, lost: &[(IaKind, u32, Prefix)]) {
-        let settled = self.healed_at.is_some_and(|at| self.now > at + self.plan.settling_for);
+        let settled = self
+            .healed_at
+            .is_some_and(|at| self.now > at + self.plan.settling_for);
         if (settled || self.plan.never_silent) && !self.is_shared(client) {
-            self.fail_as(Kind::Stability, format!("client {client} renewed {lost:?} and nobody answered"));
+            self.fail_as(
+                Kind::Stability,
+                format!("client {client} renewed {lost:?} and nobody answered"),
+            );
         }
     }
 
@@ -299,8 +366,9 @@ impl World {
             if node.up && node.machine.applied() == index {
                 self.counts.replicas_compared += 1;
                 if !node.machine.rows().eq(reference.iter().cloned()) {
-                    violation =
-                        Some(format!("store node {number} differs from the reference at index {index}"));
+                    violation = Some(format!(
+                        "store node {number} differs from the reference at index {index}"
+                    ));
                 }
             }
         }
@@ -310,8 +378,14 @@ impl World {
                     violation = Some(format!("machine rebuilt from its rows: {error}"));
                 }
             }
-            Ok(_) => violation = Some(format!("rows at index {index} do not rebuild to themselves")),
-            Err(error) => violation = Some(format!("rows at index {index} cannot be read: {error}")),
+            Ok(_) => {
+                violation = Some(format!(
+                    "rows at index {index} do not rebuild to themselves"
+                ))
+            }
+            Err(error) => {
+                violation = Some(format!("rows at index {index} cannot be read: {error}"))
+            }
         }
         if let Some(violation) = violation {
             self.fail(violation);

@@ -35,8 +35,15 @@ impl Plan {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ STREAM);
         self.migrates = rng.random_bool(0.33);
         // Re-importing requires the store to keep the records of ended leases.
-        if self.migrates && self.network.pools.iter().all(|pool| pool.free_leases_kept.is_none()) {
-            self.script.extend((0..4).map(|_| (rng.random_range(secs(1)..secs(600)), Step::ImportAgain)));
+        if self.migrates
+            && self
+                .network
+                .pools
+                .iter()
+                .all(|pool| pool.free_leases_kept.is_none())
+        {
+            self.script
+                .extend((0..4).map(|_| (rng.random_range(secs(1)..secs(600)), Step::ImportAgain)));
         }
         self
     }
@@ -56,7 +63,10 @@ impl World {
                 &Host::try_from(&host).expect("generated prefixes are valid"),
                 &mut rng,
             );
-            self.append_without_leader(Command::PutHosts { hosts: vec![host], replace: false });
+            self.append_without_leader(Command::PutHosts {
+                hosts: vec![host],
+                replace: false,
+            });
         }
         if rng.random_bool(0.5) {
             self.append_without_leader(self.import_command(&rehearsed));
@@ -64,7 +74,10 @@ impl World {
         let refused = self.counts.imports_refused;
         self.append_without_leader(self.import_command(&self.old_leases));
         if self.counts.imports_refused > refused {
-            self.fail("the import refuses leases that clients hold, though no frontend has run".to_owned());
+            self.fail(
+                "the import refuses leases that clients hold, though no frontend has run"
+                    .to_owned(),
+            );
         }
     }
 
@@ -73,45 +86,89 @@ impl World {
     }
 
     /// Counts the import results and records how far frontends may extend each lease (R3).
-    pub(super) fn record_imported(&mut self, results: &[v1::ImportResult], import: &v1::ImportLeases) {
+    pub(super) fn record_imported(
+        &mut self,
+        results: &[v1::ImportResult],
+        import: &v1::ImportLeases,
+    ) {
         for (result, raw) in results.iter().zip(&import.leases) {
-            let prefix = raw.prefix.as_ref().and_then(|prefix| leasehold_proto::convert::prefix(prefix).ok());
+            let prefix = raw
+                .prefix
+                .as_ref()
+                .and_then(|prefix| leasehold_proto::convert::prefix(prefix).ok());
             let prefix = prefix.expect("generated prefixes are valid");
-            trace!(self, "  {prefix} is imported: {:?} {}", result.change(), result.refusal);
+            trace!(
+                self,
+                "  {prefix} is imported: {:?} {}",
+                result.change(),
+                result.refusal
+            );
             match result.change() {
                 ImportChange::Taken => self.counts.imported += 1,
                 ImportChange::Fixed | ImportChange::PerhapsFixed => self.counts.imported_fixed += 1,
                 ImportChange::Refused => self.counts.imports_refused += 1,
                 _ => {}
             }
-            if let Some(record) =
-                self.store.reference.lease(prefix).filter(|l| l.binding.duid.as_bytes() == raw.duid)
+            if let Some(record) = self
+                .store
+                .reference
+                .lease(prefix)
+                .filter(|l| l.binding.duid.as_bytes() == raw.duid)
             {
-                let highest = self.acknowledged.entry((prefix, raw.duid.clone(), raw.iaid)).or_default();
+                let highest = self
+                    .acknowledged
+                    .entry((prefix, raw.duid.clone(), raw.iaid))
+                    .or_default();
                 *highest = (*highest).max(record.acked_until);
             }
         }
     }
 
     /// Generates distinct pool leases for most IAs.
-    fn draw_old_leases(&self, rng: &mut SmallRng, lifetimes: std::ops::Range<u32>) -> Vec<OldLease> {
-        let network = self.store.reference.network().expect("the store is bootstrapped with a network");
+    fn draw_old_leases(
+        &self,
+        rng: &mut SmallRng,
+        lifetimes: std::ops::Range<u32>,
+    ) -> Vec<OldLease> {
+        let network = self
+            .store
+            .reference
+            .network()
+            .expect("the store is bootstrapped with a network");
         let mut leases: Vec<OldLease> = Vec::new();
-        for client in self.clients.iter().filter(|client| !self.is_shared(client.number)) {
-            let link = network.link_named(client.plan.attachment.link()).map(|link| link.id);
+        for client in self
+            .clients
+            .iter()
+            .filter(|client| !self.is_shared(client.number))
+        {
+            let link = network
+                .link_named(client.plan.attachment.link())
+                .map(|link| link.id);
             for ia in &client.associations {
                 // All of a client's leases come from one server.
-                let pool = network.pools.iter().find(|pool| Some(pool.link) == link && pool.kind == ia.kind);
+                let pool = network
+                    .pools
+                    .iter()
+                    .find(|pool| Some(pool.link) == link && pool.kind == ia.kind);
                 let Some(pool) = pool else { continue };
                 let len = if ia.kind == IaKind::Na { 128 } else { 60 };
-                let bits = pool.geometry.first_bits() + (rng.random_range(0u128..24) << (128 - len));
+                let bits =
+                    pool.geometry.first_bits() + (rng.random_range(0u128..24) << (128 - len));
                 let prefix = Prefix::containing(bits, len).expect("a length of at most 128");
-                if pool.range_of(prefix).is_some() && leases.iter().all(|lease| lease.prefix != prefix) {
-                    let owner = Owner { client: client.number, kind: ia.kind, iaid: ia.iaid };
+                if pool.range_of(prefix).is_some()
+                    && leases.iter().all(|lease| lease.prefix != prefix)
+                {
+                    let owner = Owner {
+                        client: client.number,
+                        kind: ia.kind,
+                        iaid: ia.iaid,
+                    };
                     leases.push(OldLease {
                         owner,
                         prefix,
-                        valid_secs: rng.random_range(lifetimes.clone()).min(self.plan.lifetime_max_secs()),
+                        valid_secs: rng
+                            .random_range(lifetimes.clone())
+                            .min(self.plan.lifetime_max_secs()),
                     });
                 }
             }
@@ -121,14 +178,26 @@ impl World {
 
     /// Has the old server assign a host's fixed leases, except those that another client holds.
     fn assign_old_fixed_leases(&mut self, host: &Host, rng: &mut SmallRng) {
-        let is_match = |client: &usize| self.matches_host(*client, &host.key) && !self.is_shared(*client);
+        let is_match =
+            |client: &usize| self.matches_host(*client, &host.key) && !self.is_shared(*client);
         let candidates: Vec<usize> = (0..self.clients.len()).filter(is_match).collect();
-        let Some(&client) = candidates.choose(rng) else { return };
+        let Some(&client) = candidates.choose(rng) else {
+            return;
+        };
         for &prefix in &host.fixed {
-            let is_free = self.old_leases.iter().all(|lease| !lease.prefix.overlaps(prefix));
+            let is_free = self
+                .old_leases
+                .iter()
+                .all(|lease| !lease.prefix.overlaps(prefix));
             let mut ias = self.clients[client].associations.iter();
-            if is_free && let Some(ia) = ias.find(|ia| ia.kind == prefix.kind() && ia.leases.is_empty()) {
-                let owner = Owner { client, kind: ia.kind, iaid: ia.iaid };
+            if is_free
+                && let Some(ia) = ias.find(|ia| ia.kind == prefix.kind() && ia.leases.is_empty())
+            {
+                let owner = Owner {
+                    client,
+                    kind: ia.kind,
+                    iaid: ia.iaid,
+                };
                 let lease = OldLease {
                     owner,
                     prefix,
@@ -140,8 +209,18 @@ impl World {
         }
     }
 
-    fn assign_old_lease(&mut self, OldLease { owner, prefix, valid_secs }: OldLease) {
-        trace!(self, "client {} holds {prefix} for {valid_secs} s by the old server", owner.client);
+    fn assign_old_lease(
+        &mut self,
+        OldLease {
+            owner,
+            prefix,
+            valid_secs,
+        }: OldLease,
+    ) {
+        trace!(
+            self,
+            "client {} holds {prefix} for {valid_secs} s by the old server", owner.client
+        );
         let now = self.clients[owner.client].clock.local(self.now);
         let (until, until_true) = self.client_expiry(owner.client, now, valid_secs);
         let client = &mut self.clients[owner.client];
@@ -151,9 +230,13 @@ impl World {
             }
         }
         // The client does not have the new server's DUID, so it rebinds.
-        client.t2 = client.t2.min(now + Duration::from_secs(u64::from(valid_secs) / 2));
+        client.t2 = client
+            .t2
+            .min(now + Duration::from_secs(u64::from(valid_secs) / 2));
         client.state = ClientState::Bound;
-        let result = self.oracle.record_promise(self.now, owner, prefix, until_true, OLD_SERVER);
+        let result = self
+            .oracle
+            .record_promise(self.now, owner, prefix, until_true, OLD_SERVER);
         result.expect("the old server assigns no address twice");
     }
 
@@ -169,6 +252,9 @@ impl World {
             left_secs: lease.valid_secs.saturating_sub(elapsed_secs),
             ..Default::default()
         };
-        Command::ImportLeases(v1::ImportLeases { leases: leases.iter().map(row).collect(), replace: false })
+        Command::ImportLeases(v1::ImportLeases {
+            leases: leases.iter().map(row).collect(),
+            replace: false,
+        })
     }
 }

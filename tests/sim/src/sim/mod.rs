@@ -65,7 +65,9 @@ pub fn run(plan: &Plan) -> Result<Report, Box<Failure>> {
         Ok(report) => Ok(report),
         Err(failure) => {
             // Replay the same run with tracing enabled.
-            let Err(traced) = world::World::new(plan.clone(), true).run() else { return Err(failure) };
+            let Err(traced) = world::World::new(plan.clone(), true).run() else {
+                return Err(failure);
+            };
             Err(traced)
         }
     }

@@ -40,7 +40,11 @@ pub(super) struct NetworkConditions {
 }
 
 impl NetworkConditions {
-    pub(super) const PERFECT: Self = Self { loss: 0.0, repeat: 0.0, slow: 0.0 };
+    pub(super) const PERFECT: Self = Self {
+        loss: 0.0,
+        repeat: 0.0,
+        slow: 0.0,
+    };
 }
 
 /// The link-local address of a client.
@@ -114,13 +118,22 @@ impl World {
                 self.fail("a frontend sent a Relay-reply that cannot be read".to_owned());
                 return;
             };
-            let innermost = reply.levels.last().expect("a Relay-reply has at least one level");
-            (self.clients_at(innermost.header.peer_address), reply.payload)
+            let innermost = reply
+                .levels
+                .last()
+                .expect("a Relay-reply has at least one level");
+            (
+                self.clients_at(innermost.header.peer_address),
+                reply.payload,
+            )
         } else {
             (self.clients_at(to.address), bytes)
         };
         if clients.is_empty() {
-            self.fail(format!("frontend {slot} sent a reply to {}, where no client is", to.address));
+            self.fail(format!(
+                "frontend {slot} sent a reply to {}, where no client is",
+                to.address
+            ));
             return;
         }
         self.count_double_answer(slot, clients[0], payload);
@@ -128,17 +141,32 @@ impl World {
         (self.now, slot, &clients, &payload).hash(&mut self.digest);
         for delay in self.delivery_delays() {
             for client in clients.iter().copied() {
-                self.after(delay, Event::ToClient { client, slot, bytes: Arc::clone(&payload) });
+                self.after(
+                    delay,
+                    Event::ToClient {
+                        client,
+                        slot,
+                        bytes: Arc::clone(&payload),
+                    },
+                );
             }
         }
     }
 
     fn count_double_answer(&mut self, slot: usize, client: usize, payload: &[u8]) {
         // With `answering = "any"`, both partners are meant to answer.
-        if self.plan.network.relationships.iter().any(|r| r.answering() == v1::Answering::Any) {
+        if self
+            .plan
+            .network
+            .relationships
+            .iter()
+            .any(|r| r.answering() == v1::Answering::Any)
+        {
             return;
         }
-        let Ok(response) = ServerMessage::decode(payload) else { return };
+        let Ok(response) = ServerMessage::decode(payload) else {
+            return;
+        };
         let count = match response.kind {
             ServerMessageKind::Advertise => &mut self.counts.double_advertises,
             ServerMessageKind::Reply => &mut self.counts.double_replies,
@@ -150,7 +178,10 @@ impl World {
     /// The clients that receive datagrams for an address: its link-local owner, or all that have generated it.
     fn clients_at(&self, address: Ipv6Addr) -> Vec<usize> {
         match client_at(address) {
-            Some(client) => Some(client).into_iter().filter(|c| *c < self.clients.len()).collect(),
+            Some(client) => Some(client)
+                .into_iter()
+                .filter(|c| *c < self.clients.len())
+                .collect(),
             None => self.own_addresses.users(address.to_bits()),
         }
     }
@@ -163,7 +194,11 @@ impl World {
             self.counts.datagrams_lost += 1;
             return Vec::new();
         }
-        let copies = if self.rng.random_bool(conditions.repeat) { 2 } else { 1 };
+        let copies = if self.rng.random_bool(conditions.repeat) {
+            2
+        } else {
+            1
+        };
         (0..copies)
             .map(|_| {
                 if self.rng.random_bool(conditions.slow) {

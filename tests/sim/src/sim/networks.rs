@@ -26,8 +26,16 @@ pub(super) struct Durations {
 impl Durations {
     pub(super) fn draw(rng: &mut SmallRng, flavour: Flavour) -> Self {
         let finite_secs = rng.random_range(60..300);
-        let valid_secs = if flavour == Flavour::Infinite { u32::MAX } else { finite_secs };
-        let mclt_secs = if flavour == Flavour::Large { valid_secs } else { rng.random_range(20..=60) };
+        let valid_secs = if flavour == Flavour::Infinite {
+            u32::MAX
+        } else {
+            finite_secs
+        };
+        let mclt_secs = if flavour == Flavour::Large {
+            valid_secs
+        } else {
+            rng.random_range(20..=60)
+        };
         let autonomy_secs = rng.random_range(60..300);
         Self {
             preferred_secs: rng.random_range(finite_secs / 2..=finite_secs),
@@ -36,14 +44,25 @@ impl Durations {
             autonomy_secs: (flavour != Flavour::Unlimited).then_some(autonomy_secs),
             prefix_autonomy_secs: rng.random_range(40..200),
             quarantine_secs: rng.random_range(30..120),
-            commit_wait_ms: if flavour == Flavour::CommitWait { rng.random_range(5..500) } else { 0 },
+            commit_wait_ms: if flavour == Flavour::CommitWait {
+                rng.random_range(5..500)
+            } else {
+                0
+            },
         }
     }
 
     /// The time after which every promise has ended, including unreported ones from an unreachable frontend.
     pub(super) fn settling(&self) -> Duration {
-        let autonomy = self.autonomy_secs.unwrap_or(300).max(self.prefix_autonomy_secs);
-        let valid_secs = if self.valid_secs == u32::MAX { 300 } else { self.valid_secs };
+        let autonomy = self
+            .autonomy_secs
+            .unwrap_or(300)
+            .max(self.prefix_autonomy_secs);
+        let valid_secs = if self.valid_secs == u32::MAX {
+            300
+        } else {
+            self.valid_secs
+        };
         Duration::from_secs(
             u64::from(autonomy + 2 * self.mclt_secs + 3 * valid_secs + self.quarantine_secs) + 60,
         )
@@ -66,9 +85,17 @@ fn partners(flavour: Flavour) -> &'static [(&'static str, &'static str, &'static
     match flavour {
         Flavour::Three => &[("one", "fe-a", "fe-b"), ("two", "fe-b", "fe-c")],
         Flavour::Alone => &[("one", "fe-a", "fe-b"), ("two", "fe-c", "")],
-        Flavour::Shared => &[("one", "fe-a", "fe-d"), ("two", "fe-b", "fe-d"), ("three", "fe-c", "fe-d")],
+        Flavour::Shared => &[
+            ("one", "fe-a", "fe-d"),
+            ("two", "fe-b", "fe-d"),
+            ("three", "fe-c", "fe-d"),
+        ],
         Flavour::Pairs => &[("one", "fe-a", "fe-b"), ("two", "fe-c", "fe-d")],
-        Flavour::Crowd => &[("one", "fe-a", "fe-b"), ("two", "fe-c", "fe-d"), ("three", "fe-e", "fe-a")],
+        Flavour::Crowd => &[
+            ("one", "fe-a", "fe-b"),
+            ("two", "fe-c", "fe-d"),
+            ("three", "fe-e", "fe-a"),
+        ],
         _ => &[("one", "fe-a", "fe-b")],
     }
 }
@@ -76,7 +103,11 @@ fn partners(flavour: Flavour) -> &'static [(&'static str, &'static str, &'static
 /// The number of IAs of one kind that a link's clients request.
 fn demand(clients: &[ClientPlan], direct: bool, ia_count: impl Fn(&ClientPlan) -> u8) -> u32 {
     let is_on_link = |c: &&ClientPlan| (c.attachment == Attachment::Direct) == direct;
-    clients.iter().filter(is_on_link).map(|c| u32::from(ia_count(c))).sum()
+    clients
+        .iter()
+        .filter(is_on_link)
+        .map(|c| u32::from(ia_count(c)))
+        .sum()
 }
 
 pub(super) fn draw_network(
@@ -91,10 +122,14 @@ pub(super) fn draw_network(
         .collect();
     let mut pools = Vec::new();
     for (link, direct) in [("direct", true), ("relayed", false)] {
-        let link_demand = |ia_count: fn(&ClientPlan) -> u8| demand(clients, direct, ia_count).max(1);
+        let link_demand =
+            |ia_count: fn(&ClientPlan) -> u8| demand(clients, direct, ia_count).max(1);
         let (addresses, prefixes) = (link_demand(|c| c.addresses), link_demand(|c| c.prefixes));
         let (addresses, prefixes) = match flavour {
-            Flavour::Scarce => ((addresses * 2 / 3).clamp(2, 16), (prefixes * 2 / 3).clamp(2, 16)),
+            Flavour::Scarce => (
+                (addresses * 2 / 3).clamp(2, 16),
+                (prefixes * 2 / 3).clamp(2, 16),
+            ),
             Flavour::Single => (1, 1),
             Flavour::Crowd => (addresses + 64, prefixes + 64),
             // Every shard must have room for all clients.
@@ -108,7 +143,12 @@ pub(super) fn draw_network(
             }
             let subnet = u16::from(!direct) + 1;
             let mut a = address_pool(link, subnet, 0x1000 + index * 0x1000, addresses, durations);
-            let mut p = prefix_pool(link, (u16::from(!direct) * 8 + index + 1) * 0x400, prefixes, durations);
+            let mut p = prefix_pool(
+                link,
+                (u16::from(!direct) * 8 + index + 1) * 0x400,
+                prefixes,
+                durations,
+            );
             a.name = format!("{}-{}", a.name, relationship.name);
             p.name = format!("{}-{}", p.name, relationship.name);
             relationship.pools.extend([a.name.clone(), p.name.clone()]);
@@ -116,10 +156,16 @@ pub(super) fn draw_network(
         }
     }
     if flavour == Flavour::Large {
-        for pool in pools.iter_mut().filter(|p| p.kind == i32::from(v1::IaKind::Na)) {
-            let first = u128::from_be_bytes(pool.first.as_slice().try_into().expect("written above"));
+        for pool in pools
+            .iter_mut()
+            .filter(|p| p.kind == i32::from(v1::IaKind::Na))
+        {
+            let first =
+                u128::from_be_bytes(pool.first.as_slice().try_into().expect("written above"));
             // The larger size has random ranges, even after it is shrunk.
-            pool.last = (first + (1 << [40, 61][rng.random_range(0..2)]) - 1).to_be_bytes().to_vec();
+            pool.last = (first + (1 << [40, 61][rng.random_range(0..2)]) - 1)
+                .to_be_bytes()
+                .to_vec();
         }
     }
     for pool in &mut pools {
@@ -145,7 +191,11 @@ pub(super) fn draw_network(
     let auto = (flavour == Flavour::Auto).then(|| {
         relationships.clear();
         let frontends = frontends(flavour).into_iter().map(str::to_owned).collect();
-        v1::Auto { frontends, shards: [2, 4][rng.random_range(0..2)], ..v1::Auto::default() }
+        v1::Auto {
+            frontends,
+            shards: [2, 4][rng.random_range(0..2)],
+            ..v1::Auto::default()
+        }
     });
     v1::Network {
         auto,
@@ -158,7 +208,11 @@ pub(super) fn draw_network(
             valid_secs: durations.valid_secs,
             ..Default::default()
         }),
-        timing: Some(v1::Timing { rho_ppm: 1000, flight_ms: 5000, send_ms: 1000 }),
+        timing: Some(v1::Timing {
+            rho_ppm: 1000,
+            flight_ms: 5000,
+            send_ms: 1000,
+        }),
         ..v1::Network::default()
     }
 }
@@ -167,7 +221,9 @@ fn link(name: &str, number: u16) -> v1::Link {
     v1::Link {
         name: name.to_owned(),
         prefixes: vec![v1::Prefix {
-            address: Ipv6Addr::new(0x2001, 0xdb8, number, 0, 0, 0, 0, 0).octets().to_vec(),
+            address: Ipv6Addr::new(0x2001, 0xdb8, number, 0, 0, 0, 0, 0)
+                .octets()
+                .to_vec(),
             length_bits: 64,
         }],
         rapid_commit: true,
@@ -193,7 +249,9 @@ fn address_pool(link: &str, subnet: u16, host: u16, size: u32, durations: &Durat
         first: first.to_be_bytes().to_vec(),
         last: (first + u128::from(size) - 1).to_be_bytes().to_vec(),
         length_bits: 128,
-        autonomy_ms: durations.autonomy_secs.map_or(u64::MAX, |secs| u64::from(secs) * 1000),
+        autonomy_ms: durations
+            .autonomy_secs
+            .map_or(u64::MAX, |secs| u64::from(secs) * 1000),
         ..common(link, durations)
     }
 }
@@ -204,7 +262,9 @@ fn prefix_pool(link: &str, number: u16, size: u32, durations: &Durations) -> v1:
         name: format!("prefixes-{link}"),
         kind: v1::IaKind::Pd.into(),
         first: first.to_be_bytes().to_vec(),
-        last: (first + (u128::from(size - 1) << 68)).to_be_bytes().to_vec(),
+        last: (first + (u128::from(size - 1) << 68))
+            .to_be_bytes()
+            .to_vec(),
         length_bits: 60,
         autonomy_ms: u64::from(durations.prefix_autonomy_secs) * 1000,
         ..common(link, durations)

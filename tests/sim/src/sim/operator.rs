@@ -33,11 +33,17 @@ struct PoolShape {
 impl PoolShape {
     fn all_of(network: &v1::Network) -> Vec<Self> {
         let shape = |pool: &v1::Pool| {
-            let listed = network.relationships.iter().find(|r| r.pools.contains(&pool.name));
+            let listed = network
+                .relationships
+                .iter()
+                .find(|r| r.pools.contains(&pool.name));
             let shards = network.auto.as_ref().map_or(0, |auto| auto.shards);
             Self {
                 servers: listed.map(|r| r.name.clone()).ok_or(shards),
-                bounds: (bound(&pool.first), bound(&pool.last) | ((1u128 << (128 - pool.length_bits)) - 1)),
+                bounds: (
+                    bound(&pool.first),
+                    bound(&pool.last) | ((1u128 << (128 - pool.length_bits)) - 1),
+                ),
                 range_bits: pool.range_bits,
             }
         };
@@ -46,8 +52,11 @@ impl PoolShape {
 
     /// Finds an overlapping pool with the same servers.
     fn successor<'s>(&self, candidates: &'s [Self]) -> Option<&'s Self> {
-        let overlaps = |other: &Self| other.bounds.0 <= self.bounds.1 && self.bounds.0 <= other.bounds.1;
-        candidates.iter().find(|other| other.servers == self.servers && overlaps(other))
+        let overlaps =
+            |other: &Self| other.bounds.0 <= self.bounds.1 && self.bounds.0 <= other.bounds.1;
+        candidates
+            .iter()
+            .find(|other| other.servers == self.servers && overlaps(other))
     }
 }
 
@@ -124,8 +133,13 @@ impl World {
     /// The service refuses to declare a live frontend down, and a careful operator also checks that its process has
     /// stopped.
     fn may_propose_now(&self, node: usize, command: &Command) -> bool {
-        let Command::DeclareDown { frontend, .. } = command else { return true };
-        let is_live = self.store.nodes[node].manager.liveness().any(|(f, live)| f == *frontend && live);
+        let Command::DeclareDown { frontend, .. } = command else {
+            return true;
+        };
+        let is_live = self.store.nodes[node]
+            .manager
+            .liveness()
+            .any(|(f, live)| f == *frontend && live);
         let is_running = self.fronts.iter().any(|f| f.id == *frontend && f.up);
         !is_live && (self.plan.operator == Operator::Mistaken || !is_running)
     }
@@ -144,7 +158,10 @@ impl World {
         }
         let drained: Vec<FrontendId> = self.store.reference.draining().cloned().collect();
         for frontend in drained {
-            self.submit(Command::Drain { frontend, on: false });
+            self.submit(Command::Drain {
+                frontend,
+                on: false,
+            });
         }
         self.lift_quarantines();
     }
@@ -162,7 +179,13 @@ impl World {
             {
                 // A host conflicts with one in the store, so the operator abandons the edit.
                 self.counts.host_files_refused += 1;
-                self.set_file_hosts(self.operator.active.iter().flat_map(|n| n.hosts.clone()).collect());
+                self.set_file_hosts(
+                    self.operator
+                        .active
+                        .iter()
+                        .flat_map(|n| n.hosts.clone())
+                        .collect(),
+                );
             }
             (Command::ApplyNetwork { .. }, Outcome::NetworkRefused(refusal)) => {
                 self.fail(format!("a configuration was refused: {refusal}"));
@@ -172,16 +195,22 @@ impl World {
                 trace!(self, "{frontend} is declared down");
                 self.record_overridden(frontend, epochs);
             }
-            (Command::DeclareDown { .. } | Command::WithdrawDown { .. }, Outcome::DeclareRefused(_)) => {
+            (
+                Command::DeclareDown { .. } | Command::WithdrawDown { .. },
+                Outcome::DeclareRefused(_),
+            ) => {
                 self.counts.declarations_refused += 1;
             }
             (Command::WithdrawDown { frontend }, Outcome::Declared(_)) => {
                 self.counts.declarations_withdrawn += 1;
                 trace!(self, "{frontend} is no longer declared down");
                 // The declaration had no effect, so it excuses nothing.
-                let slots: Vec<usize> =
-                    (0..self.fronts.len()).filter(|s| self.fronts[*s].id == *frontend).collect();
-                self.operator.overridden.retain(|(slot, _)| !slots.contains(slot));
+                let slots: Vec<usize> = (0..self.fronts.len())
+                    .filter(|s| self.fronts[*s].id == *frontend)
+                    .collect();
+                self.operator
+                    .overridden
+                    .retain(|(slot, _)| !slots.contains(slot));
             }
             (Command::ImportLeases(import), Outcome::Imported(results)) => {
                 self.record_imported(results, import)
@@ -216,7 +245,9 @@ impl World {
     /// Records changed pools. The old pool's leases end, and frontends do not see the new pool's leases until they
     /// have its configuration.
     fn record_unsettled(&mut self, new: &v1::Network) {
-        let Some(old) = &self.operator.active else { return };
+        let Some(old) = &self.operator.active else {
+            return;
+        };
         let (before, after) = (PoolShape::all_of(old), PoolShape::all_of(new));
         for shape in after.iter().filter(|s| !before.contains(s)) {
             self.operator.unsettled.push(shape.bounds);
@@ -230,7 +261,9 @@ impl World {
             match shape.successor(&after).map(|successor| successor.bounds) {
                 Some((from, to)) => {
                     let ends = [(first, from - 1), (to + 1, last)];
-                    self.operator.retired.extend(ends.into_iter().filter(|(first, last)| first <= last));
+                    self.operator
+                        .retired
+                        .extend(ends.into_iter().filter(|(first, last)| first <= last));
                 }
                 None => self.operator.retired.push(shape.bounds),
             }
@@ -248,13 +281,18 @@ impl World {
     }
 
     fn is_unsettled_in(&self, ranges: &[(u128, u128)], prefix: Prefix) -> bool {
-        let settled = self.healed_at.is_some_and(|at| self.now > at + self.plan.settling_for);
-        let inside = |(first, last): &(u128, u128)| *first <= prefix.last_bits() && prefix.bits() <= *last;
+        let settled = self
+            .healed_at
+            .is_some_and(|at| self.now > at + self.plan.settling_for);
+        let inside =
+            |(first, last): &(u128, u128)| *first <= prefix.last_bits() && prefix.bits() <= *last;
         !settled && ranges.iter().any(inside)
     }
 
     /// Whether a process was declared down while running.
     pub(super) fn is_overridden(&self, slot: usize) -> bool {
-        self.operator.overridden.contains(&(slot, self.fronts[slot].generation))
+        self.operator
+            .overridden
+            .contains(&(slot, self.fronts[slot].generation))
     }
 }

@@ -74,8 +74,10 @@ impl Oracle {
     ) -> Result<(), Conflict> {
         self.assignments.retain(|h| h.until > now);
         self.exemptions.retain(|d| d.0 > now);
-        let conflict =
-            self.assignments.iter().find(|h| h.owner.client != owner.client && h.prefix.overlaps(prefix));
+        let conflict = self
+            .assignments
+            .iter()
+            .find(|h| h.owner.client != owner.client && h.prefix.overlaps(prefix));
         if let Some(other) = conflict {
             let violation = format!(
                 "{prefix} was promised to client {} until {:.3} s while client {} holds {} until {:.3} s",
@@ -85,19 +87,35 @@ impl Oracle {
                 other.prefix,
                 seconds(other.until),
             );
-            return Err(Conflict { violation, by: [by, other.by] });
+            return Err(Conflict {
+                violation,
+                by: [by, other.by],
+            });
         }
-        if self.exemptions.iter().any(|d| d.1 == owner && d.2.covers(prefix)) {
+        if self
+            .exemptions
+            .iter()
+            .any(|d| d.1 == owner && d.2.covers(prefix))
+        {
             // A message from the same client may end the lease at any time, so do not track it.
             return Ok(());
         }
-        match self.assignments.iter_mut().find(|h| h.owner == owner && h.prefix == prefix) {
+        match self
+            .assignments
+            .iter_mut()
+            .find(|h| h.owner == owner && h.prefix == prefix)
+        {
             // A shorter promise does not cancel a longer one.
             Some(known) => {
                 known.until = known.until.max(until);
                 known.by = by;
             }
-            None => self.assignments.push(Assignment { owner, prefix, until, by }),
+            None => self.assignments.push(Assignment {
+                owner,
+                prefix,
+                until,
+                by,
+            }),
         }
         Ok(())
     }
@@ -112,30 +130,37 @@ impl Oracle {
         until: Nanos,
         by: Promiser,
     ) {
-        self.assignments.retain(|h| h.owner.client == owner.client || !h.prefix.overlaps(prefix));
+        self.assignments
+            .retain(|h| h.owner.client == owner.client || !h.prefix.overlaps(prefix));
         let result = self.record_promise(now, owner, prefix, until, by);
         assert_eq!(result, Ok(()), "nobody else holds it any more");
     }
 
     /// Records that a lease was released, declined or withdrawn.
     pub(super) fn record_release(&mut self, client: usize, prefix: Prefix) {
-        self.assignments.retain(|h| h.owner.client != client || h.prefix != prefix);
+        self.assignments
+            .retain(|h| h.owner.client != client || h.prefix != prefix);
     }
 
     /// Drops the IA's leases that its Renew or Rebind does not list.
     pub(super) fn retain_used(&mut self, owner: Owner, used: &[Prefix]) {
-        self.assignments.retain(|h| h.owner != owner || used.contains(&h.prefix));
+        self.assignments
+            .retain(|h| h.owner != owner || used.contains(&h.prefix));
     }
 
     /// Exempts leases from checking while a message that ends them may still arrive.
     pub(super) fn exempt(&mut self, until: Nanos, owner: Owner, exemption: Exemption) {
-        self.assignments.retain(|h| h.owner != owner || !exemption.covers(h.prefix));
+        self.assignments
+            .retain(|h| h.owner != owner || !exemption.covers(h.prefix));
         self.exemptions.push((until, owner, exemption));
     }
 
     /// The client that holds an address now, and the process that promised it.
     pub(super) fn owner_of(&self, now: Nanos, prefix: Prefix) -> Option<(usize, Promiser)> {
-        let assignment = self.assignments.iter().find(|h| h.prefix == prefix && h.until > now)?;
+        let assignment = self
+            .assignments
+            .iter()
+            .find(|h| h.prefix == prefix && h.until > now)?;
         Some((assignment.owner.client, assignment.by))
     }
 
@@ -157,7 +182,11 @@ mod tests {
     const BY: Promiser = (0, 1);
 
     fn owner(client: usize) -> Owner {
-        Owner { client, kind: IaKind::Pd, iaid: 1 }
+        Owner {
+            client,
+            kind: IaKind::Pd,
+            iaid: 1,
+        }
     }
 
     #[test]
@@ -166,18 +195,30 @@ mod tests {
         let wide: Prefix = "2001:db8::/56".parse().unwrap();
         let narrow: Prefix = "2001:db8:0:10::/60".parse().unwrap();
         oracle.record_promise(10, owner(1), wide, 100, BY).unwrap();
-        let conflict = oracle.record_promise(99, owner(2), narrow, 200, (2, 1)).unwrap_err();
+        let conflict = oracle
+            .record_promise(99, owner(2), narrow, 200, (2, 1))
+            .unwrap_err();
         assert_eq!(conflict.by, [(2, 1), BY]);
-        assert!(oracle.record_promise(100, owner(2), narrow, 200, BY).is_ok());
+        assert!(
+            oracle
+                .record_promise(100, owner(2), narrow, 200, BY)
+                .is_ok()
+        );
     }
 
     #[test]
     fn release_ends_a_lease_but_a_shorter_promise_does_not() {
         let mut oracle = Oracle::default();
         let address = Prefix::address(7);
-        oracle.record_promise(0, owner(1), address, 100, BY).unwrap();
+        oracle
+            .record_promise(0, owner(1), address, 100, BY)
+            .unwrap();
         oracle.record_promise(1, owner(1), address, 50, BY).unwrap();
-        assert!(oracle.record_promise(60, owner(2), address, 90, BY).is_err());
+        assert!(
+            oracle
+                .record_promise(60, owner(2), address, 90, BY)
+                .is_err()
+        );
         oracle.retain_used(owner(1), &[address]);
         assert_eq!(oracle.promiser(60, owner(1), address), Some(BY));
         oracle.record_release(1, address);

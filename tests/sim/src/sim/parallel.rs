@@ -52,7 +52,9 @@ fn run_each(
                         eprintln!("seed {seed} panicked");
                         resume_unwind(panic)
                     });
-                    let mut all = results.lock().expect("no run panicked while it added its result");
+                    let mut all = results
+                        .lock()
+                        .expect("no run panicked while it added its result");
                     match result {
                         Ok(report) => all.0.add(&report),
                         Err(failure) => {
@@ -64,7 +66,9 @@ fn run_each(
             });
         }
     });
-    let (report, mut failures) = results.into_inner().expect("no run panicked while it added its result");
+    let (report, mut failures) = results
+        .into_inner()
+        .expect("no run panicked while it added its result");
     failures.sort_by_key(|f| f.seed);
     (report, failures)
 }

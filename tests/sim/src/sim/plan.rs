@@ -186,7 +186,8 @@ impl Plan {
     /// Generates the plan for a seed.
     #[must_use]
     pub fn draw(seed: u64) -> Self {
-        let at = usize::try_from(seed % Flavour::ALL.len() as u64).expect("a remainder of a small number");
+        let at = usize::try_from(seed % Flavour::ALL.len() as u64)
+            .expect("a remainder of a small number");
         Self::new(seed, Flavour::ALL[at], Sabotage::None)
             .with_services()
             .with_store_loss()
@@ -199,7 +200,9 @@ impl Plan {
 
     /// In one run in four, a Renew at T1 is still within the pools' `cache_threshold`.
     fn with_caching(mut self) -> Self {
-        let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368).random_bool(0.25).then_some(550);
+        let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368)
+            .random_bool(0.25)
+            .then_some(550);
         for pool in &mut self.network.pools {
             pool.cache_permille = threshold;
         }
@@ -241,8 +244,12 @@ impl Plan {
         let mut plan = Self {
             seed,
             flavour,
-            operator: [Operator::Quiet, Operator::Careful, Operator::Careful, Operator::Mistaken]
-                [rng.random_range(0..4)],
+            operator: [
+                Operator::Quiet,
+                Operator::Careful,
+                Operator::Careful,
+                Operator::Mistaken,
+            ][rng.random_range(0..4)],
             sabotage,
             disabled: Vec::new(),
             updates_per_batch_max: Limits::default().updates_per_batch_max,
@@ -272,7 +279,11 @@ impl Plan {
             },
             healing_for: settling_for + secs(300),
             settling_for,
-            fault_gap: if crowded { secs(rng.random_range(20..60)) } else { secs(rng.random_range(5..120)) },
+            fault_gap: if crowded {
+                secs(rng.random_range(20..60))
+            } else {
+                secs(rng.random_range(5..120))
+            },
             network_conditions: (
                 rng.random_range(0.0..0.1),
                 rng.random_range(0.0..0.1),
@@ -287,7 +298,10 @@ impl Plan {
         if sabotage != Sabotage::None {
             plan.operator = Operator::Quiet;
         }
-        if matches!(sabotage, Sabotage::RogueFrontend | Sabotage::RogueUpdates | Sabotage::SlowClientClocks) {
+        if matches!(
+            sabotage,
+            Sabotage::RogueFrontend | Sabotage::RogueUpdates | Sabotage::SlowClientClocks
+        ) {
             // The violation must appear without faults.
             plan.fault_gap = 0;
         }
@@ -355,7 +369,10 @@ fn draw_clients(rng: &mut SmallRng, flavour: Flavour, sabotage: Sabotage) -> Vec
         };
         if let Quirk::CloneOf(original) = quirk {
             // A clone is a copy of the same machine, so it requests the same IAs on the same link.
-            clients[number] = ClientPlan { quirk, ..clients[original].clone() };
+            clients[number] = ClientPlan {
+                quirk,
+                ..clients[original].clone()
+            };
         } else {
             clients[number].quirk = quirk;
         }

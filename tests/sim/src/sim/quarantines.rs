@@ -43,7 +43,8 @@ impl Plan {
         let gap = secs(rng.random_range(5..40));
         let mut at = secs(5);
         while at < self.faults_for {
-            self.script.push((at, Step::Quarantine { seed: rng.random() }));
+            self.script
+                .push((at, Step::Quarantine { seed: rng.random() }));
             // Some requests come back to back, even within one log entry.
             at += rng.random_range(0..gap * 2) >> [0, 0, 0, 5, 30][rng.random_range(0..5)];
         }
@@ -62,23 +63,38 @@ impl World {
             _ => QuarantineAction::Lift,
         };
         // Most requests are valid for their lease's state.
-        let expected_state =
-            if action == QuarantineAction::Lift { LeaseState::Abandoned } else { LeaseState::Active };
+        let expected_state = if action == QuarantineAction::Lift {
+            LeaseState::Abandoned
+        } else {
+            LeaseState::Active
+        };
         let any = rng.random_bool(0.3);
-        let records = self.last_clients.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
-        let leases: Vec<_> = records.filter(|lease| any || lease.state == expected_state).collect();
-        if let Some(request) = leases.choose(&mut rng).map(|lease| quarantine_command(lease, action)) {
+        let records = self
+            .last_clients
+            .keys()
+            .filter_map(|prefix| self.store.reference.lease(*prefix));
+        let leases: Vec<_> = records
+            .filter(|lease| any || lease.state == expected_state)
+            .collect();
+        if let Some(request) = leases
+            .choose(&mut rng)
+            .map(|lease| quarantine_command(lease, action))
+        {
             self.submit(request);
         }
     }
 
     /// Lifts all operator-imposed quarantines.
     pub(super) fn lift_quarantines(&mut self) {
-        let held =
-            self.quarantines.held_until.keys().filter_map(|prefix| self.store.reference.lease(*prefix));
+        let held = self
+            .quarantines
+            .held_until
+            .keys()
+            .filter_map(|prefix| self.store.reference.lease(*prefix));
         let held = held.filter(|lease| lease.state == LeaseState::Abandoned);
-        let requests: Vec<Command> =
-            held.map(|lease| quarantine_command(&lease, QuarantineAction::Lift)).collect();
+        let requests: Vec<Command> = held
+            .map(|lease| quarantine_command(&lease, QuarantineAction::Lift))
+            .collect();
         for request in requests {
             self.submit(request);
         }
@@ -97,13 +113,17 @@ impl World {
             self.counts.lease_commands_refused += 1;
             return;
         }
-        self.quarantines.revoked_from.insert(request.prefix, request.binding.duid.clone());
+        self.quarantines
+            .revoked_from
+            .insert(request.prefix, request.binding.duid.clone());
         match request.action {
             QuarantineAction::End => self.counts.leases_ended += 1,
             QuarantineAction::Hold(ms) => {
                 self.counts.quarantines += 1;
                 let until = self.store.reference.time().as_millis().saturating_add(ms);
-                self.quarantines.held_until.insert(request.prefix, ClusterTime::from_millis(until));
+                self.quarantines
+                    .held_until
+                    .insert(request.prefix, ClusterTime::from_millis(until));
             }
             QuarantineAction::Lift => {
                 self.counts.quarantines_lifted += 1;
@@ -126,7 +146,9 @@ impl World {
             } else if now >= until {
                 self.counts.quarantines_completed += 1;
             } else if state.is_some() || !self.is_unsettled(prefix) {
-                self.fail(format!("{prefix} is {state:?} at {now:?}, and in quarantine until {until:?}"));
+                self.fail(format!(
+                    "{prefix} is {state:?} at {now:?}, and in quarantine until {until:?}"
+                ));
             }
         }
     }
@@ -141,12 +163,18 @@ impl World {
 
     /// Records that a client has obtained a new lease.
     pub(super) fn record_new_owner(&mut self, client: usize, prefix: Prefix) {
-        if !self.is_revoked_from(client, prefix) && self.quarantines.revoked_from.remove(&prefix).is_some() {
+        if !self.is_revoked_from(client, prefix)
+            && self.quarantines.revoked_from.remove(&prefix).is_some()
+        {
             self.counts.reused_after_command += 1;
         }
     }
 }
 
 fn quarantine_command(lease: &Lease, action: QuarantineAction) -> Command {
-    Command::Quarantine(QuarantineRequest { prefix: lease.prefix, binding: lease.binding.clone(), action })
+    Command::Quarantine(QuarantineRequest {
+        prefix: lease.prefix,
+        binding: lease.binding.clone(),
+        action,
+    })
 }

@@ -53,7 +53,11 @@ impl World {
     /// Whether a client shares its DUID with another.
     pub(super) fn is_shared(&self, number: usize) -> bool {
         let identity = self.identity(number);
-        identity != number || self.clients.iter().any(|c| c.plan.quirk == Quirk::CloneOf(number))
+        identity != number
+            || self
+                .clients
+                .iter()
+                .any(|c| c.plan.quirk == Quirk::CloneOf(number))
     }
 
     /// A clone's Renew or Rebind may end leases that the other clone uses, so exempt those from checking for a while.
@@ -62,11 +66,17 @@ impl World {
             return;
         }
         let client = self.identity(number);
-        let Some(exchange) = &self.clients[number].exchange else { return };
+        let Some(exchange) = &self.clients[number].exchange else {
+            return;
+        };
         if matches!(exchange.message, msg::RENEW | msg::REBIND) {
             for (kind, iaid, used) in exchange.ias.clone() {
                 let until = self.now + IN_FLIGHT_MAX;
-                self.oracle.exempt(until, Owner { client, kind, iaid }, Exemption::AllExcept(used));
+                self.oracle.exempt(
+                    until,
+                    Owner { client, kind, iaid },
+                    Exemption::AllExcept(used),
+                );
             }
         }
     }
@@ -82,20 +92,32 @@ impl World {
     }
 
     /// Restores a client's saved leases and starts renewing them. Returns `false` if there are none.
-    pub(super) fn client_roll_back(&mut self, number: usize, now: LocalTime, to: Vec<Association>) -> bool {
+    pub(super) fn client_roll_back(
+        &mut self,
+        number: usize,
+        now: LocalTime,
+        to: Vec<Association>,
+    ) -> bool {
         if to.iter().all(|a| a.leases.is_empty()) {
             return false;
         }
         let client = &mut self.clients[number];
         client.associations = to;
-        let leases = client.associations.iter_mut().flat_map(|a: &mut Association| &mut a.leases);
+        let leases = client
+            .associations
+            .iter_mut()
+            .flat_map(|a: &mut Association| &mut a.leases);
         for lease in leases {
             lease.1 = now + ROLLBACK_LIFETIME;
         }
         client.t2 = now + ROLLBACK_LIFETIME / 2;
         self.counts.rollbacks += 1;
         trace!(self, "client {number} is rolled back");
-        let message = if self.rng.random_bool(0.5) { msg::RENEW } else { msg::REBIND };
+        let message = if self.rng.random_bool(0.5) {
+            msg::RENEW
+        } else {
+            msg::REBIND
+        };
         self.client_start_exchange(number, now, message);
         true
     }
@@ -103,10 +125,16 @@ impl World {
     /// Exempts leases from checking while their Release or Decline may be queued in a paused process's socket. It
     /// could end a lease that the client has since regained.
     pub(super) fn exempt_while_paused(&mut self, owner: Owner, ended: &[Prefix]) {
-        let paused = self.fronts.iter().filter(|f| f.is_paused()).map(|f| f.paused_until).max();
+        let paused = self
+            .fronts
+            .iter()
+            .filter(|f| f.is_paused())
+            .map(|f| f.paused_until)
+            .max();
         if let Some(until) = paused {
             let exemption = Exemption::Only(ended.to_vec());
-            self.oracle.exempt(until.saturating_add(IN_FLIGHT_MAX), owner, exemption);
+            self.oracle
+                .exempt(until.saturating_add(IN_FLIGHT_MAX), owner, exemption);
         }
     }
 
@@ -117,7 +145,13 @@ impl World {
             && self.healed_at.is_none()
         {
             let delay = self.rng.random_range(secs(20)..secs(200));
-            self.after(delay, Event::ReplayRelease { client: number, bytes: Arc::from(message) });
+            self.after(
+                delay,
+                Event::ReplayRelease {
+                    client: number,
+                    bytes: Arc::from(message),
+                },
+            );
         }
     }
 
@@ -131,8 +165,13 @@ impl World {
         let client = self.identity(number);
         for association in self.clients[number].associations.clone() {
             let held: Vec<Prefix> = association.leases.iter().map(|l| l.0).collect();
-            let owner = Owner { client, kind: association.kind, iaid: association.iaid };
-            self.oracle.exempt(self.now + IN_FLIGHT_MAX, owner, Exemption::Only(held));
+            let owner = Owner {
+                client,
+                kind: association.kind,
+                iaid: association.iaid,
+            };
+            self.oracle
+                .exempt(self.now + IN_FLIGHT_MAX, owner, Exemption::Only(held));
         }
         self.client_datagram(number, bytes.to_vec(), client_address(number));
     }

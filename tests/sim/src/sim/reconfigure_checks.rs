@@ -39,11 +39,17 @@ pub(super) struct Rank {
 
 impl Rank {
     pub(super) fn of_request(request: &ReconfigureCommand) -> Self {
-        Self { incarnation: request.replay >> 48, order: 2 * request.number }
+        Self {
+            incarnation: request.replay >> 48,
+            order: 2 * request.number,
+        }
     }
 
     fn of_key(replay: u64, requests_read: u64) -> Self {
-        Self { incarnation: replay >> 48, order: 2 * requests_read + 1 }
+        Self {
+            incarnation: replay >> 48,
+            order: 2 * requests_read + 1,
+        }
     }
 }
 
@@ -66,7 +72,9 @@ impl Keys {
 
     /// Whether the client has seen this reconfigure request or received a key after it.
     pub(super) fn have_reached(&self, request: &ReconfigureCommand) -> bool {
-        self.0.values().any(|stored| stored.rank >= Rank::of_request(request))
+        self.0
+            .values()
+            .any(|stored| stored.rank >= Rank::of_request(request))
     }
 
     /// Drops all keys, as after a reboot.
@@ -114,7 +122,9 @@ impl World {
 
     /// Checks the key, if any, in a computed Reply.
     pub(super) fn check_key(&mut self, slot: usize, message: &ServerMessage<'_>) {
-        let Some(data) = message.options.first(opt::AUTH) else { return };
+        let Some(data) = message.options.first(opt::AUTH) else {
+            return;
+        };
         let (Some((replay, key)), Some(server), Some(client)) =
             (parse_key(data), message.server_id, message.client_id)
         else {
@@ -122,10 +132,14 @@ impl World {
             return;
         };
         let accepts = self.clients.iter().any(|c| {
-            c.duid == client && c.plan.accepts_reconfigure && self.plan.link_has_reconfigure(c.number)
+            c.duid == client
+                && c.plan.accepts_reconfigure
+                && self.plan.link_has_reconfigure(c.number)
         });
         if !accepts || message.kind != ServerMessageKind::Reply {
-            self.fail(format!("SV-401: frontend {slot} sent a key to {client:?}, which did not ask for one"));
+            self.fail(format!(
+                "SV-401: frontend {slot} sent a key to {client:?}, which did not ask for one"
+            ));
             return;
         }
         let Some(requests_read) = self.requests_read_for(slot, replay) else {
@@ -135,10 +149,15 @@ impl World {
             return;
         };
         let known = self.issued_keys.0.entry((server.to_vec(), client.to_vec()));
-        let issued = known.or_insert_with(|| IssuedKey { key, by_replay: BTreeMap::new() });
+        let issued = known.or_insert_with(|| IssuedKey {
+            key,
+            by_replay: BTreeMap::new(),
+        });
         issued.by_replay.insert(replay, requests_read);
         if issued.key != key {
-            self.fail(format!("SV-402: frontend {slot} changed the key of {client:?}"));
+            self.fail(format!(
+                "SV-402: frontend {slot} changed the key of {client:?}"
+            ));
         }
     }
 
@@ -148,8 +167,15 @@ impl World {
     fn requests_read_for(&self, slot: usize, replay: u64) -> Option<u64> {
         let front = &self.fronts[slot];
         let commit_wait = self.plan.flavour == Flavour::CommitWait;
-        let since = if commit_wait { 0 } else { front.requests_read_before };
-        let own_time = front.engine.cluster_time_at_most(front.clock.local(self.now)).or(front.bound_before);
+        let since = if commit_wait {
+            0
+        } else {
+            front.requests_read_before
+        };
+        let own_time = front
+            .engine
+            .cluster_time_at_most(front.clock.local(self.now))
+            .or(front.bound_before);
         let now = match own_time {
             Some(time) if !self.shares_history(slot) => time,
             _ => self.store.reference.time(),
@@ -169,7 +195,9 @@ impl World {
     /// Checks a computed Reconfigure.
     pub(super) fn check_reconfigure(&mut self, slot: usize, message: &[u8]) {
         let Some(reconfigure) = ReconfigureMessage::parse(message) else {
-            self.fail(format!("SV-403: frontend {slot} sent a malformed Reconfigure"));
+            self.fail(format!(
+                "SV-403: frontend {slot} sent a malformed Reconfigure"
+            ));
             return;
         };
         self.counts.reconfigures_sent += 1;
@@ -180,14 +208,22 @@ impl World {
             // A fixed lease does not record which server assigned it, so the client's key may be another server's.
             // Server DUIDs also change if an operator applies a lost network again.
             (None, _)
-                if (self.knows_fixed_lease(slot, reconfigure.client) || self.plan.may_lose_settings())
-                    && self.issued_keys.0.keys().any(|(_, client)| client == reconfigure.client) =>
+                if (self.knows_fixed_lease(slot, reconfigure.client)
+                    || self.plan.may_lose_settings())
+                    && self
+                        .issued_keys
+                        .0
+                        .keys()
+                        .any(|(_, client)| client == reconfigure.client) =>
             {
                 self.counts.reconfigures_from_other_server += 1;
                 None
             }
             (None, _) => Some("SV-401: it was never given a key".to_owned()),
-            (_, None) => Some(format!("SV-405: replay value {} matches no request", reconfigure.replay)),
+            (_, None) => Some(format!(
+                "SV-405: replay value {} matches no request",
+                reconfigure.replay
+            )),
             (Some(issued), _) if !reconfigure.is_signed_by(&issued.key) => {
                 Some("SV-404: wrong signature".to_owned())
             }
@@ -202,7 +238,9 @@ impl World {
         };
         if let Some(violation) = violation {
             let client = reconfigure.client.to_vec();
-            self.fail(format!("frontend {slot} reconfigures client {client:?}: {violation}"));
+            self.fail(format!(
+                "frontend {slot} reconfigures client {client:?}: {violation}"
+            ));
         }
     }
 
@@ -211,11 +249,15 @@ impl World {
     /// Stores the key in a Reply, if any. Returns false if the replay value does not increase, in which case the
     /// client ignores the whole Reply.
     pub(super) fn client_accept_key(&mut self, number: usize, message: &ServerMessage<'_>) -> bool {
-        let Some((replay, key)) = message.options.first(opt::AUTH).and_then(parse_key) else { return true };
+        let Some((replay, key)) = message.options.first(opt::AUTH).and_then(parse_key) else {
+            return true;
+        };
         let server = message.server_id.unwrap_or_default();
         let issued = self.issued_keys.get(server, &self.clients[number].duid);
         let Some(requests_read) = issued.and_then(|g| g.by_replay.get(&replay).copied()) else {
-            self.fail(format!("client {number} received a key that no frontend issued"));
+            self.fail(format!(
+                "client {number} received a key that no frontend issued"
+            ));
             return false;
         };
         let rank = Rank::of_key(replay, requests_read);
@@ -225,17 +267,29 @@ impl World {
             let overtaken = rank < stored.rank;
             self.counts.keys_ignored_clock_skew += u64::from(!overtaken);
             self.counts.keys_ignored_unread_request += u64::from(overtaken);
-            trace!(self, "client {number} ignores a Reply: {replay} is not above {}", stored.replay);
+            trace!(
+                self,
+                "client {number} ignores a Reply: {replay} is not above {}", stored.replay
+            );
             return false;
         }
-        self.clients[number].keys.0.insert(server.to_vec(), StoredKey { key, replay, rank });
+        self.clients[number]
+            .keys
+            .0
+            .insert(server.to_vec(), StoredKey { key, replay, rank });
         self.counts.keys_accepted += 1;
         true
     }
 
     /// Whether a replay value is above the last one that the client has seen. Checks that this agrees with their
     /// ranks.
-    fn replay_increases(&mut self, number: usize, stored: StoredKey, replay: u64, rank: Rank) -> bool {
+    fn replay_increases(
+        &mut self,
+        number: usize,
+        stored: StoredKey,
+        replay: u64,
+        rank: Rank,
+    ) -> bool {
         let increases = replay > stored.replay;
         if (rank > stored.rank && !increases) || (rank < stored.rank && increases) {
             self.fail(format!(
@@ -253,7 +307,10 @@ impl World {
             return;
         };
         if reconfigure.client != self.clients[number].duid {
-            self.fail(format!("client {number} received a Reconfigure for {:?}", reconfigure.client));
+            self.fail(format!(
+                "client {number} received a Reconfigure for {:?}",
+                reconfigure.client
+            ));
             return;
         }
         // The client is offline or in the middle of an exchange. The Reconfigure will be retransmitted.
@@ -270,7 +327,9 @@ impl World {
             return;
         };
         if !reconfigure.is_signed_by(&stored.key) {
-            self.fail(format!("SV-404: client {number} received a Reconfigure that its key did not sign"));
+            self.fail(format!(
+                "SV-404: client {number} received a Reconfigure that its key did not sign"
+            ));
             return;
         }
         let rank = Rank::of_request(&request);
@@ -281,9 +340,15 @@ impl World {
         self.counts.reconfigures_verified += 1;
         trace!(
             self,
-            "client {number} is asked for message type {} by request {}", reconfigure.message, request.number
+            "client {number} is asked for message type {} by request {}",
+            reconfigure.message,
+            request.number
         );
-        let updated = StoredKey { replay: reconfigure.replay, rank, ..stored };
+        let updated = StoredKey {
+            replay: reconfigure.replay,
+            rank,
+            ..stored
+        };
         let message = reconfigure.message;
         let client = &mut self.clients[number];
         client.keys.0.insert(reconfigure.server.to_vec(), updated);
@@ -295,9 +360,14 @@ impl World {
 
     /// Counts a completed exchange if a Reconfigure triggered it.
     pub(super) fn count_reconfigure_response(&mut self, number: usize, message: u8) {
-        if self.clients[number].requested_message.take_if(|requested| *requested == message).is_some() {
+        if self.clients[number]
+            .requested_message
+            .take_if(|requested| *requested == message)
+            .is_some()
+        {
             self.counts.reconfigures_answered += 1;
-            self.counts.reconfigure_information_requests += u64::from(message == msg::INFORMATION_REQUEST);
+            self.counts.reconfigure_information_requests +=
+                u64::from(message == msg::INFORMATION_REQUEST);
         }
     }
 }

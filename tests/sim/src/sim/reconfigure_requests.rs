@@ -17,8 +17,11 @@ use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-const MESSAGES: [ReconfigureMessage; 3] =
-    [ReconfigureMessage::Renew, ReconfigureMessage::Rebind, ReconfigureMessage::InformationRequest];
+const MESSAGES: [ReconfigureMessage; 3] = [
+    ReconfigureMessage::Renew,
+    ReconfigureMessage::Rebind,
+    ReconfigureMessage::InformationRequest,
+];
 
 /// The Reconfigure requests in the log.
 #[derive(Debug, Default)]
@@ -50,7 +53,10 @@ impl World {
             at += self.rng_services.random_range(gap / 8..gap * 2);
         }
         if self.plan.secret().is_some() {
-            self.after(self.plan.faults_for + self.plan.settling_for, Event::LastReconfigure);
+            self.after(
+                self.plan.faults_for + self.plan.settling_for,
+                Event::LastReconfigure,
+            );
         }
     }
 
@@ -63,7 +69,9 @@ impl World {
         if self.rng_services.random_bool(0.1) {
             // Simulates a node that generated a new secret, unaware of the existing one. The first secret and its
             // keys must survive.
-            self.submit(Command::InitSecret(ReconfigureSecret::new([0xff; ReconfigureSecret::LEN])));
+            self.submit(Command::InitSecret(ReconfigureSecret::new(
+                [0xff; ReconfigureSecret::LEN],
+            )));
         }
     }
 
@@ -72,7 +80,10 @@ impl World {
         let client = self.rng_services.random_range(0..self.clients.len());
         let network = self.store.reference.network();
         let (links, pools) = network.map_or((Vec::new(), Vec::new()), |n| {
-            (n.links.iter().map(|l| l.id).collect(), n.pools.iter().map(|p| p.id).collect())
+            (
+                n.links.iter().map(|l| l.id).collect(),
+                n.pools.iter().map(|p| p.id).collect(),
+            )
         });
         match (choice, Duid::new(&self.clients[client].duid)) {
             (0, _) if !links.is_empty() => {
@@ -90,15 +101,22 @@ impl World {
     pub(super) fn request_final_reconfigure(&mut self) {
         // Avoid Renew, because a client that is already renewing would be skipped.
         let message = MESSAGES[self.rng_services.random_range(1..MESSAGES.len())];
-        self.reconfigure_requests.before_last =
-            self.reconfigure_requests.last().map_or(0, |request| request.replay);
-        self.reconfigure_requests.expected =
-            (0..self.clients.len()).filter(|c| self.is_reconfigurable(*c)).collect();
+        self.reconfigure_requests.before_last = self
+            .reconfigure_requests
+            .last()
+            .map_or(0, |request| request.replay);
+        self.reconfigure_requests.expected = (0..self.clients.len())
+            .filter(|c| self.is_reconfigurable(*c))
+            .collect();
         trace!(
             self,
-            "the last order: clients {:?} are asked for {message:?}", self.reconfigure_requests.expected
+            "the last order: clients {:?} are asked for {message:?}",
+            self.reconfigure_requests.expected
         );
-        self.submit(Command::Reconfigure { target: ReconfigureScope::Everyone, message });
+        self.submit(Command::Reconfigure {
+            target: ReconfigureScope::Everyone,
+            message,
+        });
     }
 
     /// Whether a client has a reconfigure key and a lease on which the store has recorded that.
@@ -107,8 +125,12 @@ impl World {
         let machine = &self.store.reference;
         let recorded = |prefix| {
             machine.lease(prefix).is_some_and(|l| {
-                let is_theirs = l.binding.duid.as_bytes() == client.duid && l.state == LeaseState::Active;
-                let has_key = l.extra.as_ref().is_some_and(|e| e.reconfigure() && e.relay().is_some());
+                let is_theirs =
+                    l.binding.duid.as_bytes() == client.duid && l.state == LeaseState::Active;
+                let has_key = l
+                    .extra
+                    .as_ref()
+                    .is_some_and(|e| e.reconfigure() && e.relay().is_some());
                 // The lease may be another server's, for which the client has no key.
                 let server = machine.network().and_then(|n| {
                     let pool = n.pool(l.pool)?;
@@ -119,7 +141,9 @@ impl World {
             })
         };
         let held = client.associations.iter().flat_map(|a| &a.leases);
-        client.state == ClientState::Bound && !self.is_shared(number) && held.map(|l| l.0).any(recorded)
+        client.state == ClientState::Bound
+            && !self.is_shared(number)
+            && held.map(|l| l.0).any(recorded)
     }
 
     /// Records the outcome of a committed request.
@@ -139,13 +163,16 @@ impl World {
     /// Checks a request that the store sends to frontends.
     pub(super) fn check_reconfigure_request(&mut self, request: &Arc<ReconfigureCommand>) {
         if let Some(last) = self.reconfigure_requests.last()
-            && (last.replay >= request.replay || Rank::of_request(last) >= Rank::of_request(request))
+            && (last.replay >= request.replay
+                || Rank::of_request(last) >= Rank::of_request(request))
         {
             let message = format!("SV-405: order {request:?} came after {last:?}");
             self.fail(message);
             return;
         }
-        self.reconfigure_requests.by_replay.insert(request.replay, Arc::clone(request));
+        self.reconfigure_requests
+            .by_replay
+            .insert(request.replay, Arc::clone(request));
     }
 
     /// Describes the clients that the final request missed, if any.
@@ -161,8 +188,17 @@ impl World {
             return Some("the final Reconfigure request is not in the log".to_owned());
         };
         let missed = |c: &&usize| !self.clients[**c].keys.have_reached(last);
-        let missed: Vec<&usize> = self.reconfigure_requests.expected.iter().filter(missed).collect();
-        (!missed.is_empty())
-            .then(|| format!("clients {missed:?} were not reached by request {}", last.number))
+        let missed: Vec<&usize> = self
+            .reconfigure_requests
+            .expected
+            .iter()
+            .filter(missed)
+            .collect();
+        (!missed.is_empty()).then(|| {
+            format!(
+                "clients {missed:?} were not reached by request {}",
+                last.number
+            )
+        })
     }
 }

@@ -21,7 +21,12 @@ impl World {
         self.compare_replicas();
         self.check_leases_kept();
         let now_applied = self.store.reference.applied();
-        let leaders = self.store.nodes.iter().filter(|n| n.up && n.manager.is_leading()).count();
+        let leaders = self
+            .store
+            .nodes
+            .iter()
+            .filter(|n| n.up && n.manager.is_leading())
+            .count();
         let mut problems = Vec::new();
         if leaders != 1 {
             problems.push(format!("{leaders} store nodes claim leadership"));
@@ -32,26 +37,41 @@ impl World {
             }
         }
         for frontend in 0..self.fronts.len() / 2 {
-            let running: Vec<usize> =
-                [frontend * 2, frontend * 2 + 1].into_iter().filter(|s| self.fronts[*s].up).collect();
+            let running: Vec<usize> = [frontend * 2, frontend * 2 + 1]
+                .into_iter()
+                .filter(|s| self.fronts[*s].up)
+                .collect();
             let [slot] = running[..] else {
-                problems.push(format!("frontend {frontend} has {} processes", running.len()));
+                problems.push(format!(
+                    "frontend {frontend} has {} processes",
+                    running.len()
+                ));
                 continue;
             };
             let local = self.fronts[slot].clock.local(self.now);
             let status = self.fronts[slot].engine.status(local).leases;
             // The store refuses a frontend that is not in the configuration.
             let is_configured = self.store.reference.is_configured(&self.fronts[slot].id);
-            if is_configured && (!status.is_connected || !status.is_loaded || status.is_superseded) {
-                problems.push(format!("frontend {slot} has no working session: {status:?}"));
+            if is_configured && (!status.is_connected || !status.is_loaded || status.is_superseded)
+            {
+                problems.push(format!(
+                    "frontend {slot} has no working session: {status:?}"
+                ));
             }
             trace!(self, "frontend {slot} ends with {:?}", status.pools);
             let unreported = status.dirty_leases + status.updates_in_flight;
             if unreported > self.recent_lease_count() + 4 {
-                problems.push(format!("frontend {slot} has {unreported} unreported leases"));
+                problems.push(format!(
+                    "frontend {slot} has {unreported} unreported leases"
+                ));
             }
         }
-        let closed = self.store.reference.ranges().filter(|r| r.status == RangeStatus::Closed).count();
+        let closed = self
+            .store
+            .reference
+            .ranges()
+            .filter(|r| r.status == RangeStatus::Closed)
+            .count();
         // If autonomy is unlimited, only a proof or an operator can end it, so ranges may stay closed.
         if closed > 0 && self.plan.flavour != Flavour::Unlimited {
             problems.push(format!("{closed} ranges are still closed"));
@@ -62,7 +82,8 @@ impl World {
         self.counts.unserved_at_end += unserved.len() as u64;
         let has_room = self.plan.room_is_certain || self.all_pools_have_room();
         if self.plan.all_can_be_served && !unserved.is_empty() && has_room {
-            let message = format!("after all faults ended clients {unserved:?} are without a lease");
+            let message =
+                format!("after all faults ended clients {unserved:?} are without a lease");
             self.fail_as(Kind::Stability, message);
         }
         problems.extend(self.unrecorded_assignment());
@@ -80,7 +101,12 @@ impl World {
             let since = c.clock.local(self.now).saturating_since(c.last_reply_at);
             c.exchange.is_some() || since < Duration::from_secs(5)
         };
-        let leases = |c: &Client| c.associations.iter().map(|a| a.leases.len().max(1) as u64).sum::<u64>();
+        let leases = |c: &Client| {
+            c.associations
+                .iter()
+                .map(|a| a.leases.len().max(1) as u64)
+                .sum::<u64>()
+        };
         self.clients.iter().filter(is_active).map(leases).sum()
     }
 
@@ -110,10 +136,13 @@ impl World {
             }
             for association in &client.associations {
                 for (prefix, _) in association.leases.iter().filter(|l| l.1 > now) {
-                    let fixed = machine.reservation(*prefix).and_then(|r| machine.fixed_lease(r));
+                    let fixed = machine
+                        .reservation(*prefix)
+                        .and_then(|r| machine.fixed_lease(r));
                     let recorded = machine.lease(*prefix).iter().chain(&fixed).any(|l| {
                         l.binding.duid.as_bytes() == client.duid
-                            && (l.state == LeaseState::Active || (is_infinite && l.state.awaits_freeing()))
+                            && (l.state == LeaseState::Active
+                                || (is_infinite && l.state.awaits_freeing()))
                     });
                     if !recorded {
                         return Some(format!(
@@ -139,12 +168,18 @@ impl World {
         self.counts.registrations = counters.registrations;
         self.counts.registrations_refused = counters.registrations_refused;
         let machine = &self.store.reference;
-        let is_restored = machine.cluster().is_some_and(|(_, incarnation)| incarnation > 1);
+        let is_restored = machine
+            .cluster()
+            .is_some_and(|(_, incarnation)| incarnation > 1);
         self.counts.restore_waits_ended_early +=
             u64::from(is_restored && machine.grants_held_until() == ClusterTime::ZERO);
         self.count_conflicts();
         for (reason, count) in &counters.refused {
-            *self.counts.refused.entry(format!("{reason:?}")).or_default() += count;
+            *self
+                .counts
+                .refused
+                .entry(format!("{reason:?}"))
+                .or_default() += count;
         }
         for slot in 0..self.fronts.len() {
             if self.fronts[slot].up {

@@ -75,13 +75,23 @@ pub(super) struct OwnAddresses {
 impl OwnAddresses {
     /// The clients that receive datagrams for an address.
     pub(super) fn users(&self, address: u128) -> Vec<usize> {
-        self.users.get(&address).map_or(Vec::new(), |users| users.iter().copied().collect())
+        self.users
+            .get(&address)
+            .map_or(Vec::new(), |users| users.iter().copied().collect())
     }
 
     fn record_sent(&mut self, now: Nanos, client: usize, address: u128, valid_secs: u32) {
         let before = self.last_messages.get(&address).map(|last| last.at);
-        self.last_messages
-            .insert(address, LastMessage { client, valid_secs, at: now, before, answered: None });
+        self.last_messages.insert(
+            address,
+            LastMessage {
+                client,
+                valid_secs,
+                at: now,
+                before,
+                answered: None,
+            },
+        );
         self.users.entry(address).or_default().insert(client);
     }
 }
@@ -142,55 +152,101 @@ impl World {
             1 => (0xb, self.rng_services.random_range(0..3)),
             _ => (0, POOLED_FROM + self.rng_services.random_range(0..POOLED)),
         };
-        let subnet = if self.clients[client].plan.attachment.link() == "direct" { 1 } else { 2 };
-        (Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, group, 0, host).to_bits(), valid_secs)
+        let subnet = if self.clients[client].plan.attachment.link() == "direct" {
+            1
+        } else {
+            2
+        };
+        (
+            Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, group, 0, host).to_bits(),
+            valid_secs,
+        )
     }
 
     fn start_registration(&mut self, client: usize, address: u128, valid_secs: u32) {
         let xid = self.rng_services.random();
         let message = inform(&self.clients[client].duid, xid, address, valid_secs)
             .expect("a registration is far below the limit");
-        self.own_addresses.record_sent(self.now, client, address, valid_secs);
-        trace!(self, "client {client} registers {} for {valid_secs} s", Ipv6Addr::from_bits(address));
-        let pending = Pending { xid, address, valid_secs, message, sent: 1 };
-        self.own_addresses.registrants.entry(client).or_default().pending = Some(pending);
+        self.own_addresses
+            .record_sent(self.now, client, address, valid_secs);
+        trace!(
+            self,
+            "client {client} registers {} for {valid_secs} s",
+            Ipv6Addr::from_bits(address)
+        );
+        let pending = Pending {
+            xid,
+            address,
+            valid_secs,
+            message,
+            sent: 1,
+        };
+        self.own_addresses
+            .registrants
+            .entry(client)
+            .or_default()
+            .pending = Some(pending);
     }
 
     fn send_registration(&mut self, client: usize) {
-        let pending =
-            self.own_addresses.registrants.get(&client).and_then(|registrant| registrant.pending.as_ref());
+        let pending = self
+            .own_addresses
+            .registrants
+            .get(&client)
+            .and_then(|registrant| registrant.pending.as_ref());
         if let Some((message, address)) = pending.map(|p| (p.message.clone(), p.address)) {
             self.client_datagram(client, message, Ipv6Addr::from_bits(address));
         }
     }
 
     /// Delivers an Addr-reg-reply to a client.
-    pub(super) fn client_handle_registration_reply(&mut self, number: usize, slot: usize, bytes: &[u8]) {
+    pub(super) fn client_handle_registration_reply(
+        &mut self,
+        number: usize,
+        slot: usize,
+        bytes: &[u8],
+    ) {
         let Ok(message) = ServerMessage::decode(bytes) else {
-            self.fail(format!("client {number} cannot read what frontend {slot} sent"));
+            self.fail(format!(
+                "client {number} cannot read what frontend {slot} sent"
+            ));
             return;
         };
         let (now, index) = (self.now, self.store.reference.applied());
-        let Some(registrant) = self.own_addresses.registrants.get_mut(&number) else { return };
-        let matches = |p: &mut Pending| {
-            message.transaction_id.0 == p.xid && message.client_id == Some(&self.clients[number].duid[..])
+        let Some(registrant) = self.own_addresses.registrants.get_mut(&number) else {
+            return;
         };
-        let Some(done) = registrant.pending.take_if(matches) else { return };
-        if message.options.first(opt::IA_ADDR) != Some(&ia_address(done.address, done.valid_secs)[..]) {
-            self.fail(format!("SV-381: client {number} received a reply for a different address"));
+        let matches = |p: &mut Pending| {
+            message.transaction_id.0 == p.xid
+                && message.client_id == Some(&self.clients[number].duid[..])
+        };
+        let Some(done) = registrant.pending.take_if(matches) else {
+            return;
+        };
+        if message.options.first(opt::IA_ADDR)
+            != Some(&ia_address(done.address, done.valid_secs)[..])
+        {
+            self.fail(format!(
+                "SV-381: client {number} received a reply for a different address"
+            ));
             return;
         }
         let known = registrant.registered.remove(&done.address).is_some();
         if done.valid_secs > 0 {
-            registrant.registered.insert(done.address, now + secs(u64::from(done.valid_secs)));
+            registrant
+                .registered
+                .insert(done.address, now + secs(u64::from(done.valid_secs)));
         }
         match (known, done.valid_secs) {
             (_, 0) => self.counts.registrations_ended += 1,
             (true, _) => self.counts.registrations_refreshed += 1,
             (false, _) => self.counts.registrations_made += 1,
         }
-        if let Some(last) =
-            self.own_addresses.last_messages.get_mut(&done.address).filter(|last| last.client == number)
+        if let Some(last) = self
+            .own_addresses
+            .last_messages
+            .get_mut(&done.address)
+            .filter(|last| last.client == number)
         {
             last.answered = Some(index);
         }
@@ -204,28 +260,40 @@ impl World {
             .registrations_above(None)
             .find(|r| r.valid_until + Duration::from_nanos(SETTLES_WITHIN) < machine.time());
         if let Some(expired) = expired {
-            return Some(format!("an expired registration is still stored: {expired:?}"));
+            return Some(format!(
+                "an expired registration is still stored: {expired:?}"
+            ));
         }
-        self.own_addresses.last_messages.iter().find_map(|(address, last)| {
-            let settled = self.healed_at.is_some_and(|at| last.at > at + self.plan.settling_for);
-            let alone = last.before.is_none_or(|before| before + SETTLES_WITHIN < last.at);
-            let is_checked = settled && alone && last.at + SETTLES_WITHIN < self.now;
-            let index = last.answered?;
-            if !is_checked || self.is_shared(last.client) {
-                return None;
-            }
-            let unexpired = last.at + secs(u64::from(last.valid_secs)) > self.now + SETTLES_WITHIN;
-            let duid = &self.clients[last.client].duid;
-            let stored = machine.registration(*address).is_some_and(|r| r.duid.as_bytes() == duid);
-            // A lease takes precedence, even if it has since ended.
-            let leased = machine
-                .lease_covering(*address)
-                .is_some_and(|l| l.state != LeaseState::Free || l.version > index);
-            let lost = unexpired && !stored && !leased;
-            let kept = last.valid_secs == 0 && stored;
-            let address = Ipv6Addr::from_bits(*address);
-            (lost || kept).then(|| format!("{address}: {last:?}, stored: {stored}"))
-        })
+        self.own_addresses
+            .last_messages
+            .iter()
+            .find_map(|(address, last)| {
+                let settled = self
+                    .healed_at
+                    .is_some_and(|at| last.at > at + self.plan.settling_for);
+                let alone = last
+                    .before
+                    .is_none_or(|before| before + SETTLES_WITHIN < last.at);
+                let is_checked = settled && alone && last.at + SETTLES_WITHIN < self.now;
+                let index = last.answered?;
+                if !is_checked || self.is_shared(last.client) {
+                    return None;
+                }
+                let unexpired =
+                    last.at + secs(u64::from(last.valid_secs)) > self.now + SETTLES_WITHIN;
+                let duid = &self.clients[last.client].duid;
+                let stored = machine
+                    .registration(*address)
+                    .is_some_and(|r| r.duid.as_bytes() == duid);
+                // A lease takes precedence, even if it has since ended.
+                let leased = machine
+                    .lease_covering(*address)
+                    .is_some_and(|l| l.state != LeaseState::Free || l.version > index);
+                let lost = unexpired && !stored && !leased;
+                let kept = last.valid_secs == 0 && stored;
+                let address = Ipv6Addr::from_bits(*address);
+                (lost || kept).then(|| format!("{address}: {last:?}, stored: {stored}"))
+            })
     }
 }
 
@@ -235,7 +303,12 @@ fn ia_address(address: u128, valid_secs: u32) -> Vec<u8> {
     [&address.to_be_bytes()[..], &half, &valid_secs.to_be_bytes()].concat()
 }
 
-fn inform(duid: &[u8], xid: [u8; 3], address: u128, valid_secs: u32) -> Result<Vec<u8>, EncodeError> {
+fn inform(
+    duid: &[u8],
+    xid: [u8; 3],
+    address: u128,
+    valid_secs: u32,
+) -> Result<Vec<u8>, EncodeError> {
     let mut out = Vec::new();
     let mut w = Writer::new(&mut out, 512);
     w.message(msg::ADDR_REG_INFORM, TransactionId(xid))?;

@@ -48,7 +48,11 @@ impl KnownRegistrations {
     }
 
     fn was_known(&self, address: u128) -> bool {
-        !self.ended.contains(&address) && self.known.get(&address).is_some_and(|since| *since < self.round)
+        !self.ended.contains(&address)
+            && self
+                .known
+                .get(&address)
+                .is_some_and(|since| *since < self.round)
     }
 }
 
@@ -78,8 +82,11 @@ impl World {
     /// Checks a computed Addr-reg-reply.
     pub(super) fn check_registration_reply(&mut self, slot: usize, message: &ServerMessage<'_>) {
         let data = message.options.first(opt::IA_ADDR).unwrap_or_default();
-        let (Some(address), Some(valid)) = (data.first_chunk::<16>(), data.last_chunk::<4>()) else {
-            self.fail(format!("SV-381: frontend {slot} sent an Addr-reg-reply without an address"));
+        let (Some(address), Some(valid)) = (data.first_chunk::<16>(), data.last_chunk::<4>())
+        else {
+            self.fail(format!(
+                "SV-381: frontend {slot} sent an Addr-reg-reply without an address"
+            ));
             return;
         };
         let address = u128::from_be_bytes(*address);
@@ -93,7 +100,10 @@ impl World {
         registered.known.entry(address).or_insert(round);
         let me = (slot, self.fronts[slot].generation);
         let prefix = Prefix::address(address);
-        let held = self.oracle.owner_of(self.now, prefix).filter(|(_, by)| *by == me);
+        let held = self
+            .oracle
+            .owner_of(self.now, prefix)
+            .filter(|(_, by)| *by == me);
         if let Some((client, _)) = held
             && !self.is_overridden(slot)
             && !self.is_unsettled(prefix)
@@ -130,7 +140,9 @@ impl World {
         let is_expired = |until: Nanos| until < self.now.saturating_sub(IN_FLIGHT_MAX + secs(5));
         let is_new = match self.promised.get(&(prefix, duid.to_vec(), iaid)) {
             None => true,
-            Some(promised) => is_expired(promised.until) && !self.clients.iter().any(may_still_claim),
+            Some(promised) => {
+                is_expired(promised.until) && !self.clients.iter().any(may_still_claim)
+            }
         };
         is_new.then(|| format!("leases {prefix}, which it knows to be registered"))
     }
@@ -139,10 +151,14 @@ impl World {
     pub(super) fn check_registration_conflict(&mut self, address: u128, index: LogIndex) {
         let machine = &self.store.reference;
         let registered = machine.registration(address).is_some();
-        let leased = machine.lease_covering(address).is_some_and(|l| l.state != LeaseState::Free);
+        let leased = machine
+            .lease_covering(address)
+            .is_some_and(|l| l.state != LeaseState::Free);
         if registered && leased {
             let address = Ipv6Addr::from_bits(address);
-            self.fail(format!("{address} is registered and leased after entry {index}"));
+            self.fail(format!(
+                "{address} is registered and leased after entry {index}"
+            ));
         }
     }
 
@@ -151,7 +167,8 @@ impl World {
         let before = if registration.has_ended() {
             self.registrants.remove(&registration.address)
         } else {
-            self.registrants.insert(registration.address, registration.duid.clone())
+            self.registrants
+                .insert(registration.address, registration.duid.clone())
         };
         let taken_over =
             !registration.has_ended() && before.is_some_and(|before| before != registration.duid);

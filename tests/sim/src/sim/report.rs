@@ -91,7 +91,17 @@ impl fmt::Display for Failure {
         for line in &self.trace {
             writeln!(f, "{line}")?;
         }
-        writeln!(f, "seed {} at {:.6} s: {}", self.seed, self.at.as_secs_f64(), self.violation)?;
-        write!(f, "again: LEASEHOLD_SIM_SEED={} cargo test --test sim simulation::no_address", self.seed)
+        writeln!(
+            f,
+            "seed {} at {:.6} s: {}",
+            self.seed,
+            self.at.as_secs_f64(),
+            self.violation
+        )?;
+        write!(
+            f,
+            "again: LEASEHOLD_SIM_SEED={} cargo test --test sim simulation::no_address",
+            self.seed
+        )
     }
 }

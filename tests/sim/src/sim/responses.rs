@@ -25,7 +25,8 @@ pub(super) struct Responses {
 
 impl Responses {
     pub(super) fn record_handled(&mut self, slot: usize, transmission: Transmission) {
-        self.handled.insert((slot, transmission.client, transmission.xid), transmission);
+        self.handled
+            .insert((slot, transmission.client, transmission.xid), transmission);
     }
 
     /// Records a response. Returns whether its sender is the server's second frontend to answer the transmission.
@@ -36,8 +37,13 @@ impl Responses {
         response: &ServerMessage<'_>,
     ) -> bool {
         let transmission = self.handled.get(&(slot, client, response.transaction_id.0));
-        let (Some(transmission), Some(server)) = (transmission, response.server_id) else { return false };
-        let responders = self.responders.entry((*transmission, server.to_vec())).or_default();
+        let (Some(transmission), Some(server)) = (transmission, response.server_id) else {
+            return false;
+        };
+        let responders = self
+            .responders
+            .entry((*transmission, server.to_vec()))
+            .or_default();
         // Each frontend has two slots.
         responders.insert(slot / 2) && responders.len() == 2
     }

@@ -30,7 +30,11 @@ fn authentication(data: &[u8]) -> Option<Authentication> {
         return None;
     }
     let value: AuthValue = value.try_into().ok()?;
-    Some(Authentication { replay: u64::from_be_bytes(*replay), kind: *kind, value })
+    Some(Authentication {
+        replay: u64::from_be_bytes(*replay),
+        kind: *kind,
+        value,
+    })
 }
 
 /// Parses the replay value and key from a Reply's Authentication option.
@@ -55,7 +59,9 @@ impl<'a> ReconfigureMessage<'a> {
         let (header, body) = bytes.split_first_chunk::<4>()?;
         let options = Options::parse(body, &mut OptionBudget::new()).ok()?;
         let signed = authentication(options.first(opt::AUTH)?).filter(|a| a.kind == TYPE_DIGEST)?;
-        let [message] = options.first(opt::RECONF_MSG)? else { return None };
+        let [message] = options.first(opt::RECONF_MSG)? else {
+            return None;
+        };
         let well_formed = *header == [msg::RECONFIGURE, 0, 0, 0] && options.iter().count() == 4;
         well_formed.then_some(Self {
             server: options.first(opt::SERVER_ID)?,
@@ -69,7 +75,11 @@ impl<'a> ReconfigureMessage<'a> {
 
     /// Verifies the digest, which covers the whole message with the digest field zeroed (SV-404).
     pub(super) fn is_signed_by(&self, key: &AuthValue) -> bool {
-        let Some(at) = self.bytes.windows(self.digest.len()).position(|w| w == self.digest) else {
+        let Some(at) = self
+            .bytes
+            .windows(self.digest.len())
+            .position(|w| w == self.digest)
+        else {
             return false;
         };
         let mut unsigned = self.bytes.to_vec();

@@ -36,7 +36,9 @@ impl Plan {
     pub(super) fn fails_on(&self, kind: Kind) -> bool {
         match self.sabotage {
             Sabotage::None if self.disabled.is_empty() => true,
-            Sabotage::None | Sabotage::RogueUpdates if !self.disasters.loses_data => kind != Kind::Rule,
+            Sabotage::None | Sabotage::RogueUpdates if !self.disasters.loses_data => {
+                kind != Kind::Rule
+            }
             _ => kind == Kind::Safety,
         }
     }
@@ -54,13 +56,18 @@ impl Plan {
 impl World {
     /// For a rogue frontend, sometimes replaces an address in the Reply with another from the same pool.
     pub(super) fn sabotage_reply(&mut self, slot: usize, mut bytes: Vec<u8>) -> Vec<u8> {
-        if self.plan.sabotage != Sabotage::RogueFrontend || slot != 0 || !self.rng.random_bool(0.3) {
+        if self.plan.sabotage != Sabotage::RogueFrontend || slot != 0 || !self.rng.random_bool(0.3)
+        {
             return bytes;
         }
-        let replaced =
-            ServerMessage::decode(&bytes).ok().filter(|m| m.kind == ServerMessageKind::Reply).and_then(|m| {
+        let replaced = ServerMessage::decode(&bytes)
+            .ok()
+            .filter(|m| m.kind == ServerMessageKind::Reply)
+            .and_then(|m| {
                 let ia = m.ias.iter().find(|ia| ia.kind == IaKind::Na)?;
-                ia.leases().find(|l| l.valid_secs > 0).map(|l| l.bits.to_be_bytes())
+                ia.leases()
+                    .find(|l| l.valid_secs > 0)
+                    .map(|l| l.bits.to_be_bytes())
             });
         let offset = replaced.and_then(|address| bytes.windows(16).position(|w| w == address));
         if let Some(offset) = offset {
@@ -72,7 +79,11 @@ impl World {
 
     /// For a rogue frontend, sometimes adds an unrequested lease from any pool of its relationships to the batch. A
     /// resent batch keeps its content.
-    pub(super) fn rogue_batch(&mut self, slot: usize, batch: &Arc<SessionBatch>) -> Arc<SessionBatch> {
+    pub(super) fn rogue_batch(
+        &mut self,
+        slot: usize,
+        batch: &Arc<SessionBatch>,
+    ) -> Arc<SessionBatch> {
         if self.plan.sabotage != Sabotage::RogueUpdates || slot != 0 {
             return Arc::clone(batch);
         }
@@ -91,12 +102,19 @@ impl World {
 
     fn rogue_update(&mut self, slot: usize) -> Option<LeaseUpdate> {
         let network = self.fronts[slot].engine.network().cloned()?;
-        let pools: Vec<_> = network.pools.iter().filter(|p| p.kind == IaKind::Na).collect();
+        let pools: Vec<_> = network
+            .pools
+            .iter()
+            .filter(|p| p.kind == IaKind::Na)
+            .collect();
         let pool = pools.get(self.rng.random_range(0..pools.len().max(1)))?;
-        let prefix = pool.geometry.prefix_at(self.rng.random_range(0..=pool.geometry.last_slot()));
+        let prefix = pool
+            .geometry
+            .prefix_at(self.rng.random_range(0..=pool.geometry.last_slot()));
         let range = pool.range_of(prefix)?;
         let id = &self.fronts[slot].id;
-        let owned_by_other = |r: &RangeView| r.range == range && r.owner.as_ref().is_some_and(|o| o.1 != *id);
+        let owned_by_other =
+            |r: &RangeView| r.range == range && r.owner.as_ref().is_some_and(|o| o.1 != *id);
         if !self.store.reference.ranges().any(|r| owned_by_other(&r)) {
             return None;
         }

@@ -20,11 +20,18 @@ impl Plan {
         plan.never_silent = true;
         let frontend = usize::try_from(seed % 2).expect("a remainder of two");
         // Clients start within the first minute, so some get their leases during the partition.
-        let cut = Fault::StoreCut { slot: frontend * 2, up: true, down: true };
+        let cut = Fault::StoreCut {
+            slot: frontend * 2,
+            up: true,
+            down: true,
+        };
         let cut_at = secs(15) + ms(seed % 7 * 900);
         plan.script = vec![
             (cut_at, Step::Inject(cut)),
-            (cut_at + secs(4), Step::Inject(Fault::FrontCrash { frontend })),
+            (
+                cut_at + secs(4),
+                Step::Inject(Fault::FrontCrash { frontend }),
+            ),
             (cut_at + secs(5), Step::Clear(cut)),
         ];
         plan
@@ -32,8 +39,9 @@ impl Plan {
 
     /// A plan with a reliable network and no faults, misbehaving clients or operator actions.
     pub(super) fn quiet(seed: u64, flavour: Flavour) -> Self {
-        let mut plan =
-            Self::new(seed, flavour, Sabotage::None).without_faults().with_operator(Operator::Quiet);
+        let mut plan = Self::new(seed, flavour, Sabotage::None)
+            .without_faults()
+            .with_operator(Operator::Quiet);
         for client in &mut plan.clients {
             client.quirk = Quirk::None;
             client.churn_percent = 0;

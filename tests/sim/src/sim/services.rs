@@ -36,7 +36,10 @@ impl Plan {
         for number in 0..self.clients.len() {
             let draws = (rng.random_bool(0.8), rng.random_bool(0.5));
             let (accepts, registers) = match self.clients[number].quirk {
-                Quirk::CloneOf(of) => (self.clients[of].accepts_reconfigure, self.clients[of].registers),
+                Quirk::CloneOf(of) => (
+                    self.clients[of].accepts_reconfigure,
+                    self.clients[of].registers,
+                ),
                 _ => draws,
             };
             let client = &mut self.clients[number];
@@ -53,20 +56,32 @@ impl Plan {
     /// Whether a client's link has Reconfigure.
     pub(super) fn link_has_reconfigure(&self, client: usize) -> bool {
         let name = self.clients[client].attachment.link();
-        self.network.links.iter().any(|l| l.name == name && l.reconfigure)
+        self.network
+            .links
+            .iter()
+            .any(|l| l.name == name && l.reconfigure)
     }
 
     /// Whether a client registers addresses, on a link that offers this.
     pub(super) fn is_registering(&self, client: usize) -> bool {
         let name = self.clients[client].attachment.link();
         self.clients[client].registers
-            && self.network.links.iter().any(|l| l.name == name && l.register_addresses)
+            && self
+                .network
+                .links
+                .iter()
+                .any(|l| l.name == name && l.register_addresses)
     }
 
     /// The secret that a store would generate for this configuration; `None` if no link needs one.
     pub(super) fn secret(&self) -> Option<ReconfigureSecret> {
-        let bytes = [u8::try_from(self.seed % 251).expect("a remainder below 256"); ReconfigureSecret::LEN];
-        self.network.links.iter().any(|l| l.reconfigure).then(|| ReconfigureSecret::new(bytes))
+        let bytes =
+            [u8::try_from(self.seed % 251).expect("a remainder below 256"); ReconfigureSecret::LEN];
+        self.network
+            .links
+            .iter()
+            .any(|l| l.reconfigure)
+            .then(|| ReconfigureSecret::new(bytes))
     }
 }
 

@@ -29,7 +29,9 @@ use super::store::Store;
 use super::waiting::{WaitTable, Waiting};
 use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{ClusterId, Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq};
+use leasehold_proto::types::{
+    ClusterId, Duid, Epoch, FrontendId, LogIndex, Prefix, RangeId, UpdateSeq,
+};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::cmp::Reverse;
@@ -258,7 +260,9 @@ impl World {
     pub(super) fn new(mut plan: Plan, traced: bool) -> Self {
         leasehold_model::network::fill_defaults(&mut plan.network);
         let mut rng = SmallRng::seed_from_u64(plan.seed);
-        let mut clocks = Clocks { rho_ppm: plan.rho_ppm };
+        let mut clocks = Clocks {
+            rho_ppm: plan.rho_ppm,
+        };
         let store = Store::new(&plan, || clocks.draw(&mut rng));
         let mut rng_fronts = SmallRng::seed_from_u64(plan.seed ^ 1);
         let mut fronts: Vec<Front> = plan
@@ -338,7 +342,8 @@ impl World {
             self.steps += 1;
             self.fingerprint = self.fingerprint.rotate_left(5) ^ next.at ^ next.sequence;
             if self.steps > STEPS_MAX {
-                self.violation = Some((Kind::Rule, "too many steps: probably a livelock".to_owned()));
+                self.violation =
+                    Some((Kind::Rule, "too many steps: probably a livelock".to_owned()));
                 break;
             }
             self.dispatch(next.event);
@@ -375,7 +380,13 @@ impl World {
         }
         for client in 0..self.clients.len() - self.plan.disasters.newcomers {
             let delay = self.rng.random_range(self.plan.clients_from..secs(60));
-            self.after(delay, Event::ClientWake { client, generation: 0 });
+            self.after(
+                delay,
+                Event::ClientWake {
+                    client,
+                    generation: 0,
+                },
+            );
         }
         self.schedule_arrivals();
         self.schedule_faults();
@@ -411,7 +422,11 @@ impl World {
             Event::FrontResume { slot, generation } => self.front_resume(slot, generation),
             Event::FrontStart { slot } => self.front_start(slot),
             Event::FrontExit { slot, generation } => self.front_exit(slot, generation),
-            Event::ToClient { client, slot, bytes } => self.client_receive(client, slot, &bytes),
+            Event::ToClient {
+                client,
+                slot,
+                bytes,
+            } => self.client_receive(client, slot, &bytes),
             Event::ClientWake { client, generation } => self.client_wake(client, generation),
             Event::RegistrantWake { client } => self.registrant_wake(client),
             Event::Reconfigure => self.request_reconfigure(),
@@ -451,7 +466,11 @@ impl World {
     /// Schedules an event at a true time, but not before now.
     pub(super) fn at(&mut self, at: Nanos, event: Event) {
         self.sequence += 1;
-        let scheduled = Scheduled { at: at.max(self.now), sequence: self.sequence, event };
+        let scheduled = Scheduled {
+            at: at.max(self.now),
+            sequence: self.sequence,
+            event,
+        };
         self.queue.push(Reverse(scheduled));
     }
 

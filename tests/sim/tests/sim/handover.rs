@@ -31,7 +31,10 @@ fn host(client: u16, at: Prefix) -> v1::Host {
 }
 
 fn put_hosts(pair: &mut Pair, hosts: Vec<v1::Host>) {
-    pair.command(Command::PutHosts { hosts, replace: true });
+    pair.command(Command::PutHosts {
+        hosts,
+        replace: true,
+    });
     pair.advance(TIMEOUT);
 }
 
@@ -65,7 +68,9 @@ fn is_open(pair: &Pair) -> bool {
 fn assert_kept(pair: &mut Pair, clients: &mut [Client]) {
     for client in clients {
         let before = client.leases.clone();
-        client.exchange(pair, msg::RENEW, TIMEOUT).expect("no Reply to a Renew");
+        client
+            .exchange(pair, msg::RENEW, TIMEOUT)
+            .expect("no Reply to a Renew");
         assert_eq!(client.leases, before);
         client.forget();
         client.obtain(pair, TIMEOUT);
@@ -78,7 +83,11 @@ fn assert_kept(pair: &mut Pair, clients: &mut [Client]) {
 fn fill(pair: &mut Pair, holders: &[Client]) -> usize {
     let new = obtain(pair, 1000..1300);
     let distinct: BTreeSet<_> = new.iter().chain(holders).map(Client::lease).collect();
-    assert_eq!(distinct.len(), new.len() + holders.len(), "an address was assigned twice");
+    assert_eq!(
+        distinct.len(),
+        new.len() + holders.len(),
+        "an address was assigned twice"
+    );
     new.len()
 }
 
@@ -88,24 +97,46 @@ fn r11_frontends_rebuild_the_store_without_rows() {
         let mut pair = Pair::serving(network(64, 0), &BOTH);
         let secret = ReconfigureSecret::new([5; ReconfigureSecret::LEN]);
         pair.command(Command::InitSecret(secret.clone()));
-        let port = v1::Host { duid: Vec::new(), interface_id: b"port".to_vec(), ..host(99, address(9)) };
-        put_hosts(&mut pair, vec![host(0, address(0x1001)), host(15, address(5)), port]);
+        let port = v1::Host {
+            duid: Vec::new(),
+            interface_id: b"port".to_vec(),
+            ..host(99, address(9))
+        };
+        put_hosts(
+            &mut pair,
+            vec![host(0, address(0x1001)), host(15, address(5)), port],
+        );
         pair.advance(Duration::from_secs(100));
         let mut clients = obtain(&mut pair, 0..10);
         pair.set_store_up(false);
         clients.extend(obtain(&mut pair, 10..20));
-        pair.restore(OldRows::default(), RestoreOptions { without_waiting, ..Default::default() });
+        pair.restore(
+            OldRows::default(),
+            RestoreOptions {
+                without_waiting,
+                ..Default::default()
+            },
+        );
         pair.advance(TIMEOUT);
         assert!(is_open(&pair));
-        assert_eq!((pair.machine.all_held().len(), pair.machine.unconfirmed()), (20, (0, 0)));
+        assert_eq!(
+            (pair.machine.all_held().len(), pair.machine.unconfirmed()),
+            (20, (0, 0))
+        );
         assert_eq!(pair.machine.reconfigure_secret(), Some(&secret));
-        assert_eq!(pair.machine.reservation(address(9)).unwrap().access, Access::Open);
+        assert_eq!(
+            pair.machine.reservation(address(9)).unwrap().access,
+            Access::Open
+        );
         let left = pair
             .lease(clients[19].lease().unwrap())
             .unwrap()
             .valid_until
             .saturating_since(pair.machine.time());
-        assert!((45..=60).contains(&left.as_secs()), "{left:?} of one MCLT are left");
+        assert!(
+            (45..=60).contains(&left.as_secs()),
+            "{left:?} of one MCLT are left"
+        );
         assert_kept(&mut pair, &mut clients);
         assert_eq!(fill(&mut pair, &clients), 64 - 19);
         put_hosts(&mut pair, vec![host(50, address(6))]);
@@ -118,9 +149,15 @@ fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut clients = obtain(&mut pair, 0..10);
     let backup = pair.backup();
-    let auto =
-        v1::Auto { frontends: ["fe-c", "fe-a", "fe-b"].map(String::from).into(), ..Default::default() };
-    let mut file = v1::Network { auto: Some(auto), relationships: Vec::new(), ..network(256, 16) };
+    let auto = v1::Auto {
+        frontends: ["fe-c", "fe-a", "fe-b"].map(String::from).into(),
+        ..Default::default()
+    };
+    let mut file = v1::Network {
+        auto: Some(auto),
+        relationships: Vec::new(),
+        ..network(256, 16)
+    };
     file.pools[1].valid_lifetime_secs = 6000;
     pair.configure(file.clone());
     pair.start("fe-c");
@@ -135,19 +172,41 @@ fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
     }
     restore(&mut pair, backup);
     assert_eq!(pair.machine.version(2), Some(written));
-    assert_eq!(pair.machine.awaited_frontends().map(|name| name.as_str()).collect::<Vec<_>>(), BOTH);
+    assert_eq!(
+        pair.machine
+            .awaited_frontends()
+            .map(|name| name.as_str())
+            .collect::<Vec<_>>(),
+        BOTH
+    );
     assert!(pair.machine.grants_held_until() > pair.machine.time() + Duration::from_secs(6000));
     for name in BOTH {
         pair.heal(name);
     }
     pair.advance(TIMEOUT);
-    assert!(pair.machine.pool_views().all(|pool| pool.restore_hold_until == ClusterTime::ZERO));
+    assert!(
+        pair.machine
+            .pool_views()
+            .all(|pool| pool.restore_hold_until == ClusterTime::ZERO)
+    );
     let adopted = pair.machine.network().unwrap().to_wire().clone();
     pair.configure(file);
-    assert_eq!(pair.machine.network().unwrap().to_wire(), &v1::Network { version: 3, ..adopted });
+    assert_eq!(
+        pair.machine.network().unwrap().to_wire(),
+        &v1::Network {
+            version: 3,
+            ..adopted
+        }
+    );
     for client in &mut clients {
         let before = client.lease();
-        assert_eq!(client.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap().lease(), before);
+        assert_eq!(
+            client
+                .exchange(&mut pair, msg::RENEW, TIMEOUT)
+                .unwrap()
+                .lease(),
+            before
+        );
     }
 }
 
@@ -155,17 +214,33 @@ fn r11_a_newer_network_is_adopted_as_written_and_its_frontends_are_admitted() {
 fn r11_the_newest_hosts_win_in_either_order() {
     for late in BOTH {
         let mut pair = Pair::serving(network(4, 0), &BOTH);
-        put_hosts(&mut pair, vec![host(1, address(0x1000)), host(2, address(2)), host(3, address(3))]);
+        put_hosts(
+            &mut pair,
+            vec![
+                host(1, address(0x1000)),
+                host(2, address(2)),
+                host(3, address(3)),
+            ],
+        );
         let backup = pair.backup();
         pair.command(Command::RemoveHosts(vec!["h1".into(), "h2".into()]));
-        put_hosts(&mut pair, vec![host(3, address(2)), host(4, address(3)), host(9, address(9))]);
+        put_hosts(
+            &mut pair,
+            vec![
+                host(3, address(2)),
+                host(4, address(3)),
+                host(9, address(9)),
+            ],
+        );
         let mut clients = obtain(&mut pair, 10..14);
         clients.extend(obtain(&mut pair, 3..5));
         pair.cut("fe-b");
         pair.command(Command::RemoveHosts(vec!["h9".into()]));
         put_hosts(&mut pair, vec![host(5, address(5))]);
         clients.push(Client::new(5));
-        clients[6].obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap();
+        clients[6]
+            .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+            .unwrap();
         let hosts: Vec<_> = pair.machine.hosts_after("").cloned().collect();
         pair.heal("fe-b");
         pair.cut(late);
@@ -173,7 +248,10 @@ fn r11_the_newest_hosts_win_in_either_order() {
         pair.heal(late);
         pair.advance(TIMEOUT);
         assert!(pair.machine.hosts_after("").eq(&hosts), "{late}");
-        assert!(pair.machine.is_reservation_waiting(address(9)), "fe-b could still assign it");
+        assert!(
+            pair.machine.is_reservation_waiting(address(9)),
+            "fe-b could still assign it"
+        );
         assert_kept(&mut pair, &mut clients);
     }
 }
@@ -271,7 +349,9 @@ fn r11_no_client_is_withdrawn_wherever_a_handover_is_interrupted() {
 fn r11_a_snapshot_is_proof_for_one_successor() {
     let mut pair = Pair::serving(network(64, 0), &["fe-a"]);
     pair.restore(OldRows::default(), RestoreOptions::default());
-    pair.run_until("the last part", |pair| pair.machine.frontends_handed_over().count() == 1);
+    pair.run_until("the last part", |pair| {
+        pair.machine.frontends_handed_over().count() == 1
+    });
     pair.cut("fe-a");
     pair.start("fe-b");
     let clients = obtain(&mut pair, 0..4);
@@ -279,7 +359,10 @@ fn r11_a_snapshot_is_proof_for_one_successor() {
     pair.heal("fe-a");
     pair.restore(
         OldRows::default(),
-        RestoreOptions { predecessors: vec![ClusterId(1)], ..Default::default() },
+        RestoreOptions {
+            predecessors: vec![ClusterId(1)],
+            ..Default::default()
+        },
     );
     assert_eq!((clients.len(), fill(&mut pair, &clients)), (4, 0));
 }
@@ -290,10 +373,16 @@ fn r11_sessions_of_another_cluster_prove_nothing_but_their_clients_renew() {
     let mut clients = obtain(&mut pair, 0..4);
     pair.restore(
         OldRows::default(),
-        RestoreOptions { predecessors: vec![ClusterId(77)], ..Default::default() },
+        RestoreOptions {
+            predecessors: vec![ClusterId(77)],
+            ..Default::default()
+        },
     );
     pair.advance(TIMEOUT);
-    assert_eq!((fill(&mut pair, &clients), pair.machine.unconfirmed()), (0, (4, 0)));
+    assert_eq!(
+        (fill(&mut pair, &clients), pair.machine.unconfirmed()),
+        (0, (4, 0))
+    );
     assert_kept(&mut pair, &mut clients);
 }
 
@@ -304,16 +393,26 @@ fn r11_without_survivors_the_first_network_determines_the_wait() {
     assert_eq!(pair.machine.grants_held_until(), ClusterTime::NEVER);
     pair.configure(network(64, 0));
     // Autonomy, T1, the valid lifetime, MCLT and the margin.
-    assert_eq!(pair.machine.grants_held_until().as_millis() / 1000, 300 + 150 + 600 + 60 + 7);
+    assert_eq!(
+        pair.machine.grants_held_until().as_millis() / 1000,
+        300 + 150 + 600 + 60 + 7
+    );
 }
 
 #[test]
 fn r11_hosts_that_span_several_parts_are_merged() {
     let mut pair = Pair::serving(network(4, 0), &BOTH);
-    let hosts = |step| (1..4000).step_by(step).map(|n| host(n, address(n))).collect::<Vec<_>>();
+    let hosts = |step| {
+        (1..4000)
+            .step_by(step)
+            .map(|n| host(n, address(n)))
+            .collect::<Vec<_>>()
+    };
     put_hosts(&mut pair, hosts(3));
     let backup = pair.backup();
-    pair.command(Command::RemoveHosts(hosts(3).into_iter().map(|host| host.name).collect()));
+    pair.command(Command::RemoveHosts(
+        hosts(3).into_iter().map(|host| host.name).collect(),
+    ));
     put_hosts(&mut pair, hosts(2));
     let before: Vec<_> = pair.machine.hosts_after("").cloned().collect();
     pair.crash("fe-b");
@@ -340,10 +439,16 @@ fn r11_addresses_that_were_freed_since_the_backup_are_assigned_again() {
         pair.advance(TIMEOUT);
         pair.set_store_up(false);
         // The partner may have extended this one.
-        clients[0].clone().exchange(&mut pair, msg::RELEASE, TIMEOUT).unwrap();
+        clients[0]
+            .clone()
+            .exchange(&mut pair, msg::RELEASE, TIMEOUT)
+            .unwrap();
         restore(&mut pair, backup);
         let assigned = fill(&mut pair, &clients);
-        assert!(assigned == usize::from(size) - 2 || assigned > 0 && !is_open(&pair), "{assigned}");
+        assert!(
+            assigned == usize::from(size) - 2 || assigned > 0 && !is_open(&pair),
+            "{assigned}"
+        );
     }
 }
 
@@ -373,7 +478,10 @@ fn subnet_of(prefix: Prefix) -> Prefix {
 
 #[test]
 fn r11_a_very_large_pool_serves_new_and_rebooted_clients_without_any_survivor() {
-    let mut pair = Pair::serving(with_whole_subnet(network(1, 0), subnet_of(address(0))), &BOTH);
+    let mut pair = Pair::serving(
+        with_whole_subnet(network(1, 0), subnet_of(address(0))),
+        &BOTH,
+    );
     let mut clients = obtain(&mut pair, 0..5);
     pair.advance(TIMEOUT);
     let backup = pair.backup();
@@ -405,7 +513,13 @@ fn r11_a_handed_over_lease_or_reservation_extends_the_wait_of_its_pool() {
         let mut pair = Pair::serving(file.clone(), &BOTH);
         let backup = pair.backup();
         if is_reserved {
-            put_hosts(&mut pair, vec![v1::Host { valid_lifetime_secs: 60_000, ..host(0, address(0x1030)) }]);
+            put_hosts(
+                &mut pair,
+                vec![v1::Host {
+                    valid_lifetime_secs: 60_000,
+                    ..host(0, address(0x1030))
+                }],
+            );
         } else {
             file.pools[0].valid_lifetime_secs = 60_000;
             pair.configure(file);
@@ -418,7 +532,10 @@ fn r11_a_handed_over_lease_or_reservation_extends_the_wait_of_its_pool() {
         pair.crash("fe-b");
         restore(&mut pair, backup);
         let held = pair.machine.held_pools();
-        assert!(held["pd"].as_millis() < 2_000_000 && held["na"].as_millis() > 60_000_000, "{held:?}");
+        assert!(
+            held["pd"].as_millis() < 2_000_000 && held["na"].as_millis() > 60_000_000,
+            "{held:?}"
+        );
     }
 }
 
@@ -432,15 +549,31 @@ fn r11_later_overrides_reach_running_frontends() {
     restore_alone(
         &mut pair,
         backup,
-        RestoreOptions { age: Some(Duration::from_secs(900)), ..Default::default() },
+        RestoreOptions {
+            age: Some(Duration::from_secs(900)),
+            ..Default::default()
+        },
     );
     assert!(obtain(&mut pair, 9..10).is_empty());
-    pair.command(Command::Vouch(Vouch { same_network: true, trust_renewals: true, after: None }));
+    pair.command(Command::Vouch(Vouch {
+        same_network: true,
+        trust_renewals: true,
+        after: None,
+    }));
     pair.advance(TIMEOUT);
     assert_eq!(obtain(&mut pair, 9..10)[0].lease(), Some(address(5)));
-    assert_eq!(clients[0].exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap().lease(), before);
+    assert_eq!(
+        clients[0]
+            .exchange(&mut pair, msg::RENEW, TIMEOUT)
+            .unwrap()
+            .lease(),
+        before
+    );
     assert_eq!(fill(&mut pair, &clients), 0);
-    pair.command(Command::OpenPools(v1::OpenPools { names: vec!["na".into()], unused: Vec::new() }));
+    pair.command(Command::OpenPools(v1::OpenPools {
+        names: vec!["na".into()],
+        unused: Vec::new(),
+    }));
     pair.advance(TIMEOUT);
     assert_eq!(fill(&mut pair, &clients), 63);
 }
@@ -463,12 +596,21 @@ fn r11_a_pool_with_shorter_lifetimes_waits_for_the_leases_of_the_former_one() {
         let mut clients = obtain(&mut pair, 0..4);
         pair.advance(TIMEOUT);
         for client in &mut clients {
-            assert_eq!(client.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap().leases[0].1, 6000);
+            assert_eq!(
+                client
+                    .exchange(&mut pair, msg::RENEW, TIMEOUT)
+                    .unwrap()
+                    .leases[0]
+                    .1,
+                6000
+            );
         }
         restore_alone(&mut pair, backup, RestoreOptions::default());
         pair.configure(network(4, 0));
         pair.advance(Duration::from_secs(1200));
-        obtain(&mut pair, 10..11).iter().any(|new| clients.iter().any(|old| old.lease() == new.lease()))
+        obtain(&mut pair, 10..11)
+            .iter()
+            .any(|new| clients.iter().any(|old| old.lease() == new.lease()))
     });
 }
 
@@ -477,10 +619,16 @@ fn r11_random_ranges_are_not_drawn_from_a_lost_prefix() {
     check_sabotage(Mechanism::FormerPrefixes, || {
         let mut pair = Pair::serving(network(0, 1), &BOTH);
         let backup = pair.backup();
-        let delegated = Client::with_prefix(0).obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
+        let delegated = Client::with_prefix(0)
+            .obtain(&mut pair, TIMEOUT)
+            .unwrap()
+            .lease()
+            .unwrap();
         restore_alone(&mut pair, backup, RestoreOptions::default());
         pair.configure(with_whole_subnet(network(1, 0), subnet_of(delegated)));
         pair.advance(TIMEOUT);
-        obtain(&mut pair, 1..2).iter().any(|client| client.lease().is_some_and(|at| delegated.contains(at)))
+        obtain(&mut pair, 1..2)
+            .iter()
+            .any(|client| client.lease().is_some_and(|at| delegated.contains(at)))
     });
 }

@@ -84,8 +84,12 @@ impl Provider {
         let mut network = network(0, u32::from(subscribers).next_power_of_two() * 2);
         network.links[0].identify_by = "interface_id".into();
         let pool = &mut network.pools[0];
-        (pool.preferred_lifetime_secs, pool.valid_lifetime_secs, pool.mclt_secs, pool.autonomy_ms) =
-            (0, 0, 0, 0);
+        (
+            pool.preferred_lifetime_secs,
+            pool.valid_lifetime_secs,
+            pool.mclt_secs,
+            pool.autonomy_ms,
+        ) = (0, 0, 0, 0);
         let mut pair = Pair::new(network);
         pair.entries_per_check = u64::from(subscribers) * 10;
         for (machine, name) in (1..).zip(FRONTENDS) {
@@ -99,11 +103,28 @@ impl Provider {
                 1 + number / LINES_PER_RELAY,
                 &format!("port-{}", number % LINES_PER_RELAY),
             ));
-            Line { router, prefix: None, is_swapped: false, renews_at: None }
+            Line {
+                router,
+                prefix: None,
+                is_swapped: false,
+                renews_at: None,
+            }
         };
-        let (lines, rng) = ((0..subscribers).map(line).collect(), SmallRng::seed_from_u64(seed));
+        let (lines, rng) = (
+            (0..subscribers).map(line).collect(),
+            SmallRng::seed_from_u64(seed),
+        );
         let (events, holders, report) = Default::default();
-        let mut provider = Self { pair, rng, lines, events, fault: None, holders, session_secs, report };
+        let mut provider = Self {
+            pair,
+            rng,
+            lines,
+            events,
+            fault: None,
+            holders,
+            session_secs,
+            report,
+        };
         for number in 0..subscribers {
             let secs = provider.rng.random_range(0..session_secs / 4);
             provider.schedule(secs, Event::Connect(number));
@@ -132,9 +153,16 @@ impl Provider {
                 Event::Drop(number) => self.drop_session(number),
                 Event::Connect(number) => self.connect(number),
                 Event::Renew(number) if self.lines[usize::from(number)].renews_at == Some(at) => {
-                    let reply =
-                        self.lines[usize::from(number)].router.exchange(&mut self.pair, msg::RENEW, TIMEOUT);
-                    self.accept(number, &reply.expect("a Renew is answered"), Reason::Unexplained);
+                    let reply = self.lines[usize::from(number)].router.exchange(
+                        &mut self.pair,
+                        msg::RENEW,
+                        TIMEOUT,
+                    );
+                    self.accept(
+                        number,
+                        &reply.expect("a Renew is answered"),
+                        Reason::Unexplained,
+                    );
                 }
                 Event::Renew(_) => {}
             }
@@ -144,9 +172,10 @@ impl Provider {
 
     fn set_fault(&mut self, fault: Fault, on: bool) {
         match fault {
-            Fault::Drain(name) => drop(
-                self.pair.command(Command::Drain { frontend: FrontendId::new(name).expect("a name"), on }),
-            ),
+            Fault::Drain(name) => drop(self.pair.command(Command::Drain {
+                frontend: FrontendId::new(name).expect("a name"),
+                on,
+            })),
             Fault::Crash(name) if on => self.pair.crash(name),
             Fault::Crash(name) => self.pair.start(name),
             Fault::Cut(name) if on => self.pair.cut(name),
@@ -161,7 +190,9 @@ impl Provider {
     fn drop_session(&mut self, number: u16) {
         let line = &mut self.lines[usize::from(number)];
         if self.rng.random_bool(0.8) {
-            line.router.exchange(&mut self.pair, msg::RELEASE, TIMEOUT).expect("a Release is answered");
+            line.router
+                .exchange(&mut self.pair, msg::RELEASE, TIMEOUT)
+                .expect("a Release is answered");
         }
         line.router.forget();
         line.renews_at = None;
@@ -172,14 +203,20 @@ impl Provider {
         }
         self.report.swaps += u64::from(line.is_swapped);
         self.report.reconnects += 1;
-        let longest = if line.is_swapped || self.rng.random_bool(0.05) { self.session_secs / 3 } else { 60 };
+        let longest = if line.is_swapped || self.rng.random_bool(0.05) {
+            self.session_secs / 3
+        } else {
+            60
+        };
         let secs = self.rng.random_range(0..=longest);
         self.schedule(secs, Event::Connect(number));
     }
 
     fn connect(&mut self, number: u16) {
         let excuse = self.excuse(&self.lines[usize::from(number)]);
-        let reply = self.lines[usize::from(number)].router.obtain(&mut self.pair, TIMEOUT);
+        let reply = self.lines[usize::from(number)]
+            .router
+            .obtain(&mut self.pair, TIMEOUT);
         self.accept(number, &reply.expect("the pool has room"), excuse);
         let secs = self.rng.random_range(1..2 * self.session_secs);
         self.schedule(secs, Event::Drop(number));
@@ -190,11 +227,23 @@ impl Provider {
         let Some(lease) = line.prefix.and_then(|prefix| self.pair.lease(prefix)) else {
             return Reason::Unexplained;
         };
-        let range = self.pair.machine.pool(lease.pool).and_then(|pool| pool.range_of(lease.prefix));
-        let owner =
-            self.pair.machine.ranges().find(|found| Some(found.range) == range).and_then(|found| found.owner);
+        let range = self
+            .pair
+            .machine
+            .pool(lease.pool)
+            .and_then(|pool| pool.range_of(lease.prefix));
+        let owner = self
+            .pair
+            .machine
+            .ranges()
+            .find(|found| Some(found.range) == range)
+            .and_then(|found| found.owner);
         let is_free = lease.state == LeaseState::Free;
-        let is_owned_by = |name: &str| owner.as_ref().is_some_and(|(_, owner)| owner.as_str() == name);
+        let is_owned_by = |name: &str| {
+            owner
+                .as_ref()
+                .is_some_and(|(_, owner)| owner.as_str() == name)
+        };
         match self.fault {
             Some(Fault::Crash(name)) if is_free && is_owned_by(name) => Reason::OwnerDown,
             Some(Fault::Outage | Fault::Cut(_))
@@ -210,16 +259,24 @@ impl Provider {
     fn accept(&mut self, number: u16, reply: &Response, excuse: Reason) {
         let (prefix, valid_secs) = reply.leases[0];
         let now = self.pair.now();
-        let before = self.holders.insert(prefix, (number, now + Duration::from_secs(valid_secs.into())));
+        let before = self.holders.insert(
+            prefix,
+            (number, now + Duration::from_secs(valid_secs.into())),
+        );
         if let Some((other, until)) = before.filter(|(other, _)| *other != number) {
-            let is_in_use = now < until && self.lines[usize::from(other)].router.lease() == Some(prefix);
+            let is_in_use =
+                now < until && self.lines[usize::from(other)].router.lease() == Some(prefix);
             assert!(!is_in_use, "lines {number} and {other} both have {prefix}");
         }
         let renews_at = self.schedule(reply.times.1.into(), Event::Renew(number));
         let line = &mut self.lines[usize::from(number)];
         line.renews_at = Some(renews_at);
         if line.prefix.replace(prefix).is_some_and(|old| old != prefix) {
-            *self.report.renumbered.entry((excuse, self.fault)).or_default() += 1;
+            *self
+                .report
+                .renumbered
+                .entry((excuse, self.fault))
+                .or_default() += 1;
             self.report.renumbered_lines.insert(number);
         }
     }
@@ -227,7 +284,12 @@ impl Provider {
 
 impl Report {
     fn assert_explained(&self, what: &str) {
-        let Self { reconnects, swaps, renumbered, renumbered_lines } = self;
+        let Self {
+            reconnects,
+            swaps,
+            renumbered,
+            renumbered_lines,
+        } = self;
         let lines = renumbered_lines.len();
         println!(
             "{what}: {reconnects} reconnects, {swaps} router swaps, {lines} lines renumbered: {renumbered:#?}"
@@ -246,8 +308,16 @@ fn a_line_keeps_its_prefix_while_anyone_can_return_it() {
         let mut provider = Provider::new(seed, 100, 300);
         for period in 1..12 {
             let name = FRONTENDS[provider.rng.random_range(0..2)];
-            let faults = [Fault::Drain(name), Fault::Crash(name), Fault::Cut(name), Fault::Outage];
-            let (fault, secs) = (faults[provider.rng.random_range(0..4)], provider.rng.random_range(2..200));
+            let faults = [
+                Fault::Drain(name),
+                Fault::Crash(name),
+                Fault::Cut(name),
+                Fault::Outage,
+            ];
+            let (fault, secs) = (
+                faults[provider.rng.random_range(0..4)],
+                provider.rng.random_range(2..200),
+            );
             provider.add_fault(period * 300, secs, fault);
         }
         provider.run(HOUR).assert_explained(&format!("seed {seed}"));

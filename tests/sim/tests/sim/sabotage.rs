@@ -142,8 +142,11 @@ const CASES: [(Mechanism, &str, Scenario); 36] = [
 /// the later expiry wins, and the session's promises have run out. Its Release or Decline is refused if the record
 /// has changed since (R2). `LateUpdates` also distinguishes a late update from a conflict, which clients cannot
 /// observe.
-const REDUNDANT: [([Mechanism; 2], &str, Scenario); 1] =
-    [([Mechanism::LateUpdates, Mechanism::FirstCommitWins], "R4", DISCONNECTED)];
+const REDUNDANT: [([Mechanism; 2], &str, Scenario); 1] = [(
+    [Mechanism::LateUpdates, Mechanism::FirstCommitWins],
+    "R4",
+    DISCONNECTED,
+)];
 
 fn is_selected(mechanism: Mechanism) -> bool {
     std::env::var("LEASEHOLD_SABOTAGE").map_or(true, |name| name == format!("{mechanism:?}"))
@@ -152,11 +155,23 @@ fn is_selected(mechanism: Mechanism) -> bool {
 /// Runs seeds with the `off` safeguards disabled until one fails, and prints a table row. Returns `false` if none
 /// fails.
 fn is_detected(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
-    let without = |seed| off.iter().fold(scenario.1(seed), |plan, mechanism| plan.without(*mechanism));
-    let Some(found) = first_failure(SEEDS, without) else { return false };
-    let name = off.iter().map(|m| format!("{m:?}")).collect::<Vec<_>>().join(" and ");
+    let without = |seed| {
+        off.iter()
+            .fold(scenario.1(seed), |plan, mechanism| plan.without(*mechanism))
+    };
+    let Some(found) = first_failure(SEEDS, without) else {
+        return false;
+    };
+    let name = off
+        .iter()
+        .map(|m| format!("{m:?}"))
+        .collect::<Vec<_>>()
+        .join(" and ");
     let (seeds, kind) = (found.seed + 1, format!("{:?}", found.kind));
-    println!("{name:<35} {rule:<5} {:<18} {seeds:>5} {kind:<9} {}", scenario.0, found.violation);
+    println!(
+        "{name:<35} {rule:<5} {:<18} {seeds:>5} {kind:<9} {}",
+        scenario.0, found.violation
+    );
     if std::env::var_os("LEASEHOLD_SABOTAGE").is_some() {
         println!("{found}");
     }
@@ -166,10 +181,19 @@ fn is_detected(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
 #[test]
 #[ignore = "takes minutes"]
 fn each_disabled_safeguard_is_detected() {
-    let mut mechanisms = CASES.iter().map(|case| case.0).chain(REDUNDANT.iter().map(|case| case.0[0]));
-    assert!(mechanisms.any(is_selected), "LEASEHOLD_SABOTAGE names no mechanism");
+    let mut mechanisms = CASES
+        .iter()
+        .map(|case| case.0)
+        .chain(REDUNDANT.iter().map(|case| case.0[0]));
+    assert!(
+        mechanisms.any(is_selected),
+        "LEASEHOLD_SABOTAGE names no mechanism"
+    );
     let mut missed = Vec::new();
-    println!("{:<35} rule  {:<18} seeds violated  what a client saw", "mechanism", "in runs");
+    println!(
+        "{:<35} rule  {:<18} seeds violated  what a client saw",
+        "mechanism", "in runs"
+    );
     for (mechanism, rule, scenario) in CASES {
         if is_selected(mechanism) && !is_detected(&[mechanism], rule, scenario) {
             missed.push(vec![mechanism]);
@@ -188,7 +212,9 @@ fn each_disabled_safeguard_is_detected() {
 fn disabling_one_redundant_safeguard_is_harmless() {
     for (off, _, scenario) in REDUNDANT {
         for mechanism in off {
-            if let Some(failure) = first_failure(PASSING_SEEDS, |seed| scenario.1(seed).without(mechanism)) {
+            if let Some(failure) =
+                first_failure(PASSING_SEEDS, |seed| scenario.1(seed).without(mechanism))
+            {
                 panic!("{mechanism:?} in `{}`: {failure}", scenario.0);
             }
         }
@@ -199,8 +225,10 @@ fn disabling_one_redundant_safeguard_is_harmless() {
 #[ignore = "takes minutes"]
 fn scenarios_pass_with_all_safeguards_enabled() {
     let disasters = DISASTERS.map(|scenario| (scenario, PASSING_DISASTER_SEEDS));
-    for ((name, plan), seeds) in
-        SCENARIOS.map(|scenario| (scenario, PASSING_SEEDS)).into_iter().chain(disasters)
+    for ((name, plan), seeds) in SCENARIOS
+        .map(|scenario| (scenario, PASSING_SEEDS))
+        .into_iter()
+        .chain(disasters)
     {
         if let Some(failure) = first_failure(seeds, plan) {
             panic!("`{name}`: {failure}");

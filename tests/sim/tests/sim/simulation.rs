@@ -25,19 +25,27 @@ const WAITING_SEEDS: u64 = 3 * FaultKind::ALL.len() as u64;
 const SABOTAGE_SEEDS: u64 = 40;
 
 fn env_number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().map(|text| text.parse().expect("a number of seeds or a seed"))
+    std::env::var(variable)
+        .ok()
+        .map(|text| text.parse().expect("a number of seeds or a seed"))
 }
 
 /// Runs `seeds`, unless the environment overrides them. Returns the number run and their counters.
 fn run_seeds(name: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -> (u64, Counts) {
     let (first, count) = match env_number("LEASEHOLD_SIM_SEED") {
         Some(seed) => (seed, 1),
-        None => (seeds.start, env_number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds.end - seeds.start)),
+        None => (
+            seeds.start,
+            env_number("LEASEHOLD_SIM_SEEDS").unwrap_or(seeds.end - seeds.start),
+        ),
     };
     let (total, failures) = run_all(first, plan, |seed| seed < first + count);
     println!("{name}: {total}");
     for failure in &failures {
-        println!("seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
+        println!(
+            "seed {} at {:?}: {}",
+            failure.seed, failure.at, failure.violation
+        );
     }
     if let Some(failure) = failures.first() {
         panic!("{failure}");
@@ -61,14 +69,18 @@ fn simulate(seeds: Range<u64>) {
     if seeds >= FULL_COVERAGE_SEEDS {
         assert_features_covered(&counts);
         let (second, all) = (counts.conflicts_two_addresses, counts.leases);
-        assert!(second * 100 <= all * SECOND_LEASES_PERCENT_MAX, "{second} second leases for {all} leases");
+        assert!(
+            second * 100 <= all * SECOND_LEASES_PERCENT_MAX,
+            "{second} second leases for {all} leases"
+        );
     }
 }
 
 #[test]
 fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
-    let (seeds, counts) =
-        run_seeds("quarantines", 0..QUARANTINE_SEEDS, |seed| Plan::draw(seed).with_quarantines());
+    let (seeds, counts) = run_seeds("quarantines", 0..QUARANTINE_SEEDS, |seed| {
+        Plan::draw(seed).with_quarantines()
+    });
     if seeds >= QUARANTINE_SEEDS {
         assert_all_nonzero(&[
             ("leases ended", counts.leases_ended),
@@ -112,7 +124,10 @@ fn r11_a_late_witness_affects_only_the_addresses_served_before_it() {
 #[test]
 fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
     let (_, counts) = run_seeds("no network", 0..2, Plan::session_without_network);
-    assert_all_nonzero(&[("admitted after the head start", counts.admitted_before_witness)]);
+    assert_all_nonzero(&[(
+        "admitted after the head start",
+        counts.admitted_before_witness,
+    )]);
 }
 
 #[test]
@@ -130,7 +145,12 @@ fn no_fault_costs_more_waiting_than_the_manual_states() {
 fn checker_detects_each_kind_of_excessive_wait() {
     let plan = Plan::with_one_fault(0, FaultKind::Restore).with_bounds_of(FaultKind::None);
     let failure = run(&plan).expect_err("a restore makes clients wait");
-    for wait in ["unused address", "ended lease", "unserved client", "closed addresses"] {
+    for wait in [
+        "unused address",
+        "ended lease",
+        "unserved client",
+        "closed addresses",
+    ] {
         assert!(failure.violation.contains(wait), "{}", failure.violation);
     }
 }
@@ -143,22 +163,35 @@ fn assert_features_covered(counts: &Counts) {
         ("registrations refreshed", counts.registrations_refreshed),
         ("registrations ended", counts.registrations_ended),
         ("registrations taken over", counts.registrations_taken_over),
-        ("registrations refused by the store", counts.registrations_refused),
+        (
+            "registrations refused by the store",
+            counts.registrations_refused,
+        ),
         (
             "registrations of leased addresses",
-            counts.discards.get("registration_leased").copied().unwrap_or(0),
+            counts
+                .discards
+                .get("registration_leased")
+                .copied()
+                .unwrap_or(0),
         ),
         ("reconfigure requests", counts.reconfigure_requests),
         ("Reconfigures sent", counts.reconfigures_sent),
         ("Reconfigures verified", counts.reconfigures_verified),
         ("Reconfigures repeated", counts.reconfigures_repeated),
         ("Reconfigures answered", counts.reconfigures_answered),
-        ("reconfigure information requests", counts.reconfigure_information_requests),
+        (
+            "reconfigure information requests",
+            counts.reconfigure_information_requests,
+        ),
         ("keys accepted", counts.keys_accepted),
         ("free leases deleted", counts.free_leases_deleted),
         ("ranges replaced", counts.ranges_replaced),
         ("steps of [auto]", counts.auto_steps),
-        ("restore waits ended early", counts.restore_waits_ended_early),
+        (
+            "restore waits ended early",
+            counts.restore_waits_ended_early,
+        ),
         ("disasters majority lost", counts.disasters_majority_lost),
         ("disasters stale backup", counts.disasters_stale_backup),
         ("disasters without backup", counts.disasters_without_backup),
@@ -168,16 +201,31 @@ fn assert_features_covered(counts: &Counts) {
         ("disasters during wait", counts.disasters_during_wait),
         ("restores of same backup", counts.restores_of_same_backup),
         ("restores frontend alive", counts.restores_frontend_alive),
-        ("restores frontend restarted", counts.restores_frontend_restarted),
-        ("restores frontend unreachable", counts.restores_frontend_unreachable),
+        (
+            "restores frontend restarted",
+            counts.restores_frontend_restarted,
+        ),
+        (
+            "restores frontend unreachable",
+            counts.restores_frontend_unreachable,
+        ),
         ("restores frontend lost", counts.restores_frontend_lost),
         ("hosts stored", counts.hosts_stored),
         ("host files", counts.host_files),
         ("reservations", counts.reservations),
         ("reserved outside pools", counts.reserved_outside_pools),
-        ("reserved with other length", counts.reserved_with_other_length),
-        ("reserved while held by host", counts.reserved_while_held_by_host),
-        ("reserved while held by other", counts.reserved_while_held_by_other),
+        (
+            "reserved with other length",
+            counts.reserved_with_other_length,
+        ),
+        (
+            "reserved while held by host",
+            counts.reserved_while_held_by_host,
+        ),
+        (
+            "reserved while held by other",
+            counts.reserved_while_held_by_other,
+        ),
         ("reservations reassigned", counts.reservations_reassigned),
         ("reservations ended", counts.reservations_ended),
         ("reservations restored", counts.reservations_restored),
@@ -186,7 +234,10 @@ fn assert_features_covered(counts: &Counts) {
         ("ports reclaimed", counts.ports_reclaimed),
         ("fixed promises", counts.fixed_promises),
         ("fixed held at end", counts.fixed_held_at_end),
-        ("withdrawn for reservations", counts.withdrawn_for_reservations),
+        (
+            "withdrawn for reservations",
+            counts.withdrawn_for_reservations,
+        ),
         ("frontend power cuts", counts.frontend_power_cuts),
         ("frontend disk faults", counts.frontend_disk_faults),
         ("frontend files damaged", counts.frontend_files_damaged),
@@ -201,8 +252,11 @@ fn assert_features_covered(counts: &Counts) {
 }
 
 fn assert_all_nonzero(counters: &[(&str, u64)]) {
-    let missing: Vec<&str> =
-        counters.iter().filter(|(_, count)| *count == 0).map(|(name, _)| *name).collect();
+    let missing: Vec<&str> = counters
+        .iter()
+        .filter(|(_, count)| *count == 0)
+        .map(|(name, _)| *name)
+        .collect();
     assert!(missing.is_empty(), "never exercised: {missing:?}");
 }
 
@@ -210,7 +264,8 @@ fn assert_all_nonzero(counters: &[(&str, u64)]) {
 fn runs_are_deterministic() {
     for seed in 0..3 {
         let plan = Plan::draw(seed);
-        let [first, second] = [(); 2].map(|()| run(&plan).unwrap_or_else(|failure| panic!("{failure}")));
+        let [first, second] =
+            [(); 2].map(|()| run(&plan).unwrap_or_else(|failure| panic!("{failure}")));
         assert_eq!(first, second, "seed {seed}");
     }
 }
@@ -218,13 +273,25 @@ fn runs_are_deterministic() {
 #[test]
 fn no_lease_is_lost_without_faults() {
     for (seed, flavour) in (100..).zip(Flavour::ALL) {
-        let plan = Plan::new(seed, flavour, Sabotage::None).with_services().without_faults();
+        let plan = Plan::new(seed, flavour, Sabotage::None)
+            .with_services()
+            .without_faults();
         let report = run(&plan.without_delays()).unwrap_or_else(|f| panic!("{f}"));
         let renewals_min = if flavour == Flavour::Single { 20 } else { 100 };
-        assert!(report.counts.renewals > renewals_min, "{flavour:?}: {report}");
+        assert!(
+            report.counts.renewals > renewals_min,
+            "{flavour:?}: {report}"
+        );
         // Where any partner may answer, both can assign a lease even without a fault (R9).
-        let second_leases_max = if flavour == Flavour::Any { report.counts.leases } else { 0 };
-        assert!(report.counts.conflicts_two_addresses <= second_leases_max, "{flavour:?}: {report}");
+        let second_leases_max = if flavour == Flavour::Any {
+            report.counts.leases
+        } else {
+            0
+        };
+        assert!(
+            report.counts.conflicts_two_addresses <= second_leases_max,
+            "{flavour:?}: {report}"
+        );
         assert_eq!(report.counts.expired_unanswered, 0, "{flavour:?}");
     }
 }
@@ -234,8 +301,14 @@ fn assert_duplicate_detected(flavour: Flavour, sabotage: Sabotage) {
     let failure = (0..SABOTAGE_SEEDS)
         .find_map(|seed| run(&Plan::new(seed, flavour, sabotage)).err())
         .unwrap_or_else(|| panic!("{sabotage:?} was not found in {SABOTAGE_SEEDS} seeds"));
-    println!("{sabotage:?}: seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
-    assert!(failure.violation.contains("was promised to client"), "{failure}");
+    println!(
+        "{sabotage:?}: seed {} at {:?}: {}",
+        failure.seed, failure.at, failure.violation
+    );
+    assert!(
+        failure.violation.contains("was promised to client"),
+        "{failure}"
+    );
 }
 
 #[test]

@@ -13,18 +13,32 @@ const DEFAULT_SEEDS: u64 = 8;
 const SEEDS_PER_SECOND: u64 = 1000;
 
 fn env_number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok().filter(|text| !text.is_empty()).map(|text| {
-        text.parse().unwrap_or_else(|_| panic!("{variable}={text}: expected a number of seconds or of seeds"))
-    })
+    std::env::var(variable)
+        .ok()
+        .filter(|text| !text.is_empty())
+        .map(|text| {
+            text.parse().unwrap_or_else(|_| {
+                panic!("{variable}={text}: expected a number of seconds or of seeds")
+            })
+        })
 }
 
 #[test]
 #[ignore = "on demand: make soak"]
 fn on_demand_soak_finds_no_violation() {
-    let (duration, seeds) = (env_number("LEASEHOLD_SOAK_SECS"), env_number("LEASEHOLD_SOAK_SEEDS"));
-    let seeds = seeds.unwrap_or(if duration.is_some() { u64::MAX } else { DEFAULT_SEEDS });
+    let (duration, seeds) = (
+        env_number("LEASEHOLD_SOAK_SECS"),
+        env_number("LEASEHOLD_SOAK_SEEDS"),
+    );
+    let seeds = seeds.unwrap_or(if duration.is_some() {
+        u64::MAX
+    } else {
+        DEFAULT_SEEDS
+    });
     let first = env_number("LEASEHOLD_SOAK_FIRST").unwrap_or_else(|| {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past 1970");
+        let since = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .expect("the clock is past 1970");
         since.as_secs() * SEEDS_PER_SECOND
     });
     let started = Instant::now();
@@ -46,7 +60,10 @@ fn on_demand_soak_finds_no_violation() {
         failures.len()
     );
     for failure in &failures {
-        println!("seed {} at {:?}: {}", failure.seed, failure.at, failure.violation);
+        println!(
+            "seed {} at {:?}: {}",
+            failure.seed, failure.at, failure.violation
+        );
     }
     if let Some(failure) = failures.first() {
         panic!("{failure}");

@@ -34,13 +34,18 @@ pub(super) struct Client {
 
 /// Encodes items, each preceded by its length in `width` bytes.
 fn items<'i>(items: impl IntoIterator<Item = &'i str>, width: usize) -> Vec<u8> {
-    items.into_iter().flat_map(|item| option(0, item).split_off(4 - width)).collect()
+    items
+        .into_iter()
+        .flat_map(|item| option(0, item).split_off(4 - width))
+        .collect()
 }
 
 impl Client {
     /// Whether its relay is selected by a subnet's prefix.
     pub(super) fn is_on_link(&self) -> bool {
-        self.link_address.as_ref().is_some_and(|address| address.ends_with("::1"))
+        self.link_address
+            .as_ref()
+            .is_some_and(|address| address.ends_with("::1"))
     }
 
     pub(super) fn mac(&self) -> [u8; 6] {
@@ -55,8 +60,14 @@ impl Client {
         }
     }
 
-    pub(super) fn message(&self, message_kind: u8, transaction_id: u32, leases: &[Prefix]) -> Message {
-        let mut message = Message::new(message_kind, transaction_id).option(code::CLIENT_ID, self.duid());
+    pub(super) fn message(
+        &self,
+        message_kind: u8,
+        transaction_id: u32,
+        leases: &[Prefix],
+    ) -> Message {
+        let mut message =
+            Message::new(message_kind, transaction_id).option(code::CLIENT_ID, self.duid());
         let mut requested = vec![code::CLIENT_FQDN];
         if self.requests_options {
             requested.extend([7, 16, 23, 24, 59, 60, 67, 82, 1001, 1002, 1003, 1004, 1005]);
@@ -72,7 +83,11 @@ impl Client {
                 message = message.pd(2, &prefixes);
             }
             if let Some(name) = self.name {
-                let labels = if name.is_empty() { Vec::new() } else { items(name.split('.'), 1) };
+                let labels = if name.is_empty() {
+                    Vec::new()
+                } else {
+                    items(name.split('.'), 1)
+                };
                 message = message.option(code::CLIENT_FQDN, [vec![1], labels].concat());
             }
         }
@@ -84,9 +99,13 @@ impl Client {
             _ => {}
         }
         let message = message.oro(&requested).raw(self.description());
-        let Some(link_address) = &self.link_address else { return message };
-        let mut level =
-            Level::on(link_address).option(code::CLIENT_LINKLAYER_ADDR, [&[0, 1], &self.mac()[..]].concat());
+        let Some(link_address) = &self.link_address else {
+            return message;
+        };
+        let mut level = Level::on(link_address).option(
+            code::CLIENT_LINKLAYER_ADDR,
+            [&[0, 1], &self.mac()[..]].concat(),
+        );
         if let Some(id) = &self.interface_id {
             level = level.option(code::INTERFACE_ID, id);
         }
@@ -96,13 +115,26 @@ impl Client {
     /// The options that classes test.
     fn description(&self) -> Vec<u8> {
         let mut options = Vec::new();
-        options.extend(self.user_class.map(|class| option(code::USER_CLASS, items([class], 2))));
-        options.extend(self.architecture.map(|number| option(code::CLIENT_ARCH_TYPE, number.to_be_bytes())));
+        options.extend(
+            self.user_class
+                .map(|class| option(code::USER_CLASS, items([class], 2))),
+        );
+        options.extend(
+            self.architecture
+                .map(|number| option(code::CLIENT_ARCH_TYPE, number.to_be_bytes())),
+        );
         if let Some((enterprise, classes)) = self.vendor {
-            let of_vendor = |code, data| option(code, [enterprise.to_be_bytes().to_vec(), data].concat());
-            options.push(of_vendor(code::VENDOR_CLASS, items(classes.iter().copied(), 2)));
+            let of_vendor =
+                |code, data| option(code, [enterprise.to_be_bytes().to_vec(), data].concat());
+            options.push(of_vendor(
+                code::VENDOR_CLASS,
+                items(classes.iter().copied(), 2),
+            ));
             if enterprise == CABLE_LABS && self.requests_options {
-                options.push(of_vendor(code::VENDOR_OPTS, option(1, codes_data(&[32, 33, 38]))));
+                options.push(of_vendor(
+                    code::VENDOR_OPTS,
+                    option(1, codes_data(&[32, 33, 38])),
+                ));
             }
         }
         options.concat()

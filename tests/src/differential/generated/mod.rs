@@ -50,7 +50,9 @@ pub fn compare(release: Release, seeds: &Range<u64>) -> Result<Totals> {
     let is_verbose = seeds.clone().count() == 1;
     thread::scope(|scope| {
         let spawn = |first| {
-            scope.spawn(move || compare_in_labs(release, (first..seeds.end).step_by(WORKERS), is_verbose))
+            scope.spawn(move || {
+                compare_in_labs(release, (first..seeds.end).step_by(WORKERS), is_verbose)
+            })
         };
         let mut sum = Totals::default();
         for worker in Vec::from_iter(seeds.clone().take(WORKERS).map(spawn)) {
@@ -67,11 +69,20 @@ pub fn compare(release: Release, seeds: &Range<u64>) -> Result<Totals> {
     })
 }
 
-fn compare_in_labs(release: Release, seeds: impl Iterator<Item = u64>, is_verbose: bool) -> Result<Totals> {
+fn compare_in_labs(
+    release: Release,
+    seeds: impl Iterator<Item = u64>,
+    is_verbose: bool,
+) -> Result<Totals> {
     let (our_lab, kea_lab) = (&Lab::build()?, &Lab::build()?);
     let sockets = [Sockets::open(our_lab)?, Sockets::open(kea_lab)?];
-    let mut run =
-        Run { release, sockets, transaction_id: 0, report: String::new(), totals: Totals::default() };
+    let mut run = Run {
+        release,
+        sockets,
+        transaction_id: 0,
+        report: String::new(),
+        totals: Totals::default(),
+    };
     let mut unreported = Vec::new();
     for seed in seeds {
         let site = site::generate(seed, release, &kea_lab.near_address(Side::A).to_string());
@@ -87,21 +98,38 @@ fn compare_in_labs(release: Release, seeds: impl Iterator<Item = u64>, is_verbos
         if is_verbose {
             println!("{}\n{network}\n{}", site.text, run.report);
         }
-        kea.wait_output("DHCP6_STARTED", TIMEOUT).with_context(|| format!("seed {seed}"))?;
+        kea.wait_output("DHCP6_STARTED", TIMEOUT)
+            .with_context(|| format!("seed {seed}"))?;
         run.totals.configurations += 1;
         if !import.status.success() {
-            unreported.push(format!("seed {seed}: import failed: {:?}", run.report.lines().last()));
+            unreported.push(format!(
+                "seed {seed}: import failed: {:?}",
+                run.report.lines().last()
+            ));
             continue;
         }
-        let link = run.report.split_once("set link = \"").and_then(|(_, rest)| rest.split('"').next());
-        let _ours =
-            ours::start(our_lab, dir.path(), &network, link, "").with_context(|| format!("seed {seed}"))?;
+        let link = run
+            .report
+            .split_once("set link = \"")
+            .and_then(|(_, rest)| rest.split('"').next());
+        let _ours = ours::start(our_lab, dir.path(), &network, link, "")
+            .with_context(|| format!("seed {seed}"))?;
         for client in &site.clients {
-            unreported.extend(run.converse(client)?.map(|found| format!("seed {seed}: {found}")));
+            unreported.extend(
+                run.converse(client)?
+                    .map(|found| format!("seed {seed}: {found}")),
+            );
         }
-        ensure!(kea.status()?.is_none(), "seed {seed}: Kea exited: {}", kea.output());
+        ensure!(
+            kea.status()?.is_none(),
+            "seed {seed}: Kea exited: {}",
+            kea.output()
+        );
     }
-    Ok(Totals { unreported, ..run.totals })
+    Ok(Totals {
+        unreported,
+        ..run.totals
+    })
 }
 
 struct Run {
@@ -117,13 +145,26 @@ impl Run {
     /// Sends a client's messages, and describes the first unreported difference.
     fn converse(&mut self, client: &Client) -> Result<Option<String>> {
         let mut leases = Vec::new();
-        let kinds = [kind::INFORMATION_REQUEST, kind::SOLICIT, kind::SOLICIT, kind::REQUEST, kind::RENEW];
+        let kinds = [
+            kind::INFORMATION_REQUEST,
+            kind::SOLICIT,
+            kind::SOLICIT,
+            kind::REQUEST,
+            kind::RENEW,
+        ];
         for message_kind in kinds {
             let (mut offered, mut found) = (Vec::new(), Vec::new());
             for timeout_ms in TIMEOUTS_MS {
-                (offered, found) =
-                    self.exchange(client, message_kind, &leases, Duration::from_millis(timeout_ms))?;
-                if found.iter().all(|difference| difference.statement(&self.report).is_some()) {
+                (offered, found) = self.exchange(
+                    client,
+                    message_kind,
+                    &leases,
+                    Duration::from_millis(timeout_ms),
+                )?;
+                if found
+                    .iter()
+                    .all(|difference| difference.statement(&self.report).is_some())
+                {
                     break;
                 }
             }
@@ -154,10 +195,15 @@ impl Run {
     ) -> Result<(Vec<Prefix>, Vec<Difference<'c>>)> {
         self.transaction_id += 1;
         let message = client.message(message_kind, self.transaction_id, listed);
-        let [ours, kea] =
-            self.sockets.each_ref().map(|to| to.request(&message, self.transaction_id, timeout));
+        let [ours, kea] = self
+            .sockets
+            .each_ref()
+            .map(|to| to.request(&message, self.transaction_id, timeout));
         let responses = [ours?, kea?];
-        let leases = responses[0].as_ref().map(Parsed::listed).unwrap_or_default();
+        let leases = responses[0]
+            .as_ref()
+            .map(Parsed::listed)
+            .unwrap_or_default();
         let is_free_choice = listed.is_empty() && !leases.is_empty();
         let [ours, kea] = responses.map(|response| match response {
             Some(response) if is_free_choice => Ok(pools(&response, client)),
@@ -172,7 +218,10 @@ impl Run {
             .filter(|key| ours.get(*key) != kea.get(*key))
             .collect();
         // Everything else follows from these.
-        if let Some(cause) = ["type", "leases"].into_iter().find(|cause| aspects.contains(cause)) {
+        if let Some(cause) = ["type", "leases"]
+            .into_iter()
+            .find(|cause| aspects.contains(cause))
+        {
             aspects = [cause].into();
         }
         let difference = |aspect: &str| Difference {
@@ -181,7 +230,10 @@ impl Run {
             aspect: aspect.to_owned(),
             ours: ours.get(aspect).cloned(),
             kea: kea.get(aspect).cloned(),
-            subnets: leases.iter().map(|lease| lease.address.segments()[2]).collect(),
+            subnets: leases
+                .iter()
+                .map(|lease| lease.address.segments()[2])
+                .collect(),
             client,
         };
         let found = aspects.into_iter().map(difference).collect();
@@ -195,7 +247,10 @@ fn pools(response: &Parsed, client: &Client) -> BTreeMap<String, String> {
         let [_, _, subnet, delegated, _, _, addresses, _] = lease.address.segments();
         (lease.length, subnet, delegated >> 12 | addresses)
     };
-    let pools: BTreeSet<_> =
-        if client.is_first { response.listed().iter().map(pool).collect() } else { BTreeSet::new() };
+    let pools: BTreeSet<_> = if client.is_first {
+        response.listed().iter().map(pool).collect()
+    } else {
+        BTreeSet::new()
+    };
     [("pools".to_owned(), format!("{pools:?}"))].into()
 }

@@ -71,7 +71,10 @@ pub(super) fn generate(seed: u64, release: Release, unicast: &str) -> Site {
     if g.has("escapes") {
         text = text.replace('é', r"\u00c3\u00a9").replace('ü', r"\u00fc");
     }
-    Site { text, clients: g.clients }
+    Site {
+        text,
+        clients: g.clients,
+    }
 }
 
 /// Appends to a list, and returns the item's path as the report writes it.
@@ -85,7 +88,10 @@ fn push(scope: &mut Value, key: &str, item: Value) -> String {
 
 impl Generator {
     fn has(&mut self, feature: &'static str) -> bool {
-        *self.features.entry(feature).or_insert_with(|| self.rng.random_bool(0.4))
+        *self
+            .features
+            .entry(feature)
+            .or_insert_with(|| self.rng.random_bool(0.4))
     }
 
     fn sometimes(&mut self, feature: &'static str) -> bool {
@@ -96,7 +102,12 @@ impl Generator {
         items[self.rng.random_range(0..items.len())].clone()
     }
 
-    fn maybe_set<T: Clone + Into<Value>>(&mut self, scope: &mut Value, key: &'static str, values: &[T]) {
+    fn maybe_set<T: Clone + Into<Value>>(
+        &mut self,
+        scope: &mut Value,
+        key: &'static str,
+        values: &[T],
+    ) {
         if !values.is_empty() && self.sometimes(key) {
             scope[key] = self.pick(values).into();
         }
@@ -130,10 +141,15 @@ impl Generator {
         self.maybe_set(&mut server, "hostname-char-replacement", &["x"]);
         self.inheritable(&mut server);
         if self.sometimes("old spellings") && self.release == Release::Kea2 {
-            server["dhcp-ddns"] = json!({ "enable-updates": false, "qualifying-suffix": "old.example" });
+            server["dhcp-ddns"] =
+                json!({ "enable-updates": false, "qualifying-suffix": "old.example" });
         }
         if self.sometimes("preference") {
-            push(&mut server, "option-data", json!({ "name": "preference", "data": "9" }));
+            push(
+                &mut server,
+                "option-data",
+                json!({ "name": "preference", "data": "9" }),
+            );
         }
         server
     }
@@ -150,7 +166,11 @@ impl Generator {
         self.maybe_set(scope, "reservations-global", &[true, true, false]);
         self.maybe_set(scope, "reservations-in-subnet", &[true, true, false]);
         self.maybe_set(scope, "reservations-out-of-pool", &[true, false]);
-        self.maybe_set(scope, "ddns-qualifying-suffix", &["example.org", "Lab.example.org.", ""]);
+        self.maybe_set(
+            scope,
+            "ddns-qualifying-suffix",
+            &["example.org", "Lab.example.org.", ""],
+        );
         self.maybe_set(scope, "ddns-generated-prefix", &["dyn", "pc"]);
         self.maybe_set(
             scope,
@@ -172,22 +192,61 @@ impl Generator {
         let n = self.serial;
         let vendor = |number: u32, name, data| json!({ "space": format!("vendor-{number}"), "name": name, "data": data });
         let candidates = [
-            ("dns", json!({ "name": "dns-servers", "data": format!("2001:db8::{n}, 2001:db8::53") })),
-            ("search", json!({ "code": 24, "data": format!("n{n}.Example.org, example.net.") })),
-            ("url", json!({ "name": "bootfile-url", "data": format!(r"http://boot/café\,{n}") })),
-            ("url", json!({ "name": "bootfile-param", "data": format!("quiet, n={n}") })),
-            ("times", json!({ "name": "information-refresh-time", "data": format!("{}", 700 + n) })),
-            ("times", json!({ "name": "solmax-rt", "data": format!("{}", 700 + n) })),
-            ("custom", json!({ "name": "site", "data": format!("büro {n}") })),
-            ("custom", json!({ "name": "offsets", "data": format!("-{n}, 7") })),
-            ("custom", json!({ "name": "mixed", "data": format!("-1, true, -{n}, example.org") })),
+            (
+                "dns",
+                json!({ "name": "dns-servers", "data": format!("2001:db8::{n}, 2001:db8::53") }),
+            ),
+            (
+                "search",
+                json!({ "code": 24, "data": format!("n{n}.Example.org, example.net.") }),
+            ),
+            (
+                "url",
+                json!({ "name": "bootfile-url", "data": format!(r"http://boot/café\,{n}") }),
+            ),
+            (
+                "url",
+                json!({ "name": "bootfile-param", "data": format!("quiet, n={n}") }),
+            ),
+            (
+                "times",
+                json!({ "name": "information-refresh-time", "data": format!("{}", 700 + n) }),
+            ),
+            (
+                "times",
+                json!({ "name": "solmax-rt", "data": format!("{}", 700 + n) }),
+            ),
+            (
+                "custom",
+                json!({ "name": "site", "data": format!("büro {n}") }),
+            ),
+            (
+                "custom",
+                json!({ "name": "offsets", "data": format!("-{n}, 7") }),
+            ),
+            (
+                "custom",
+                json!({ "name": "mixed", "data": format!("-1, true, -{n}, example.org") }),
+            ),
             ("nested", json!({ "name": "box" })),
-            ("nested", json!({ "name": "item", "space": "inner", "data": n.to_string() })),
-            ("raw", json!({ "code": 1005, "csv-format": false, "data": format!("{n:04x}") })),
-            ("docsis", vendor(4491, "tftp-servers", format!("2001:db8::{n}"))),
+            (
+                "nested",
+                json!({ "name": "item", "space": "inner", "data": n.to_string() }),
+            ),
+            (
+                "raw",
+                json!({ "code": 1005, "csv-format": false, "data": format!("{n:04x}") }),
+            ),
+            (
+                "docsis",
+                vendor(4491, "tftp-servers", format!("2001:db8::{n}")),
+            ),
             ("docsis", vendor(4491, "config-file", format!("cm{n}"))),
             ("docsis", vendor(4491, "time-offset", format!("-{n}"))),
-            ("HTTP boot", json!({ "name": "vendor-class", "data": format!("343, 0002{n:04x}") })),
+            (
+                "HTTP boot",
+                json!({ "name": "vendor-class", "data": format!("343, 0002{n:04x}") }),
+            ),
             ("vendor", vendor(343, "image", format!("image{n}"))),
         ];
         for (feature, mut option) in candidates {
@@ -200,7 +259,13 @@ impl Generator {
 
     fn define_classes(&mut self) {
         let mut names = vec!["Staff", "boot", "boot-options", "lab_1"];
-        for name in ["VENDOR_CLASS_docsis3.0", "VENDOR_CLASS_HTTPClient", "ALL", "KNOWN", "UNKNOWN"] {
+        for name in [
+            "VENDOR_CLASS_docsis3.0",
+            "VENDOR_CLASS_HTTPClient",
+            "ALL",
+            "KNOWN",
+            "UNKNOWN",
+        ] {
             if self.sometimes("built-in classes") {
                 names.push(name);
             }
@@ -218,7 +283,9 @@ impl Generator {
                         self.pick(&names[..at])
                     );
                 } else if self.sometimes("known") {
-                    test = self.pick(&["member('KNOWN')", "member('UNKNOWN')"]).to_owned();
+                    test = self
+                        .pick(&["member('KNOWN')", "member('UNKNOWN')"])
+                        .to_owned();
                 }
                 class["test"] = test.into();
             }
@@ -234,7 +301,11 @@ impl Generator {
         }
         if self.sometimes("drop") {
             let test = self.pick(&[TESTS[1], "option[61].exists and member('UNKNOWN')"]);
-            push(&mut self.server, "client-classes", json!({ "name": "DROP", "test": test }));
+            push(
+                &mut self.server,
+                "client-classes",
+                json!({ "name": "DROP", "test": test }),
+            );
         }
     }
 
@@ -248,7 +319,9 @@ impl Generator {
             self.guard(scope);
         }
         self.required.shuffle(&mut self.rng);
-        let lists: Vec<_> = (1..=self.required.len()).map(|len| self.required[..len].to_vec()).collect();
+        let lists: Vec<_> = (1..=self.required.len())
+            .map(|len| self.required[..len].to_vec())
+            .collect();
         self.maybe_set(scope, "require-client-classes", &lists);
     }
 
@@ -269,8 +342,13 @@ impl Generator {
             pools.push(("pools", json!({ "pool": pool })));
         }
         for p in self.pick::<&[u8]>(&[&[], &[1], &[1], &[2, 1]]) {
-            let base = if length == 48 { format!("2001:db8:{n}:{p}00") } else { format!("3fff:0:{n}:{p}00") };
-            let mut pool = json!({ "prefix": format!("{base}0::"), "prefix-len": 52, "delegated-len": 60 });
+            let base = if length == 48 {
+                format!("2001:db8:{n}:{p}00")
+            } else {
+                format!("3fff:0:{n}:{p}00")
+            };
+            let mut pool =
+                json!({ "prefix": format!("{base}0::"), "prefix-len": 52, "delegated-len": 60 });
             if self.sometimes("exclusion") {
                 (pool["excluded-prefix"], pool["excluded-prefix-len"]) =
                     (format!("{base}3::").into(), 64.into());
@@ -290,13 +368,21 @@ impl Generator {
     /// Adds one or two subnets that are reached in the same way, and their clients.
     fn segment(&mut self, number: usize) {
         let first = self.subnet_count + 1;
-        let shape = self.pick(&["single", "single", "shared", "shared", "by class", "by port"]);
-        let mut subnets: Vec<Value> =
-            (0..if shape == "single" { 1 } else { 2 }).map(|_| self.subnet()).collect();
+        let shape = self.pick(&[
+            "single", "single", "shared", "shared", "by class", "by port",
+        ]);
+        let mut subnets: Vec<Value> = (0..if shape == "single" { 1 } else { 2 })
+            .map(|_| self.subnet())
+            .collect();
         // The first subnet doubles as a transit network.
-        let relay = format!("2001:db8:{}:f{number}", self.pick(&["ee:", "ee:", "1:", "1::1"]));
+        let relay = format!(
+            "2001:db8:{}:f{number}",
+            self.pick(&["ee:", "ee:", "1:", "1::1"])
+        );
         let mut selector = match self.pick(&["prefix", "relay", "port", "interface"]) {
-            way if way == "relay" || shape == "by port" => json!({ "relay": { "ip-addresses": [relay] } }),
+            way if way == "relay" || shape == "by port" => {
+                json!({ "relay": { "ip-addresses": [relay] } })
+            }
             "port" => json!({ "interface-id": format!("port-{number}") }),
             "interface" if number == 0 => json!({ "interface": "eth0" }),
             _ => json!({}),
@@ -316,39 +402,57 @@ impl Generator {
         }
         let count = |key: &str| self.server[key].as_array().map_or(0, Vec::len);
         let (parent, before) = match shape {
-            "shared" => (format!("shared-networks[{}].", count("shared-networks") + 1), 0),
+            "shared" => (
+                format!("shared-networks[{}].", count("shared-networks") + 1),
+                0,
+            ),
             _ => (String::new(), count("subnet6")),
         };
-        let paths: Vec<_> =
-            (1..=subnets.len()).map(|at| format!("{parent}subnet6[{}]", before + at)).collect();
+        let paths: Vec<_> = (1..=subnets.len())
+            .map(|at| format!("{parent}subnet6[{}]", before + at))
+            .collect();
         for index in 0..CLIENTS_PER_SEGMENT {
             let at = self.rng.random_range(0..subnets.len());
             let mut client = self.client();
             client.is_first = index == 0;
-            client.scopes = if shape == "shared" { vec![parent.replace('.', "")] } else { paths.clone() };
-            client.interface_id =
-                subnets[at]["interface-id"].as_str().or(selector["interface-id"].as_str()).map(Into::into);
+            client.scopes = if shape == "shared" {
+                vec![parent.replace('.', "")]
+            } else {
+                paths.clone()
+            };
+            client.interface_id = subnets[at]["interface-id"]
+                .as_str()
+                .or(selector["interface-id"].as_str())
+                .map(Into::into);
             client.link_address = if self.sometimes("on-link relays")
-                || !["relay", "interface", "interface-id"].iter().any(|key| selector.get(key).is_some())
+                || !["relay", "interface", "interface-id"]
+                    .iter()
+                    .any(|key| selector.get(key).is_some())
             {
                 Some(format!("2001:db8:{}::1", first + at))
             } else {
                 selector.get("interface").is_none().then(|| relay.clone())
             };
             if self.rng.random_bool(0.4) {
-                let path =
-                    push(&mut subnets[at], "reservations", self.reservation(&mut client, first + at, 'a'));
+                let path = push(
+                    &mut subnets[at],
+                    "reservations",
+                    self.reservation(&mut client, first + at, 'a'),
+                );
                 client.reservations.push(format!("{}.{path}", paths[at]));
             }
             if self.sometimes("reservations-global") || self.sometimes("early lookup") {
                 let reservation = self.reservation(&mut client, first + at, 'b');
-                client.reservations.push(push(&mut self.server, "reservations", reservation));
+                client
+                    .reservations
+                    .push(push(&mut self.server, "reservations", reservation));
             }
             self.clients.push(client);
         }
         if shape == "shared" {
             let mut network = selector;
-            (network["name"], network["subnet6"]) = (format!("Net {number}").into(), subnets.into());
+            (network["name"], network["subnet6"]) =
+                (format!("Net {number}").into(), subnets.into());
             self.inheritable(&mut network);
             self.use_classes(&mut network, "network guards");
             push(&mut self.server, "shared-networks", network);
@@ -361,7 +465,10 @@ impl Generator {
 
     fn reservation(&mut self, client: &mut Client, subnet: usize, tag: char) -> Value {
         client.reserved_in = u16::try_from(subnet).ok();
-        let (key, bytes) = self.pick(&[("duid", client.duid()), ("hw-address", client.mac().to_vec())]);
+        let (key, bytes) = self.pick(&[
+            ("duid", client.duid()),
+            ("hw-address", client.mac().to_vec()),
+        ]);
         let bytes: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let (mut host, n) = (json!({ key: bytes.join(":") }), client.number);
         if self.rng.random_bool(0.6) {
@@ -369,8 +476,13 @@ impl Generator {
             client.is_reserved_in_pool |= pool == 1;
             host["ip-addresses"] = json!([format!("2001:db8:{subnet}::{pool}:{tag}{n:02x}")]);
         }
-        self.maybe_set(&mut host, "prefixes", &[vec![format!("3fff:0:{subnet}:{tag}{n:02x}0::/60")]]);
-        let names = ["", ".floor", ".example.org", ".example.net."].map(|rest| format!("Host{tag}{n}{rest}"));
+        self.maybe_set(
+            &mut host,
+            "prefixes",
+            &[vec![format!("3fff:0:{subnet}:{tag}{n:02x}0::/60")]],
+        );
+        let names = ["", ".floor", ".example.org", ".example.net."]
+            .map(|rest| format!("Host{tag}{n}{rest}"));
         self.maybe_set(&mut host, "hostname", &names);
         for class in ["lab_1", "Staff"] {
             if self.sometimes("classes without tests") {
@@ -393,7 +505,15 @@ impl Generator {
             Some((4491, &["eRouter1.0"])),
             Some((4491, &["HTTPClient", "docsis3.0"])),
         ];
-        let names = ["", "pc", "My_PC", "pc.floor", "pc.", "pc.example.org", "pc.example.net."];
+        let names = [
+            "",
+            "pc",
+            "My_PC",
+            "pc.floor",
+            "pc.",
+            "pc.example.org",
+            "pc.example.net.",
+        ];
         Client {
             number: u8::try_from(self.clients.len()).unwrap_or_default(),
             has_mac_in_duid: self.rng.random_bool(0.7),
@@ -403,7 +523,11 @@ impl Generator {
             name: {
                 // Drawn even if unused, so that each seed keeps its site.
                 let name = self.pick(&names);
-                if self.rng.random_bool(0.4) { Some(name) } else { None }
+                if self.rng.random_bool(0.4) {
+                    Some(name)
+                } else {
+                    None
+                }
             },
             requests_options: self.rng.random_bool(0.85),
             requests_prefix: self.rng.random(),

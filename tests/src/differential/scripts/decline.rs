@@ -14,7 +14,11 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Decline of one known and one unknown IA", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.decline().na(1, &[held]).na(2, &[cidr("2001:db8:1:0:1:0:e:60/128")]))
+        t.send(
+            t.decline()
+                .na(1, &[held])
+                .na(2, &[cidr("2001:db8:1:0:1:0:e:60/128")]),
+        )
     }),
     script("Decline by an unknown client of a free address", |t| {
         t.send(t.decline().na(1, &[cidr("2001:db8:1:0:1:0:e:61/128")]))
@@ -27,7 +31,9 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.use_client(2);
         t.send(t.renew().na(1, &[taken]))
     }),
-    script("Decline of an off-link address", |t| t.send(t.decline().na(1, &[cidr(OFF_LINK)]))),
+    script("Decline of an off-link address", |t| {
+        t.send(t.decline().na(1, &[cidr(OFF_LINK)]))
+    }),
     script("Decline of a bound IA, naming no address", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
         t.send(t.decline().na(1, &[]))?;
@@ -83,10 +89,20 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.send(t.decline().na(1, &[held]))
     }),
     script("Decline to another server", |t| {
-        t.send(t.to_all(kind::DECLINE).option(code::SERVER_ID, OTHER_SERVER).na(1, &[cidr(OFF_LINK)]))
+        t.send(
+            t.to_all(kind::DECLINE)
+                .option(code::SERVER_ID, OTHER_SERVER)
+                .na(1, &[cidr(OFF_LINK)]),
+        )
     }),
-    script("Decline without Server ID", |t| t.send(t.to_all(kind::DECLINE).na(1, &[cidr(OFF_LINK)]))),
+    script("Decline without Server ID", |t| {
+        t.send(t.to_all(kind::DECLINE).na(1, &[cidr(OFF_LINK)]))
+    }),
     script("Decline without Client ID", |t| {
-        t.send(t.bare(kind::DECLINE).option(code::SERVER_ID, t.server_id()).na(1, &[cidr(OFF_LINK)]))
+        t.send(
+            t.bare(kind::DECLINE)
+                .option(code::SERVER_ID, t.server_id())
+                .na(1, &[cidr(OFF_LINK)]),
+        )
     }),
 ];

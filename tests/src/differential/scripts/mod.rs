@@ -38,17 +38,50 @@ pub struct Group {
 
 /// All scripts.
 pub const GROUPS: &[Group] = &[
-    Group { name: "Solicit", scripts: solicit::SCRIPTS },
-    Group { name: "Request", scripts: request::SCRIPTS },
-    Group { name: "Confirm", scripts: confirm::SCRIPTS },
-    Group { name: "Renew", scripts: renew::SCRIPTS },
-    Group { name: "Rebind", scripts: rebind::SCRIPTS },
-    Group { name: "Release", scripts: release::SCRIPTS },
-    Group { name: "Decline", scripts: decline::SCRIPTS },
-    Group { name: "Information-request", scripts: information::SCRIPTS },
-    Group { name: "Relays", scripts: relayed::SCRIPTS },
-    Group { name: "Malformed", scripts: malformed::SCRIPTS },
-    Group { name: "Malformed relays", scripts: malformed_relays::SCRIPTS },
+    Group {
+        name: "Solicit",
+        scripts: solicit::SCRIPTS,
+    },
+    Group {
+        name: "Request",
+        scripts: request::SCRIPTS,
+    },
+    Group {
+        name: "Confirm",
+        scripts: confirm::SCRIPTS,
+    },
+    Group {
+        name: "Renew",
+        scripts: renew::SCRIPTS,
+    },
+    Group {
+        name: "Rebind",
+        scripts: rebind::SCRIPTS,
+    },
+    Group {
+        name: "Release",
+        scripts: release::SCRIPTS,
+    },
+    Group {
+        name: "Decline",
+        scripts: decline::SCRIPTS,
+    },
+    Group {
+        name: "Information-request",
+        scripts: information::SCRIPTS,
+    },
+    Group {
+        name: "Relays",
+        scripts: relayed::SCRIPTS,
+    },
+    Group {
+        name: "Malformed",
+        scripts: malformed::SCRIPTS,
+    },
+    Group {
+        name: "Malformed relays",
+        scripts: malformed_relays::SCRIPTS,
+    },
 ];
 
 const fn script(name: &'static str, run: ScriptFn) -> Script {
@@ -76,8 +109,11 @@ mod tests {
 
     #[test]
     fn script_names_are_unique() {
-        let names: Vec<&str> =
-            GROUPS.iter().flat_map(|group| group.scripts).map(|script| script.name).collect();
+        let names: Vec<&str> = GROUPS
+            .iter()
+            .flat_map(|group| group.scripts)
+            .map(|script| script.name)
+            .collect();
         let unique: BTreeSet<&str> = names.iter().copied().collect();
         assert_eq!(unique.len(), names.len());
         assert!(names.len() >= 80, "{} scripts", names.len());

@@ -11,7 +11,12 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Rebind of an address and a prefix, with options", |t| {
         let held = t.setup(t.request().na(1, &[]).pd(1, &[]))?;
-        t.send(t.rebind().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]).oro(&[code::DNS_SERVERS]))
+        t.send(
+            t.rebind()
+                .na(1, &[held.na(1)?])
+                .pd(1, &[held.pd(1)?])
+                .oro(&[code::DNS_SERVERS]),
+        )
     }),
     script("Rebind of an IA, naming no address", |t| {
         t.setup(t.request().na(1, &[]))?;
@@ -45,14 +50,19 @@ pub(super) const SCRIPTS: &[Script] = &[
         let held = t.setup(t.request().pd(1, &[]))?.pd(1)?;
         t.send(t.rebind().pd(1, &[held, cidr("::/60")]))
     }),
-    script("Rebind by an unknown client, naming no address", |t| t.send(t.rebind().na(1, &[]))),
+    script("Rebind by an unknown client, naming no address", |t| {
+        t.send(t.rebind().na(1, &[]))
+    }),
     script("Rebind by an unknown client of a free address", |t| {
         t.send(t.rebind().na(1, &[cidr("2001:db8:1:0:1:0:e:40/128")]))
     }),
-    script("Rebind by an unknown client where Rapid Commit is on", |t| {
-        t.via_relay(FAR);
-        t.send(t.rebind().na(1, &[cidr("2001:db8:2:0:1:0:e:40/128")]))
-    }),
+    script(
+        "Rebind by an unknown client where Rapid Commit is on",
+        |t| {
+            t.via_relay(FAR);
+            t.send(t.rebind().na(1, &[cidr("2001:db8:2:0:1:0:e:40/128")]))
+        },
+    ),
     script("Rebind by an unknown client of a free prefix", |t| {
         t.send(t.rebind().pd(1, &[cidr("2001:db8:1f00:4000::/56")]))
     }),
@@ -62,15 +72,17 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.use_client(1);
         t.send(t.rebind().na(1, &[taken]))
     }),
-    script("Rebind by an unknown client of an address outside the pools", |t| {
-        t.send(t.rebind().na(1, &[cidr(NO_POOL)]))
-    }),
+    script(
+        "Rebind by an unknown client of an address outside the pools",
+        |t| t.send(t.rebind().na(1, &[cidr(NO_POOL)])),
+    ),
     script("Rebind by an unknown client of an off-link address", |t| {
         t.send(t.rebind().na(1, &[cidr(OFF_LINK)]))
     }),
-    script("Rebind by an unknown client of a prefix outside the pools", |t| {
-        t.send(t.rebind().pd(1, &[cidr(NO_PREFIX_POOL)]))
-    }),
+    script(
+        "Rebind by an unknown client of a prefix outside the pools",
+        |t| t.send(t.rebind().pd(1, &[cidr(NO_PREFIX_POOL)])),
+    ),
     script("Rebind by an unknown client on a full link", |t| {
         t.via_relay(FULL);
         t.send(t.rebind().na(1, &[]))
@@ -102,7 +114,9 @@ pub(super) const SCRIPTS: &[Script] = &[
     script("Rebind with another server's ID", |t| {
         t.send(t.rebind().option(code::SERVER_ID, OTHER_SERVER).na(1, &[]))
     }),
-    script("Rebind without Client ID", |t| t.send(t.bare(kind::REBIND).na(1, &[]))),
+    script("Rebind without Client ID", |t| {
+        t.send(t.bare(kind::REBIND).na(1, &[]))
+    }),
     script("Rebind by unicast", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
         t.set_transport(Transport::Unicast);

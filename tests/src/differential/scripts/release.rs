@@ -15,11 +15,20 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Release of an address and a prefix, with options", |t| {
         let held = t.setup(t.request().na(1, &[]).pd(1, &[]))?;
-        t.send(t.release().na(1, &[held.na(1)?]).pd(1, &[held.pd(1)?]).oro(&[code::DNS_SERVERS]))
+        t.send(
+            t.release()
+                .na(1, &[held.na(1)?])
+                .pd(1, &[held.pd(1)?])
+                .oro(&[code::DNS_SERVERS]),
+        )
     }),
     script("Release of one known and one unknown IA", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.release().na(1, &[held]).na(2, &[cidr("2001:db8:1:0:1:0:e:50/128")]))
+        t.send(
+            t.release()
+                .na(1, &[held])
+                .na(2, &[cidr("2001:db8:1:0:1:0:e:50/128")]),
+        )
     }),
     script("Release by an unknown client of a free address", |t| {
         t.send(t.release().na(1, &[cidr("2001:db8:1:0:1:0:e:51/128")]))
@@ -35,16 +44,21 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.use_client(2);
         t.send(t.renew().na(1, &[taken]))
     }),
-    script("Release of a held and another client's address in one IA", |t| {
-        t.use_client(2);
-        let taken = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.use_client(1);
-        let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.release().na(1, &[held, taken]))?;
-        t.use_client(2);
-        t.send(t.renew().na(1, &[taken]))
+    script(
+        "Release of a held and another client's address in one IA",
+        |t| {
+            t.use_client(2);
+            let taken = t.setup(t.request().na(1, &[]))?.na(1)?;
+            t.use_client(1);
+            let held = t.setup(t.request().na(1, &[]))?.na(1)?;
+            t.send(t.release().na(1, &[held, taken]))?;
+            t.use_client(2);
+            t.send(t.renew().na(1, &[taken]))
+        },
+    ),
+    script("Release of an off-link address", |t| {
+        t.send(t.release().na(1, &[cidr(OFF_LINK)]))
     }),
-    script("Release of an off-link address", |t| t.send(t.release().na(1, &[cidr(OFF_LINK)]))),
     script("Release of a bound IA, naming no address", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
         t.send(t.release().na(1, &[]))?;
@@ -96,11 +110,21 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Release to another server", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.to_all(kind::RELEASE).option(code::SERVER_ID, OTHER_SERVER).na(1, &[held]))
+        t.send(
+            t.to_all(kind::RELEASE)
+                .option(code::SERVER_ID, OTHER_SERVER)
+                .na(1, &[held]),
+        )
     }),
-    script("Release without Server ID", |t| t.send(t.to_all(kind::RELEASE).na(1, &[cidr(OFF_LINK)]))),
+    script("Release without Server ID", |t| {
+        t.send(t.to_all(kind::RELEASE).na(1, &[cidr(OFF_LINK)]))
+    }),
     script("Release without Client ID", |t| {
-        t.send(t.bare(kind::RELEASE).option(code::SERVER_ID, t.server_id()).na(1, &[cidr(OFF_LINK)]))
+        t.send(
+            t.bare(kind::RELEASE)
+                .option(code::SERVER_ID, t.server_id())
+                .na(1, &[cidr(OFF_LINK)]),
+        )
     }),
     script("Release by unicast", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;

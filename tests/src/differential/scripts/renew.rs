@@ -24,7 +24,10 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Renew with times of the client's own", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.renew().option(code::IA_NA, ia_data(1, 11, 22, &ia_address(held, 77, 99))))
+        t.send(
+            t.renew()
+                .option(code::IA_NA, ia_data(1, 11, 22, &ia_address(held, 77, 99))),
+        )
     }),
     script("Renew of an IA, naming no address", |t| {
         t.setup(t.request().na(1, &[]))?;
@@ -91,7 +94,9 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.send_until_answered(t.renew().na(1, &[]).pd(1, &[]))
     }),
     // Leases that the client does not hold.
-    script("Renew by an unknown client, naming no address", |t| t.send(t.renew().na(1, &[]))),
+    script("Renew by an unknown client, naming no address", |t| {
+        t.send(t.renew().na(1, &[]))
+    }),
     script("Renew by an unknown client of a free address", |t| {
         t.send(t.renew().na(1, &[cidr("2001:db8:1:0:1:0:e:32/128")]))
     }),
@@ -104,15 +109,17 @@ pub(super) const SCRIPTS: &[Script] = &[
         t.use_client(1);
         t.send(t.renew().na(1, &[taken]))
     }),
-    script("Renew by an unknown client of an address outside the pools", |t| {
-        t.send(t.renew().na(1, &[cidr(NO_POOL)]))
-    }),
+    script(
+        "Renew by an unknown client of an address outside the pools",
+        |t| t.send(t.renew().na(1, &[cidr(NO_POOL)])),
+    ),
     script("Renew by an unknown client of an off-link address", |t| {
         t.send(t.renew().na(1, &[cidr(OFF_LINK)]))
     }),
-    script("Renew by an unknown client of a prefix outside the pools", |t| {
-        t.send(t.renew().pd(1, &[cidr(NO_PREFIX_POOL)]))
-    }),
+    script(
+        "Renew by an unknown client of a prefix outside the pools",
+        |t| t.send(t.renew().pd(1, &[cidr(NO_PREFIX_POOL)])),
+    ),
     script("Renew after Release", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
         t.setup(t.release().na(1, &[held]))?;
@@ -136,7 +143,11 @@ pub(super) const SCRIPTS: &[Script] = &[
     // Validation.
     script("Renew to another server", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.to_all(kind::RENEW).option(code::SERVER_ID, OTHER_SERVER).na(1, &[held]))
+        t.send(
+            t.to_all(kind::RENEW)
+                .option(code::SERVER_ID, OTHER_SERVER)
+                .na(1, &[held]),
+        )
     }),
     script("Renew without Server ID", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
@@ -144,12 +155,18 @@ pub(super) const SCRIPTS: &[Script] = &[
     }),
     script("Renew without Client ID", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
-        t.send(t.bare(kind::RENEW).option(code::SERVER_ID, t.server_id()).na(1, &[held]))
+        t.send(
+            t.bare(kind::RENEW)
+                .option(code::SERVER_ID, t.server_id())
+                .na(1, &[held]),
+        )
     }),
     script("Renew by unicast", |t| {
         let held = t.setup(t.request().na(1, &[]))?.na(1)?;
         t.set_transport(Transport::Unicast);
         t.send(t.renew().na(1, &[held]))
     }),
-    script("Renew of a temporary address", |t| t.send(t.renew().option(code::IA_TA, [0, 0, 0, 9]))),
+    script("Renew of a temporary address", |t| {
+        t.send(t.renew().option(code::IA_TA, [0, 0, 0, 9]))
+    }),
 ];

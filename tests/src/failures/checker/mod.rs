@@ -97,14 +97,18 @@ pub struct TrafficChecker {
 impl TrafficChecker {
     /// Processes a captured datagram, ignoring anything but DHCPv6.
     pub fn observe(&mut self, datagram: &Datagram<'_>) {
-        if datagram.destination.1 == SERVER_PORT && datagram.payload.first() != Some(&msg::RELAY_REPLY) {
+        if datagram.destination.1 == SERVER_PORT
+            && datagram.payload.first() != Some(&msg::RELAY_REPLY)
+        {
             match decode(datagram.payload) {
                 Ok(decoded) => self.on_client_message(datagram.at, &decoded.message),
                 Err(_) => self.unreadable += 1,
             }
         } else if datagram.source.1 == SERVER_PORT {
             let inner = match datagram.payload.first() {
-                Some(&msg::RELAY_REPLY) => unwrap_relay_reply(datagram.payload).map(|reply| reply.payload),
+                Some(&msg::RELAY_REPLY) => {
+                    unwrap_relay_reply(datagram.payload).map(|reply| reply.payload)
+                }
                 _ => Ok(datagram.payload),
             };
             match inner.and_then(ServerMessage::decode) {
@@ -115,14 +119,17 @@ impl TrafficChecker {
     }
 
     fn on_client_message(&mut self, at: Duration, message: &ClientMessage<'_>) {
-        let Some(duid) = message.client_id else { return };
+        let Some(duid) = message.client_id else {
+            return;
+        };
         let client = client(&mut self.clients, duid);
         if client.transaction.replace(message.transaction_id) == Some(message.transaction_id) {
             self.retransmissions.push(at);
         }
         let listed = message.ias.iter().flat_map(|ia| ia.leases());
-        let listed: Vec<_> =
-            listed.filter_map(|lease| Prefix::new(lease.bits, lease.len_bits.into()).ok()).collect();
+        let listed: Vec<_> = listed
+            .filter_map(|lease| Prefix::new(lease.bits, lease.len_bits.into()).ok())
+            .collect();
         client.has_left = matches!(message.kind, MessageKind::Release | MessageKind::Decline);
         let kind = match message.kind {
             MessageKind::Solicit | MessageKind::Request => WaitKind::New,
@@ -141,7 +148,9 @@ impl TrafficChecker {
                 }
                 return;
             }
-            MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => return,
+            MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => {
+                return;
+            }
         };
         if kind == WaitKind::New {
             // The client has given up the lease that it wanted to extend.
@@ -158,27 +167,46 @@ impl TrafficChecker {
             return;
         }
         self.replies.push((at, from));
-        let Some(duid) = message.client_id else { return };
-        let Client { number, has_left: false, .. } = *client(&mut self.clients, duid) else { return };
+        let Some(duid) = message.client_id else {
+            return;
+        };
+        let Client {
+            number,
+            has_left: false,
+            ..
+        } = *client(&mut self.clients, duid)
+        else {
+            return;
+        };
         let (mut promised, withdrawals_before) = (false, self.withdrawals.len());
         for ia in &message.ias {
             for lease in ia.leases() {
-                let refused = lease.status().is_some_and(|status| status.code != status::SUCCESS);
+                let refused = lease
+                    .status()
+                    .is_some_and(|status| status.code != status::SUCCESS);
                 let Ok(prefix) = Prefix::new(lease.bits, lease.len_bits.into()) else {
                     self.unreadable += 1;
                     continue;
                 };
                 if !refused {
-                    promised |= self.record_lease(at, from, (number, duid), prefix, lease.valid_secs);
+                    promised |=
+                        self.record_lease(at, from, (number, duid), prefix, lease.valid_secs);
                 }
             }
         }
         for withdrawal in &mut self.withdrawals[withdrawals_before..] {
-            withdrawal.remaining.extend(self.assignments.held_by(local(at), number));
+            withdrawal
+                .remaining
+                .extend(self.assignments.held_by(local(at), number));
         }
         if promised && let Some(client) = self.clients.get_mut(duid) {
             for (kind, since) in std::mem::take(&mut client.waiting) {
-                self.waits.push(Wait { duid: duid.to_vec(), kind, since, until: Some(at) });
+                self.waits.push(Wait {
+                    duid: duid.to_vec(),
+                    kind,
+                    since,
+                    until: Some(at),
+                });
             }
         }
     }
@@ -197,20 +225,36 @@ impl TrafficChecker {
         let holds = held.contains(&lease);
         if valid == Lifetime::ZERO {
             if holds {
-                self.withdrawals.push(Withdrawal { lease, remaining: Vec::new() });
+                self.withdrawals.push(Withdrawal {
+                    lease,
+                    remaining: Vec::new(),
+                });
                 self.add_example(|| format!("{} received a zero lifetime for {lease}", hex(duid)));
             }
             self.assignments.end(number, lease);
             return false;
         }
         if !holds {
-            let is_reused = self.assignments.last_owner(lease).is_some_and(|last| last != number);
+            let is_reused = self
+                .assignments
+                .last_owner(lease)
+                .is_some_and(|last| last != number);
             let is_second = has_kind_of(&held, lease);
-            self.new_promises.push(NewPromise { at, from, lease, duid: duid.to_vec(), is_second, is_reused });
+            self.new_promises.push(NewPromise {
+                at,
+                from,
+                lease,
+                duid: duid.to_vec(),
+                is_second,
+                is_reused,
+            });
         }
         if let Some(double) = self.assignments.promise(now, number, lease, valid) {
             self.duplicates += 1;
-            let owner = self.clients.iter().find(|(_, client)| client.number == double.owner);
+            let owner = self
+                .clients
+                .iter()
+                .find(|(_, client)| client.number == double.owner);
             let owner = owner.map(|(duid, _)| hex(duid)).unwrap_or_default();
             let left = double.held_until.saturating_since(now).as_secs_f64();
             self.add_example(|| {
@@ -239,14 +283,20 @@ impl TrafficChecker {
     /// The time of the sender's first Reply at or after `start`.
     #[must_use]
     pub fn first_reply_from(&self, sender: Ipv6Addr, start: Duration) -> Option<Duration> {
-        self.replies.iter().find(|(at, from)| *at >= start && *from == sender).map(|(at, _)| *at)
+        self.replies
+            .iter()
+            .find(|(at, from)| *at >= start && *from == sender)
+            .map(|(at, _)| *at)
     }
 
     /// Counts messages from `start` on that repeat their client's transaction ID. This includes copies relayed to a
     /// second server.
     #[must_use]
     pub fn retransmissions_since(&self, start: Duration) -> usize {
-        self.retransmissions.iter().filter(|at| **at >= start).count()
+        self.retransmissions
+            .iter()
+            .filter(|at| **at >= start)
+            .count()
     }
 
     /// How many promises were for a lease that another client held.
@@ -276,14 +326,21 @@ impl TrafficChecker {
     #[must_use]
     pub fn held(&self, at: Duration) -> BTreeMap<Prefix, String> {
         let held = self.clients.iter().flat_map(|(duid, client)| {
-            self.assignments.held_by(local(at), client.number).into_iter().map(|lease| (lease, hex(duid)))
+            self.assignments
+                .held_by(local(at), client.number)
+                .into_iter()
+                .map(|lease| (lease, hex(duid)))
         });
         held.collect()
     }
 
     /// All waits that ended at or after `start`, or are still outstanding.
     pub fn waits_since(&self, start: Duration) -> impl Iterator<Item = Wait> + '_ {
-        let finished = self.waits.iter().filter(move |wait| wait.until >= Some(start)).cloned();
+        let finished = self
+            .waits
+            .iter()
+            .filter(move |wait| wait.until >= Some(start))
+            .cloned();
         let open = self.clients.iter().flat_map(|(duid, client)| {
             client.waiting.iter().map(|(kind, since)| Wait {
                 duid: duid.clone(),
@@ -297,7 +354,9 @@ impl TrafficChecker {
 
     /// Leases assigned from `start` on to clients that did not already hold them.
     pub fn new_promises_since(&self, start: Duration) -> impl Iterator<Item = &NewPromise> {
-        self.new_promises.iter().filter(move |promise| promise.at >= start)
+        self.new_promises
+            .iter()
+            .filter(move |promise| promise.at >= start)
     }
 }
 
@@ -313,7 +372,9 @@ fn client<'a>(clients: &'a mut BTreeMap<Vec<u8>, Client>, duid: &[u8]) -> &'a mu
 
 /// Whether `leases` contains one of the same kind (address or prefix) as `lease`.
 fn has_kind_of(leases: &[Prefix], lease: Prefix) -> bool {
-    leases.iter().any(|other| other.is_address() == lease.is_address())
+    leases
+        .iter()
+        .any(|other| other.is_address() == lease.is_address())
 }
 
 fn local(at: Duration) -> LocalTime {

@@ -17,9 +17,10 @@ use crate::netns::wait_until;
 /// Whether the store must survive the disaster together with these faults.
 pub(super) fn is_compatible(disaster: Disaster, faults: &[Fault]) -> bool {
     let interferes = |fault: &Fault| match fault {
-        Fault::Disconnected(_) | Fault::Partitioned(..) | Fault::PacketLoss(..) | Fault::ClockStepped(..) => {
-            false
-        }
+        Fault::Disconnected(_)
+        | Fault::Partitioned(..)
+        | Fault::PacketLoss(..)
+        | Fault::ClockStepped(..) => false,
         // Earlier versions of the network may be lost.
         Fault::RolledBack(_) => true,
         // The disaster controls the store's processes and disks.
@@ -28,7 +29,9 @@ pub(super) fn is_compatible(disaster: Disaster, faults: &[Fault]) -> bool {
     // Without a frontend as a witness, these are documented exceptions to address uniqueness.
     let has_evidence = match disaster {
         Disaster::MajorityLost | Disaster::StaleBackup => true,
-        Disaster::AllLost => faults.iter().filter(|fault| fault.ends_frontend()).count() < FRONTENDS.len(),
+        Disaster::AllLost => {
+            faults.iter().filter(|fault| fault.ends_frontend()).count() < FRONTENDS.len()
+        }
         Disaster::Reverted => Fault::spare_a_frontend(faults),
     };
     has_evidence && !faults.iter().any(interferes)
@@ -44,9 +47,16 @@ pub(super) fn degrades_service(disaster: Option<Disaster>, faults: &[Fault]) -> 
 pub(super) fn recover(disaster: Disaster, trial: &mut Trial<'_>) -> Result<()> {
     let started = Instant::now();
     let report = wait_until("`leasehold recover` to succeed", RECOVERY_TIMEOUT, || {
-        Ok(disaster.recover(trial).inspect_err(|error| println!("    {error:#}")).ok())
+        Ok(disaster
+            .recover(trial)
+            .inspect_err(|error| println!("    {error:#}"))
+            .ok())
     })?;
-    println!("    recover: {} after {:.1?}", report["action"], started.elapsed());
+    println!(
+        "    recover: {} after {:.1?}",
+        report["action"],
+        started.elapsed()
+    );
     Ok(())
 }
 

@@ -96,9 +96,10 @@ impl Fault {
             12 => Self::Drained(frontend),
             13 | 14 => Self::Reserved(rng.random_range(0..VISITORS)),
             // Excludes pool growth, since rolling that back would end leases.
-            15 => {
-                Self::RolledBack(one_of(rng, &[Edit::Renamed, Edit::RangeSize, Edit::Buckets, Edit::Times]))
-            }
+            15 => Self::RolledBack(one_of(
+                rng,
+                &[Edit::Renamed, Edit::RangeSize, Edit::Buckets, Edit::Times],
+            )),
             _ => Self::Edited(one_of(rng, &Edit::ALL)),
         }
     }
@@ -108,19 +109,27 @@ impl Fault {
         let conflicts = matches!(
             (self, other),
             (Self::Replaced(_), Self::Replaced(_))
-                | (Self::Edited(_) | Self::RolledBack(_), Self::Edited(_) | Self::RolledBack(_))
+                | (
+                    Self::Edited(_) | Self::RolledBack(_),
+                    Self::Edited(_) | Self::RolledBack(_)
+                )
         );
         !conflicts && self.nodes().is_disjoint(&other.nodes())
     }
 
     /// Whether a frontend is unaffected by all of the faults.
     pub(super) fn spare_a_frontend(faults: &[Self]) -> bool {
-        FRONTENDS.iter().any(|node| faults.iter().all(|fault| !fault.nodes().contains(node)))
+        FRONTENDS
+            .iter()
+            .any(|node| faults.iter().all(|fault| !fault.nodes().contains(node)))
     }
 
     /// Whether a frontend exits, and so forgets its leases.
     pub(super) fn ends_frontend(self) -> bool {
-        matches!(self, Self::Killed(Node::Frontend(_)) | Self::Stopped(Node::Frontend(_)))
+        matches!(
+            self,
+            Self::Killed(Node::Frontend(_)) | Self::Stopped(Node::Frontend(_))
+        )
     }
 
     /// The affected nodes.
@@ -167,7 +176,10 @@ impl Fault {
 
     /// Whether this is an operator command, which needs a store quorum.
     pub(super) fn is_command(self) -> bool {
-        matches!(self, Self::Drained(_) | Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_))
+        matches!(
+            self,
+            Self::Drained(_) | Self::Edited(_) | Self::RolledBack(_) | Self::Reserved(_)
+        )
     }
 
     pub(super) fn inject(self, trial: &mut Trial<'_>) -> Result<()> {
@@ -229,7 +241,11 @@ impl Fault {
                 let file = lab.dir().join("tried.toml");
                 std::fs::write(&file, edited.text())?;
                 // `[timing]` applies to the whole network.
-                let only: &[&str] = if edit == Edit::Times { &[] } else { &["--only", "pair"] };
+                let only: &[&str] = if edit == Edit::Times {
+                    &[]
+                } else {
+                    &["--only", "pair"]
+                };
                 if let Err(error) =
                     cluster.admin(&[&["network", "apply", &file.to_string_lossy()], only].concat())
                 {
@@ -258,7 +274,9 @@ impl Fault {
             Self::DiskFrozen(node) => trial.disks.thaw(&Deployment::data_dir(lab, node)?),
             Self::DiskFull(node) => {
                 match cluster.try_reap(node)? {
-                    Some(output) => ensure!(output.contains("disk full"), "{node} ended with:\n{output}"),
+                    Some(output) => {
+                        ensure!(output.contains("disk full"), "{node} ended with:\n{output}")
+                    }
                     // It may be about to exit.
                     None => cluster.kill_node(node)?,
                 }
@@ -268,16 +286,27 @@ impl Fault {
             Self::ClockStepped(node, _) => wall_clock::set(lab, node, 0),
             Self::LeaderMoved => Ok(()),
             Self::Reserved(_) => {
-                let _refused =
-                    cluster.admin(&["hosts", "remove", "store-0", "store-1", "store-2", "store-3"]);
+                let _refused = cluster.admin(&[
+                    "hosts", "remove", "store-0", "store-1", "store-2", "store-3",
+                ]);
                 Ok(())
             }
-            Self::Drained(node) => wait_until("a frontend to be undrained", RECOVERY_TIMEOUT, || {
-                Ok(cluster.admin(&["frontend", "undrain", &name_of(node)?]).ok().map(drop))
-            }),
-            Self::RolledBack(_) => wait_until("an edit to be rolled back", RECOVERY_TIMEOUT, || {
-                Ok(cluster.admin(&["network", "rollback", &trial.version.to_string()]).ok().map(drop))
-            }),
+            Self::Drained(node) => {
+                wait_until("a frontend to be undrained", RECOVERY_TIMEOUT, || {
+                    Ok(cluster
+                        .admin(&["frontend", "undrain", &name_of(node)?])
+                        .ok()
+                        .map(drop))
+                })
+            }
+            Self::RolledBack(_) => {
+                wait_until("an edit to be rolled back", RECOVERY_TIMEOUT, || {
+                    Ok(cluster
+                        .admin(&["network", "rollback", &trial.version.to_string()])
+                        .ok()
+                        .map(drop))
+                })
+            }
             Self::Edited(_) => wait_until("an edit to be applied", RECOVERY_TIMEOUT, || {
                 Ok(cluster.apply(&trial.network.text()).ok())
             }),

@@ -36,8 +36,11 @@ pub const ROUNDS_PER_TRIAL: u64 = 10;
 
 const FRONTENDS: [Node; 2] = [Node::Frontend(Side::A), Node::Frontend(Side::B)];
 const STORES: [Node; 3] = [Node::Store(1), Node::Store(2), Node::Store(3)];
-const WORKLOAD: Workload =
-    Workload { renewing_clients: 40, new_clients_per_second: 10, max_duration: Duration::from_secs(900) };
+const WORKLOAD: Workload = Workload {
+    renewing_clients: 40,
+    new_clients_per_second: 10,
+    max_duration: Duration::from_secs(900),
+};
 /// How long the load continues after the faults are reverted. Links fail back to their frontends during this time.
 const COOLDOWN: Duration = Duration::from_secs(8);
 /// Leases change hands for this long between a backup or snapshot and the faults.
@@ -64,8 +67,21 @@ pub struct Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { rounds, time, new_leases, reused, fixed, second_leases, longest_wait, .. } = self;
-        let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
+        let Self {
+            rounds,
+            time,
+            new_leases,
+            reused,
+            fixed,
+            second_leases,
+            longest_wait,
+            ..
+        } = self;
+        let faults: Vec<String> = self
+            .faults
+            .iter()
+            .map(|(kind, count)| format!("{kind} {count}"))
+            .collect();
         write!(
             out,
             "{rounds} rounds in {time:.0?}; {}; {new_leases} new leases, {reused} reused, \
@@ -97,44 +113,82 @@ pub fn run_trial(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result
     let visitors = Visitors::start(lab, seed)?;
     let mut is_degraded = false;
     for round in 0..rounds {
-        let disaster = (round + 1 == rounds).then(|| Disaster::ALL[rng.random_range(0..Disaster::ALL.len())]);
-        let draw = if seed % 4 == 3 { Fault::draw_for_both_frontends } else { Fault::draw_some };
+        let disaster =
+            (round + 1 == rounds).then(|| Disaster::ALL[rng.random_range(0..Disaster::ALL.len())]);
+        let draw = if seed % 4 == 3 {
+            Fault::draw_for_both_frontends
+        } else {
+            Fault::draw_some
+        };
         let mut faults = draw(&mut rng);
         while disaster.is_some_and(|disaster| !disaster::is_compatible(disaster, &faults)) {
             faults = Fault::draw_some(&mut rng);
         }
         let duration = Duration::from_millis(rng.random_range(500..9000));
-        let also = disaster.map(|disaster| format!(" and {disaster:?}")).unwrap_or_default();
+        let also = disaster
+            .map(|disaster| format!(" and {disaster:?}"))
+            .unwrap_or_default();
         let what = format!("seed {seed}, round {round}: {faults:?}{also} for {duration:?}");
         println!("{what}");
         tally.rounds += 1;
         // A frontend that exits may lose unreported leases, which no other node can then confirm (R7).
         let loses_promises = faults.iter().any(|fault| fault.ends_frontend());
         is_degraded = disaster::degrades_service(disaster, &faults);
-        trial.round(faults, disaster, duration, &mut rng, tally).with_context(|| what.clone())?;
+        trial
+            .round(faults, disaster, duration, &mut rng, tally)
+            .with_context(|| what.clone())?;
         let skipped = visitors.take_skipped();
-        ensure!(skipped == 0 || loses_promises, "{what}: {skipped} Replies omitted the renewed lease");
+        ensure!(
+            skipped == 0 || loses_promises,
+            "{what}: {skipped} Replies omitted the renewed lease"
+        );
     }
     visitors.stop()?;
     for outcome in trial.site.stop_loads()? {
-        ensure!(outcome.report.passed || is_degraded, "wrong answers: {}", outcome.report);
+        ensure!(
+            outcome.report.passed || is_degraded,
+            "wrong answers: {}",
+            outcome.report
+        );
     }
-    ensure!(trial.site.stop_capture()? == 0, "frames were missed, so the result is inconclusive");
+    ensure!(
+        trial.site.stop_capture()? == 0,
+        "frames were missed, so the result is inconclusive"
+    );
     Ok(())
 }
 
 impl<'lab> Trial<'lab> {
     fn start(lab: &'lab Lab, network: RandomNetwork) -> Result<Self> {
-        let dirs = STORES.into_iter().map(|node| Deployment::data_dir(lab, node));
+        let dirs = STORES
+            .into_iter()
+            .map(|node| Deployment::data_dir(lab, node));
         let disks = Disks::mount(&dirs.collect::<Result<Vec<_>>>()?)?;
         let mut wrappers = Vec::new();
         for node in Deployment::nodes() {
-            let disk = if STORES.contains(&node) { disks.enter() } else { Vec::new() };
+            let disk = if STORES.contains(&node) {
+                disks.enter()
+            } else {
+                Vec::new()
+            };
             wrappers.push((node, [disk, wall_clock::wrapper(lab, node)?].concat()));
         }
-        let site = Site::start(lab, Setup { wrappers, network: Some(network.text()), ..setup() }, WORKLOAD)?;
+        let site = Site::start(
+            lab,
+            Setup {
+                wrappers,
+                network: Some(network.text()),
+                ..setup()
+            },
+            WORKLOAD,
+        )?;
         site.wait_steady()?;
-        Ok(Self { disks, site, network, version: 0 })
+        Ok(Self {
+            disks,
+            site,
+            network,
+            version: 0,
+        })
     }
 
     fn round(
@@ -146,7 +200,9 @@ impl<'lab> Trial<'lab> {
         tally: &mut Tally,
     ) -> Result<()> {
         let list = |site: &Site<'_>| {
-            wait_until("the store's list of leases", RECOVERY_TIMEOUT, || Ok(site.committed().ok()))
+            wait_until("the store's list of leases", RECOVERY_TIMEOUT, || {
+                Ok(site.committed().ok())
+            })
         };
         let started = now()?;
         if let Some(disaster) = disaster {
@@ -166,14 +222,21 @@ impl<'lab> Trial<'lab> {
         for fault in &faults {
             *tally.faults.entry(fault.kind().to_owned()).or_default() += 1;
             fault.inject(self)?;
-            self.site.run_for(Duration::from_millis(rng.random_range(0..700)));
+            self.site
+                .run_for(Duration::from_millis(rng.random_range(0..700)));
         }
         disaster.map_or(Ok(()), |disaster| disaster.strike(self))?;
         self.site.run_for(duration);
         faults.shuffle(rng);
-        faults.iter().filter(|fault| !fault.is_command()).try_for_each(|fault| fault.revert(self))?;
+        faults
+            .iter()
+            .filter(|fault| !fault.is_command())
+            .try_for_each(|fault| fault.revert(self))?;
         disaster.map_or(Ok(()), |disaster| disaster::recover(disaster, self))?;
-        faults.iter().filter(|fault| fault.is_command()).try_for_each(|fault| fault.revert(self))?;
+        faults
+            .iter()
+            .filter(|fault| fault.is_command())
+            .try_for_each(|fault| fault.revert(self))?;
         if disaster::degrades_service(disaster, &faults) {
             self.site.run_for(AFTERMATH);
             self.check_processes()?;
@@ -181,7 +244,12 @@ impl<'lab> Trial<'lab> {
             return self.site.with_checker(verdict::check_unique);
         }
         self.site.cluster.wait_serving(&[Side::A, Side::B])?;
-        let round = Round { faults: &faults, has_disaster: disaster.is_some(), started, ended: now()? };
+        let round = Round {
+            faults: &faults,
+            has_disaster: disaster.is_some(),
+            started,
+            ended: now()?,
+        };
         self.settle(round.ended)?;
 
         let after = list(&self.site)?;
@@ -189,21 +257,31 @@ impl<'lab> Trial<'lab> {
         tally.time += end.saturating_sub(started);
         let result = self.site.with_checker(|checker| -> Result<()> {
             tally.new_leases += checker.new_promises_since(started).count();
-            tally.reused += checker.new_promises_since(started).filter(|new| new.is_reused).count();
+            tally.reused += checker
+                .new_promises_since(started)
+                .filter(|new| new.is_reused)
+                .count();
             tally.fixed += checker
                 .new_promises_since(started)
                 .filter(|new| network::is_outside_pools(new.lease))
                 .count();
             round.check_leases(checker, end, [&before, &after])?;
-            let (second, longest) = (round.second_leases(checker)?, round.longest_wait(checker, end)?);
+            let (second, longest) = (
+                round.second_leases(checker)?,
+                round.longest_wait(checker, end)?,
+            );
             println!("    {second} second leases, longest wait {longest:.1?}");
             tally.second_leases += second;
             tally.longest_wait = tally.longest_wait.max(longest);
             Ok(())
         });
-        let (hour, minute, second) =
-            (started.as_secs() / 3600 % 24, started.as_secs() / 60 % 60, started.as_secs_f64() % 60.0);
-        result.with_context(|| format!("the round began at {hour:02}:{minute:02}:{second:05.2} UTC"))
+        let (hour, minute, second) = (
+            started.as_secs() / 3600 % 24,
+            started.as_secs() / 60 % 60,
+            started.as_secs_f64() % 60.0,
+        );
+        result
+            .with_context(|| format!("the round began at {hour:02}:{minute:02}:{second:05.2} UTC"))
     }
 
     /// Checks that all processes are running and that all store nodes catch up.
@@ -213,7 +291,9 @@ impl<'lab> Trial<'lab> {
                 bail!("{node} exited unexpectedly:\n{output}");
             }
         }
-        STORES.into_iter().try_for_each(|node| self.site.cluster.wait_caught_up(node))
+        STORES
+            .into_iter()
+            .try_for_each(|node| self.site.cluster.wait_caught_up(node))
     }
 
     /// Waits for full recovery, including service for the clients that were waiting at `ended`.
@@ -222,9 +302,9 @@ impl<'lab> Trial<'lab> {
         self.check_processes()?;
         wait_until("all clients to be served", RECOVERY_TIMEOUT, || {
             let is_open = self.site.with_checker(|checker| {
-                checker
-                    .waits_since(ended)
-                    .any(|wait| wait.until.is_none() && wait.since < ended && is_generated(&wait.duid))
+                checker.waits_since(ended).any(|wait| {
+                    wait.until.is_none() && wait.since < ended && is_generated(&wait.duid)
+                })
             });
             Ok((!is_open).then_some(()))
         })

@@ -52,8 +52,13 @@ pub(super) enum Edit {
 }
 
 impl Edit {
-    pub(super) const ALL: [Self; 5] =
-        [Self::Doubled, Self::Renamed, Self::RangeSize, Self::Buckets, Self::Times];
+    pub(super) const ALL: [Self; 5] = [
+        Self::Doubled,
+        Self::Renamed,
+        Self::RangeSize,
+        Self::Buckets,
+        Self::Times,
+    ];
 }
 
 impl RandomNetwork {
@@ -81,21 +86,44 @@ impl RandomNetwork {
             Edit::RangeSize => self.range_size = if self.range_size == 2 { 4 } else { 2 },
             Edit::Buckets => self.is_balanced = !self.is_balanced,
             Edit::Times => {
-                (self.autonomy_secs, self.flight_secs) =
-                    if self.flight_secs == 5 { (40, 2) } else { (60, 5) };
+                (self.autonomy_secs, self.flight_secs) = if self.flight_secs == 5 {
+                    (40, 2)
+                } else {
+                    (60, 5)
+                };
             }
         }
     }
 
     /// The network file. The visitors' pool is small and has short lifetimes, so its addresses are reused often.
     pub(super) fn text(&self) -> String {
-        let Self { address_bits, prefix_bits, name, range_size, autonomy_secs, flight_secs, .. } = *self;
-        let buckets = if self.is_balanced { "load-balancing" } else { "hot-standby" };
+        let Self {
+            address_bits,
+            prefix_bits,
+            name,
+            range_size,
+            autonomy_secs,
+            flight_secs,
+            ..
+        } = *self;
+        let buckets = if self.is_balanced {
+            "load-balancing"
+        } else {
+            "hot-standby"
+        };
         let first = 0xffff_u16 << (48 - prefix_bits);
-        let times = format!("autonomy = \"{autonomy_secs}s\"\nmclt = \"{}s\"", 2 * autonomy_secs);
+        let times = format!(
+            "autonomy = \"{autonomy_secs}s\"\nmclt = \"{}s\"",
+            2 * autonomy_secs
+        );
         let host = |n: u16| {
-            let (duid, address) = (duid(u32::from(18 * n)), reservable((n + self.edits) % HOSTS));
-            format!("[[host]]\nname = \"file-{n}\"\nduid = \"{duid}\"\naddresses = [\"{address}\"]\n")
+            let (duid, address) = (
+                duid(u32::from(18 * n)),
+                reservable((n + self.edits) % HOSTS),
+            );
+            format!(
+                "[[host]]\nname = \"file-{n}\"\nduid = \"{duid}\"\naddresses = [\"{address}\"]\n"
+            )
         };
         let hosts: String = (0..HOSTS).map(host).collect();
         format!(

@@ -24,7 +24,11 @@ const RENEWAL_MAX: Duration = Duration::from_secs(13);
 const TAKEOVER_WINDOW_SECS: u64 = 2;
 
 pub(super) fn check_unique(checker: &TrafficChecker) -> Result<()> {
-    ensure!(checker.duplicates() == 0, "assigned twice: {:#?}", checker.examples());
+    ensure!(
+        checker.duplicates() == 0,
+        "assigned twice: {:#?}",
+        checker.examples()
+    );
     Ok(())
 }
 
@@ -48,12 +52,20 @@ impl Round<'_> {
         check_unique(checker)?;
         let is_due_to_reservation = |withdrawn: &Withdrawal| {
             is_reservable(withdrawn.lease)
-                || withdrawn.lease.is_address() && withdrawn.remaining.iter().copied().any(is_reservable)
+                || withdrawn.lease.is_address()
+                    && withdrawn.remaining.iter().copied().any(is_reservable)
         };
-        let withdrawn: Vec<_> =
-            checker.withdrawals().iter().filter(|withdrawn| !is_due_to_reservation(withdrawn)).collect();
+        let withdrawn: Vec<_> = checker
+            .withdrawals()
+            .iter()
+            .filter(|withdrawn| !is_due_to_reservation(withdrawn))
+            .collect();
         ensure!(withdrawn.is_empty(), "leases were withdrawn: {withdrawn:?}");
-        ensure!(checker.unreadable() == 0, "{} messages cannot be read", checker.unreadable());
+        ensure!(
+            checker.unreadable() == 0,
+            "{} messages cannot be read",
+            checker.unreadable()
+        );
         let mut held = checker.held(now);
         for promise in checker.new_promises_since(self.started) {
             held.remove(&promise.lease);
@@ -71,19 +83,32 @@ impl Round<'_> {
 
     /// How many clients got a second lease for an IA. Fails if the faults do not explain them.
     pub(super) fn second_leases(&self, checker: &TrafficChecker) -> Result<usize> {
-        let second =
-            checker.new_promises_since(self.started).filter(|new| new.is_second && is_generated(&new.duid));
+        let second = checker
+            .new_promises_since(self.started)
+            .filter(|new| new.is_second && is_generated(&new.duid));
         let second: Vec<String> = second
             .map(|new| {
-                format!("{} by {} after {:.2?}", new.lease, new.from, new.at.saturating_sub(self.started))
+                format!(
+                    "{} by {} after {:.2?}",
+                    new.lease,
+                    new.from,
+                    new.at.saturating_sub(self.started)
+                )
             })
             .collect();
-        let isolations = self.faults.iter().filter(|fault| self.may_isolate_frontend(**fault)).count();
+        let isolations = self
+            .faults
+            .iter()
+            .filter(|fault| self.may_isolate_frontend(**fault))
+            .count();
         // The frontends reach a restored cluster at different times.
         let isolations = isolations + usize::from(self.has_disaster);
         // A killed or paused frontend may not have reported its last Reply.
         let is_halted = |fault: &&Fault| {
-            matches!(fault, Fault::Killed(Node::Frontend(_)) | Fault::Paused(Node::Frontend(_)))
+            matches!(
+                fault,
+                Fault::Killed(Node::Frontend(_)) | Fault::Paused(Node::Frontend(_))
+            )
         };
         let halted = self.faults.iter().filter(is_halted).count();
         let clients = TAKEOVER_WINDOW_SECS * u64::from(WORKLOAD.new_clients_per_second);
@@ -99,9 +124,14 @@ impl Round<'_> {
     /// The longest wait of a client. Fails if the faults do not explain one.
     pub(super) fn longest_wait(&self, checker: &TrafficChecker, now: Duration) -> Result<Duration> {
         let mut longest = Duration::ZERO;
-        for wait in checker.waits_since(self.started).filter(|wait| is_generated(&wait.duid)) {
-            let (waited, explained) =
-                (wait.until.unwrap_or(now).saturating_sub(wait.since), self.allowed_wait(&wait));
+        for wait in checker
+            .waits_since(self.started)
+            .filter(|wait| is_generated(&wait.duid))
+        {
+            let (waited, explained) = (
+                wait.until.unwrap_or(now).saturating_sub(wait.since),
+                self.allowed_wait(&wait),
+            );
             let since = wait.since.saturating_sub(self.started);
             ensure!(
                 waited <= explained,
@@ -131,8 +161,12 @@ impl Round<'_> {
         if self.has_disaster {
             return STORES.len();
         }
-        let real = self.faults.iter().filter(|fault| !matches!(fault, Fault::ClockStepped(..)));
-        real.filter(|fault| STORES.iter().any(|node| fault.nodes().contains(node))).count()
+        let real = self
+            .faults
+            .iter()
+            .filter(|fault| !matches!(fault, Fault::ClockStepped(..)));
+        real.filter(|fault| STORES.iter().any(|node| fault.nodes().contains(node)))
+            .count()
     }
 
     /// Whether the fault can keep a frontend's updates from the store while the partner takes over.
@@ -142,7 +176,9 @@ impl Round<'_> {
             | Fault::Partitioned(Node::Frontend(_), _)
             | Fault::PacketLoss(..) => true,
             // A store without a leader accepts no updates.
-            _ => self.store_faults() > 0 && FRONTENDS.iter().any(|node| fault.nodes().contains(node)),
+            _ => {
+                self.store_faults() > 0 && FRONTENDS.iter().any(|node| fault.nodes().contains(node))
+            }
         }
     }
 }
@@ -154,10 +190,20 @@ mod tests {
     #[test]
     fn outage_extends_allowed_wait_only_if_no_frontend_can_serve() {
         let explained = |faults: &[Fault], kind| {
-            let wait = Wait { duid: Vec::new(), kind, since: Duration::ZERO, until: None };
-            Round { faults, has_disaster: false, started: Duration::ZERO, ended: Duration::from_secs(10) }
-                .allowed_wait(&wait)
-                .as_secs()
+            let wait = Wait {
+                duid: Vec::new(),
+                kind,
+                since: Duration::ZERO,
+                until: None,
+            };
+            Round {
+                faults,
+                has_disaster: false,
+                started: Duration::ZERO,
+                ended: Duration::from_secs(10),
+            }
+            .allowed_wait(&wait)
+            .as_secs()
         };
         let (frontends, stores) = (FRONTENDS.map(Fault::Killed), STORES.map(Fault::Killed));
         assert_eq!(explained(&[frontends[0], stores[0]], WaitKind::New), 10);

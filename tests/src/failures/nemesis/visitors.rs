@@ -28,8 +28,12 @@ const RUN: u32 = 3;
 /// They arrive round-robin, so each returns every 30 seconds.
 pub(super) const VISITORS: u32 = 150;
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(200);
-const BEHAVIOUR: Behaviour =
-    Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
+const BEHAVIOUR: Behaviour = Behaviour {
+    addresses: true,
+    prefixes: false,
+    rapid_commit: false,
+    renew_after: None,
+};
 
 /// A visitor's DUID in hex.
 pub(super) fn duid(visitor: u32) -> String {
@@ -54,7 +58,11 @@ impl Visitors {
         let skipped = Arc::clone(&link.skipped);
         let stopping = Arc::new(AtomicBool::new(false));
         let seen = Arc::clone(&stopping);
-        Ok(Self { stopping, skipped, thread: Some(std::thread::spawn(move || link.run(seed, &seen))) })
+        Ok(Self {
+            stopping,
+            skipped,
+            thread: Some(std::thread::spawn(move || link.run(seed, &seen))),
+        })
     }
 
     /// The number of Renews since the last call whose Reply had another lease and omitted the renewed one.
@@ -66,7 +74,11 @@ impl Visitors {
     pub(super) fn stop(mut self) -> Result<()> {
         let thread = self.thread.take();
         drop(self);
-        thread.map_or(Ok(()), |thread| thread.join().map_err(|_| anyhow!("the visitors panicked"))?)
+        thread.map_or(Ok(()), |thread| {
+            thread
+                .join()
+                .map_err(|_| anyhow!("the visitors panicked"))?
+        })
     }
 }
 
@@ -97,7 +109,8 @@ impl Link {
         while !stopping.load(Ordering::Relaxed) {
             if now() >= next_at {
                 (number, next_at) = ((number + 1) % VISITORS, next_at + ARRIVAL_INTERVAL);
-                let mut client = Client::new(ClientDuid::new(RUN, number), 1, &BEHAVIOUR, rng.random());
+                let mut client =
+                    Client::new(ClientDuid::new(RUN, number), 1, &BEHAVIOUR, rng.random());
                 client.start(now());
                 let until = now() + Duration::from_millis(rng.random_range(100..6000));
                 let last_message = match rng.random_range(0..8) {
@@ -105,7 +118,14 @@ impl Link {
                     1 => Some(kind::DECLINE),
                     _ => Some(kind::RELEASE),
                 };
-                self.visits.insert(number, Visit { client, until, last_message });
+                self.visits.insert(
+                    number,
+                    Visit {
+                        client,
+                        until,
+                        last_message,
+                    },
+                );
             }
             self.visits.retain(|_, visit| visit.advance());
             self.send()?;
@@ -117,28 +137,46 @@ impl Link {
     fn send(&mut self) -> Result<()> {
         let mut inner = Vec::new();
         for (number, visit) in &mut self.visits {
-            visit.client.poll(now(), &BEHAVIOUR, &mut Writer::new(&mut inner, MESSAGE_LEN_MAX))?;
-            let Some(kind) = inner.first_mut() else { continue };
+            visit.client.poll(
+                now(),
+                &BEHAVIOUR,
+                &mut Writer::new(&mut inner, MESSAGE_LEN_MAX),
+            )?;
+            let Some(kind) = inner.first_mut() else {
+                continue;
+            };
             // A Decline differs from a Release only in its type.
             if let (kind::RELEASE, Some(last)) = (*kind, visit.last_message) {
                 *kind = last;
             }
-            self.relay.forward(&Level::new(self.link_address, *number + 1), &Message::from_bytes(&inner))?;
+            self.relay.forward(
+                &Level::new(self.link_address, *number + 1),
+                &Message::from_bytes(&inner),
+            )?;
         }
         Ok(())
     }
 
     fn receive(&mut self) -> Result<()> {
-        let Some(response) = self.relay.receive(Duration::from_millis(20))? else { return Ok(()) };
+        let Some(response) = self.relay.receive(Duration::from_millis(20))? else {
+            return Ok(());
+        };
         let answer = ServerMessage::decode(&response.bytes);
         let answer = answer.map_err(|why| anyhow!("a visitor cannot read its answer: {why:?}"))?;
-        let number = answer.client_id.and_then(|duid| ClientDuid::client_of(RUN, duid));
+        let number = answer
+            .client_id
+            .and_then(|duid| ClientDuid::client_of(RUN, duid));
         if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))
             && let phase = visit.client.phase()
             && let ResponseOutcome::Invalid(fault) =
-                visit.client.handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
+                visit
+                    .client
+                    .handle(now(), &BEHAVIOUR, &answer, &mut Vec::new())
         {
-            ensure!(fault == Fault::LeaseIgnored, "a visitor got a wrong answer: {fault:?}");
+            ensure!(
+                fault == Fault::LeaseIgnored,
+                "a visitor got a wrong answer: {fault:?}"
+            );
             // A Reply to a Rebind may omit an unrecorded lease (SV-344). A disconnected frontend assigns a host its
             // fixed lease, but cannot know whether the host still owns another one (R7).
             let assigned: Vec<Prefix> = answer
@@ -147,9 +185,12 @@ impl Link {
                 .flat_map(|ia| ia.leases())
                 .map(|lease| Prefix::address(lease.bits))
                 .collect();
-            println!("    visitor {number:?}, {phase:?}, got {assigned:?} but a listed lease was omitted");
+            println!(
+                "    visitor {number:?}, {phase:?}, got {assigned:?} but a listed lease was omitted"
+            );
             let is_explained = phase == Phase::Rebinding || assigned.into_iter().any(is_reservable);
-            self.skipped.fetch_add(u64::from(!is_explained), Ordering::Relaxed);
+            self.skipped
+                .fetch_add(u64::from(!is_explained), Ordering::Relaxed);
         }
         Ok(())
     }

@@ -11,9 +11,16 @@ use crate::site::{admin_json, append_config, check_contains, obtain_leases, unti
 /// Maps each RPC in the first column of a Markdown table to the row's other cells.
 fn rows(page: &str) -> BTreeMap<&str, Vec<&str>> {
     let rows = page.lines().filter(|line| line.starts_with("| `"));
-    let rows = rows.map(|line| line.split('|').map(|cell| cell.trim().trim_matches('`')).collect::<Vec<_>>());
-    let is_call =
-        |name: &str| ["Admin/", "Leases/", "Members/"].iter().any(|service| name.starts_with(service));
+    let rows = rows.map(|line| {
+        line.split('|')
+            .map(|cell| cell.trim().trim_matches('`'))
+            .collect::<Vec<_>>()
+    });
+    let is_call = |name: &str| {
+        ["Admin/", "Leases/", "Members/"]
+            .iter()
+            .any(|service| name.starts_with(service))
+    };
     // Skip the four-column table of watches, which also starts with RPCs.
     rows.filter(|cells| is_call(cells[1]) && cells.len() != 6)
         .map(|cells| (cells[1], cells[2..].to_vec()))
@@ -26,12 +33,21 @@ fn log(cluster: &LocalCluster) -> String {
 
 #[test]
 fn every_rpc_has_a_command_that_sends_it() {
-    let (commands, roles) =
-        (rows(include_str!("commands.md")), rows(include_str!("../../../../docs/reference/permissions.md")));
+    let (commands, roles) = (
+        rows(include_str!("commands.md")),
+        rows(include_str!("../../../../docs/reference/permissions.md")),
+    );
     // Another test checks the role table against the code.
-    assert_eq!(commands.keys().collect::<Vec<_>>(), roles.keys().collect::<Vec<_>>());
+    assert_eq!(
+        commands.keys().collect::<Vec<_>>(),
+        roles.keys().collect::<Vec<_>>()
+    );
     let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
-    append_config(&cluster, "store-1", "[history]\nkeep = \"1d\"\n[log]\nlevel = \"debug\"");
+    append_config(
+        &cluster,
+        "store-1",
+        "[history]\nkeep = \"1d\"\n[log]\nlevel = \"debug\"",
+    );
     cluster.start_all().unwrap();
     // A DNS server that accepts updates but never responds.
     let silent = std::net::TcpListener::bind("[::1]:0").unwrap();
@@ -40,11 +56,20 @@ fn every_rpc_has_a_command_that_sends_it() {
         "[names]\ndomain = \"example.org\"\nupdate = \"always\"\nunasked = true\n[[zone]]\nname = \"example.org\"\nservers = [\"{at}\"]\n"
     );
     std::fs::write(dir.path().join("network.toml"), format!("{NETWORK}{names}")).unwrap();
-    cluster.apply_network(&dir.path().join("network.toml")).unwrap();
+    cluster
+        .apply_network(&dir.path().join("network.toml"))
+        .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     obtain_leases(&mut cluster, 1, 1);
     std::fs::write(dir.path().join("kea-leases6.csv"), KEA_LEASES).unwrap();
-    admin_json(&cluster, &["backup", "--history", dir.path().join("history.backup").to_str().unwrap()]);
+    admin_json(
+        &cluster,
+        &[
+            "backup",
+            "--history",
+            dir.path().join("history.backup").to_str().unwrap(),
+        ],
+    );
 
     for (call, cells) in &commands {
         let word = |word| match word {
@@ -58,9 +83,17 @@ fn every_rpc_has_a_command_that_sends_it() {
         };
         let before = log(&cluster).len();
         let mut command = Command::new(binary());
-        command.args(cells[0].split(' ').map(word)).arg("-c").arg(cluster.layout().profile_file());
+        command
+            .args(cells[0].split(' ').map(word))
+            .arg("-c")
+            .arg(cluster.layout().profile_file());
         let _running = KillOnDrop(
-            command.current_dir(dir.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap(),
+            command
+                .current_dir(dir.path())
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap(),
         );
         until(&mut cluster, cells[0], |cluster| {
             check_contains(log(cluster).split_off(before), &format!("call=\"{call}\""))

@@ -42,14 +42,21 @@ struct BackgroundProcess {
 impl BackgroundProcess {
     /// Starts the process and waits until it prints `ready`.
     fn start(cluster: &mut LocalCluster, name: &str, command: &mut Command, ready: &str) -> Self {
-        let [file, errors] = ["out", "err"].map(|end| cluster.layout().dir().join(format!("{name}.{end}")));
+        let [file, errors] =
+            ["out", "err"].map(|end| cluster.layout().dir().join(format!("{name}.{end}")));
         command
             .stdin(Stdio::null())
             .stdout(File::create(&file).unwrap())
             .stderr(File::create(&errors).unwrap());
-        let process = Self { _process: KillOnDrop(command.spawn().unwrap()), file };
+        let process = Self {
+            _process: KillOnDrop(command.spawn().unwrap()),
+            file,
+        };
         until(cluster, name, |_| {
-            check_contains(process.text() + &std::fs::read_to_string(&errors).unwrap(), ready)
+            check_contains(
+                process.text() + &std::fs::read_to_string(&errors).unwrap(),
+                ready,
+            )
         });
         process
     }

@@ -33,7 +33,9 @@ fn import(cluster: &mut LocalCluster, numbers: std::ops::Range<u32>) {
         };
         cluster
             .query("an import", async |access| {
-                access.call(async |mut store| store.import_leases(request.clone()).await).await
+                access
+                    .call(async |mut store| store.import_leases(request.clone()).await)
+                    .await
             })
             .unwrap();
     }
@@ -62,12 +64,17 @@ fn all_pages_have_the_same_revision() {
     // Abandoned listings must not block new ones.
     for _ in 0..40 {
         let request = v1::PageLeasesRequest {
-            selection: Some(v1::ListLeasesRequest { limit: 2, ..Default::default() }),
+            selection: Some(v1::ListLeasesRequest {
+                limit: 2,
+                ..Default::default()
+            }),
             page_size: 1,
             page_token: Vec::new(),
         };
         let first = cluster.query("a first page", async |access| {
-            Ok(access.call(async |mut store| store.page_leases(request.clone()).await).await)
+            Ok(access
+                .call(async |mut store| store.page_leases(request.clone()).await)
+                .await)
         });
         assert!(!matches!(first.unwrap(), Err(AdminError::Refused { .. })));
     }
@@ -76,19 +83,31 @@ fn all_pages_have_the_same_revision() {
         let mut pages = access.pages(&v1::ListLeasesRequest::default());
         let mut seen = Vec::new();
         while let Some(page) = pages.next().await? {
-            let is_active =
-                |info: &&v1::LeaseInfo| info.lease.as_ref().unwrap().state() == v1::LeaseState::Active;
-            seen.push((page.revision, page.total, page.leases.iter().filter(is_active).count()));
+            let is_active = |info: &&v1::LeaseInfo| {
+                info.lease.as_ref().unwrap().state() == v1::LeaseState::Active
+            };
+            seen.push((
+                page.revision,
+                page.total,
+                page.leases.iter().filter(is_active).count(),
+            ));
             if seen.len() == 1 {
-                let request = v1::EndLeaseRequest { address: last.clone() };
-                access.call(async |mut store| store.end_lease(request.clone()).await).await?;
+                let request = v1::EndLeaseRequest {
+                    address: last.clone(),
+                };
+                access
+                    .call(async |mut store| store.end_lease(request.clone()).await)
+                    .await?;
             }
         }
         Ok(seen)
     });
     let pages = pages.unwrap();
     assert!(
-        pages.len() > 2 && pages.iter().all(|page| (page.0, page.1) == (pages[0].0, count.into())),
+        pages.len() > 2
+            && pages
+                .iter()
+                .all(|page| (page.0, page.1) == (pages[0].0, count.into())),
         "{pages:?}"
     );
     assert_eq!(
@@ -102,9 +121,14 @@ fn all_pages_have_the_same_revision() {
     let (before, started) = (memory(store, "VmRSS").unwrap(), Instant::now());
     let listing = cluster.layout().dir().join("leases.json");
     let mut command = Command::new(binary());
-    command.args(["admin", "--output", "json", "leases", "-c"]).arg(cluster.layout().profile_file());
-    let mut command =
-        command.stdin(Stdio::null()).stdout(std::fs::File::create(&listing).unwrap()).spawn().unwrap();
+    command
+        .args(["admin", "--output", "json", "leases", "-c"])
+        .arg(cluster.layout().profile_file());
+    let mut command = command
+        .stdin(Stdio::null())
+        .stdout(std::fs::File::create(&listing).unwrap())
+        .spawn()
+        .unwrap();
     let (mut store_mib, mut command_mib) = (before, 0);
     while let Some(now) = memory(command.id(), "VmHWM") {
         (store_mib, command_mib) = (store_mib.max(memory(store, "VmRSS").unwrap()), now);

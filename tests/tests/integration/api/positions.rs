@@ -11,11 +11,12 @@ use crate::site::{admin_json, start_restoring, until};
 
 /// The first chunk of a watch, or `None` if the position is refused.
 fn watch<P: Chunk>(cluster: &mut LocalCluster, after: Option<P::Position>) -> Option<P> {
-    let first =
-        cluster.query("a watch", async |access| match Watcher::<P>::new(access, after).next().await {
+    let first = cluster.query("a watch", async |access| {
+        match Watcher::<P>::new(access, after).next().await {
             Err(AdminError::Refused { .. }) => Ok(None),
             chunk => chunk.map(Some),
-        });
+        }
+    });
     first.unwrap()
 }
 
@@ -26,31 +27,68 @@ fn positions(cluster: &mut LocalCluster, last_event: u64) -> (v1::EventPosition,
         let events = admin_json(cluster, &["events", "--after", &last_event.to_string()]);
         events.get(0).map(drop).ok_or_else(String::new)
     });
-    let events = watch::<v1::EventPiece>(cluster, None).unwrap().position.unwrap();
-    (events, watch::<v1::PoolPiece>(cluster, None).unwrap().revision.unwrap())
+    let events = watch::<v1::EventPiece>(cluster, None)
+        .unwrap()
+        .position
+        .unwrap();
+    (
+        events,
+        watch::<v1::PoolPiece>(cluster, None)
+            .unwrap()
+            .revision
+            .unwrap(),
+    )
 }
 
 /// Checks that watches resume only with this cluster's `incarnation`, although the numbers exist in both.
 fn expect_refused(cluster: &mut LocalCluster, other: u32) {
     let (position, revision) = positions(cluster, 0);
     for (incarnation, is_own) in [(position.incarnation, true), (other, false)] {
-        let events = watch::<v1::EventPiece>(cluster, Some(v1::EventPosition { incarnation, ..position }));
+        let events = watch::<v1::EventPiece>(
+            cluster,
+            Some(v1::EventPosition {
+                incarnation,
+                ..position
+            }),
+        );
         assert_eq!(events.is_some(), is_own);
-        let after = Some(From::After(v1::Revision { incarnation, ..revision }));
+        let after = Some(From::After(v1::Revision {
+            incarnation,
+            ..revision
+        }));
         let leases = cluster.query("the lease feed", async |access| {
-            match access.feed().unwrap().watch(&Default::default(), after).next().await {
+            match access
+                .feed()
+                .unwrap()
+                .watch(&Default::default(), after)
+                .next()
+                .await
+            {
                 Err(FeedError::Unavailable(why)) => {
-                    let attempt =
-                        FailedAttempt { node: "the lease feed".to_owned(), redirected_by: None, why };
-                    Err(AdminError::Unavailable { tried: vec![attempt], is_outcome_unknown: false })
+                    let attempt = FailedAttempt {
+                        node: "the lease feed".to_owned(),
+                        redirected_by: None,
+                        why,
+                    };
+                    Err(AdminError::Unavailable {
+                        tried: vec![attempt],
+                        is_outcome_unknown: false,
+                    })
                 }
                 chunk => Ok(chunk.is_ok()),
             }
         });
         assert_eq!(leases.unwrap(), is_own);
     }
-    let ahead = v1::Revision { incarnation: other, index: u64::MAX };
-    assert!(watch::<v1::PoolPiece>(cluster, Some(ahead)).unwrap().is_whole);
+    let ahead = v1::Revision {
+        incarnation: other,
+        index: u64::MAX,
+    };
+    assert!(
+        watch::<v1::PoolPiece>(cluster, Some(ahead))
+            .unwrap()
+            .is_whole
+    );
 }
 
 #[test]
@@ -66,7 +104,10 @@ fn positions_are_refused_by_an_empty_replacement_and_by_each_restore_of_a_backup
         if is_replacement {
             expect_refused(&mut cluster, old.incarnation);
             admin_json(&cluster, &["backup", backup.to_str().unwrap()]);
-            admin_json(&cluster, &["hosts", "add", "later", "--duid", "00030001525400123456"]);
+            admin_json(
+                &cluster,
+                &["hosts", "add", "later", "--duid", "00030001525400123456"],
+            );
         }
         old = positions(&mut cluster, 0).0;
         cluster.kill("store-1").unwrap();
@@ -77,12 +118,29 @@ fn positions_are_refused_by_an_empty_replacement_and_by_each_restore_of_a_backup
         let new = positions(&mut cluster, old.number).0;
         expect_refused(&mut cluster, old.incarnation);
         assert!(
-            watch::<v1::EventPiece>(&mut cluster, Some(v1::EventPosition { incarnation: 0, ..old }))
-                .is_none()
+            watch::<v1::EventPiece>(
+                &mut cluster,
+                Some(v1::EventPosition {
+                    incarnation: 0,
+                    ..old
+                })
+            )
+            .is_none()
         );
-        let from_backup =
-            watch::<v1::EventPiece>(&mut cluster, Some(v1::EventPosition { incarnation: 0, number: 1 }));
-        assert!(from_backup.unwrap().events.iter().any(|event| event.number == new.number));
+        let from_backup = watch::<v1::EventPiece>(
+            &mut cluster,
+            Some(v1::EventPosition {
+                incarnation: 0,
+                number: 1,
+            }),
+        );
+        assert!(
+            from_backup
+                .unwrap()
+                .events
+                .iter()
+                .any(|event| event.number == new.number)
+        );
         old = new;
         cluster.kill("store-1").unwrap();
         std::fs::remove_dir_all(&data).unwrap();

@@ -21,14 +21,21 @@ fn follow(cluster: &mut LocalCluster, what: &[&str]) -> BackgroundProcess {
 }
 
 fn records(process: &BackgroundProcess) -> Vec<Value> {
-    process.text().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    process
+        .text()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 #[test]
 fn watches_deliver_each_change_once_across_leader_failures() {
     let (mut cluster, _dir) = start_serving();
     let events = follow(&mut cluster, &["events", "--after", "0"]);
-    let (leases, pools) = (follow(&mut cluster, &["leases"]), follow(&mut cluster, &["pools"]));
+    let (leases, pools) = (
+        follow(&mut cluster, &["leases"]),
+        follow(&mut cluster, &["pools"]),
+    );
     let rounds = size("LEASEHOLD_LEADERS_KILLED", 3);
     for round in 0..rounds {
         let leader = cluster.leader().unwrap();
@@ -40,19 +47,34 @@ fn watches_deliver_each_change_once_across_leader_failures() {
     let held = active_leases(&mut cluster);
     let last_event = admin_json(&cluster, &["events"]).as_array().unwrap().len();
     until(&mut cluster, "the last changes", |_| {
-        let pool = records(&pools).into_iter().rfind(|pool| pool["pool"] == "addresses").unwrap_or_default();
-        let seen = (records(&events).len(), records(&leases).len(), pool["leases"]["ACTIVE"].clone());
+        let pool = records(&pools)
+            .into_iter()
+            .rfind(|pool| pool["pool"] == "addresses")
+            .unwrap_or_default();
+        let seen = (
+            records(&events).len(),
+            records(&leases).len(),
+            pool["leases"]["ACTIVE"].clone(),
+        );
         (seen.0 >= last_event && seen.1 >= held.len() && seen.2 == held.len())
             .then_some(())
             .ok_or(format!("{seen:?}"))
     });
-    let numbers: Vec<u64> = records(&events).iter().map(|event| event["number"].as_u64().unwrap()).collect();
+    let numbers: Vec<u64> = records(&events)
+        .iter()
+        .map(|event| event["number"].as_u64().unwrap())
+        .collect();
     assert_eq!(numbers, (1..=numbers.len() as u64).collect::<Vec<_>>());
     // A client retransmits if its Reply is late, so one lease may change in several revisions.
     let (seen, mut revisions) = (records(&leases), BTreeMap::<_, Vec<_>>::new());
     for change in &seen {
-        let lease_revisions = revisions.entry(change["lease"].as_str().unwrap()).or_default();
-        assert!(!lease_revisions.contains(&&change["revision"]), "delivered twice: {change}");
+        let lease_revisions = revisions
+            .entry(change["lease"].as_str().unwrap())
+            .or_default();
+        assert!(
+            !lease_revisions.contains(&&change["revision"]),
+            "delivered twice: {change}"
+        );
         lease_revisions.push(&change["revision"]);
     }
     until(&mut cluster, "every lease", |_| {
@@ -68,5 +90,8 @@ fn watches_deliver_each_change_once_across_leader_failures() {
     );
 
     let never = crate::site::admin(&cluster, &["follow", "events", "--after", "99999"]);
-    assert!(String::from_utf8_lossy(&never.stderr).contains("there is no event 99999"), "{never:?}");
+    assert!(
+        String::from_utf8_lossy(&never.stderr).contains("there is no event 99999"),
+        "{never:?}"
+    );
 }

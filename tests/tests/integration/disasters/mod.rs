@@ -45,16 +45,23 @@ fn start() -> (LocalCluster, tempfile::TempDir) {
             .to_owned();
     for (n, addresses) in [(SMALL, "100/120"), (LARGE, "/64"), (FULL, "100/128")] {
         network += &format!("[[link]]\nname = 'l{n}'\nprefixes = ['2001:db8:{n}::/64']\n");
-        network +=
-            &format!("[[pool]]\nname = 'p{n}'\nlink = 'l{n}'\naddresses = '2001:db8:{n}::{addresses}'\n");
+        network += &format!(
+            "[[pool]]\nname = 'p{n}'\nlink = 'l{n}'\naddresses = '2001:db8:{n}::{addresses}'\n"
+        );
     }
     fs::write(dir.path().join("network.toml"), network).unwrap();
     cluster.start_all().unwrap();
-    cluster.apply_network(&dir.path().join("network.toml")).unwrap();
+    cluster
+        .apply_network(&dir.path().join("network.toml"))
+        .unwrap();
     cluster.wait_serving(&FRONTENDS).unwrap();
     for file in STORES.map(|name| cluster.layout().config_file(name)) {
         let text = fs::read_to_string(&file).unwrap();
-        fs::write(file, text.replacen("[store]\n", "[store]\nbootstrap = false\n", 1)).unwrap();
+        fs::write(
+            file,
+            text.replacen("[store]\n", "[store]\nbootstrap = false\n", 1),
+        )
+        .unwrap();
     }
     (cluster, dir)
 }
@@ -67,9 +74,15 @@ fn add_clients(cluster: &mut LocalCluster, clients: &mut Clients) {
     let addresses = clients.addresses(&clients.everyone());
     let is_committed = |cluster: &mut LocalCluster| {
         let committed = active_leases(cluster);
-        Ok(addresses.iter().flatten().all(|address| committed.contains_key(address)).then_some(()))
+        Ok(addresses
+            .iter()
+            .flatten()
+            .all(|address| committed.contains_key(address))
+            .then_some(()))
     };
-    cluster.wait_until("the leases to be committed", TIMEOUT, is_committed).unwrap();
+    cluster
+        .wait_until("the leases to be committed", TIMEOUT, is_committed)
+        .unwrap();
 }
 
 /// Passes the only address of the full pool to a new client.
@@ -80,11 +93,17 @@ fn change_hands(cluster: &mut LocalCluster, clients: &mut Clients, former: &Grou
     let next = clients.arrive(FULL, 1);
     let deadline = Instant::now() + TIMEOUT;
     while !clients.run_until(PATIENCE, |clients| clients.addresses(&next)[0].is_some()) {
-        assert!(Instant::now() < deadline, "the new client does not get {address}");
+        assert!(
+            Instant::now() < deadline,
+            "the new client does not get {address}"
+        );
         // A slow partner may answer a retransmitted Request after the Release, and the longer lease wins (R2).
         if active_leases(cluster).contains_key(&address) {
             clients.each(former, Client::start);
-            assert!(clients.run_until(TIMEOUT, |clients| clients.addresses(former) == [Some(address)]));
+            assert!(
+                clients.run_until(TIMEOUT, |clients| clients.addresses(former)
+                    == [Some(address)])
+            );
             clients.each(former, Client::release);
         }
     }
@@ -109,7 +128,10 @@ fn strike(cluster: &mut LocalCluster, disaster: Disaster, frontends: Frontends) 
         for name in &STORES[1..] {
             cluster.start(name).unwrap();
         }
-        let refusal = cluster.leasehold(&["recover", "--yes"]).unwrap_err().to_string();
+        let refusal = cluster
+            .leasehold(&["recover", "--yes"])
+            .unwrap_err()
+            .to_string();
         assert!(refusal.contains("Start or reconnect store-1"), "{refusal}");
     }
 }
@@ -130,12 +152,18 @@ fn run(disaster: Disaster, frontends: Frontends) {
     let report = disaster.recover(&mut cluster).unwrap();
     assert_eq!(
         report["action"],
-        if disaster == Disaster::Reverted { "none" } else { "restore" },
+        if disaster == Disaster::Reverted {
+            "none"
+        } else {
+            "restore"
+        },
         "{report:#}"
     );
     let mut commands = u8::from(report["action"] != "none");
     if report["status"]["network_version"] == 0 {
-        cluster.leasehold(&["admin", "network", "apply", "network.toml"]).unwrap();
+        cluster
+            .leasehold(&["admin", "network", "apply", "network.toml"])
+            .unwrap();
         commands += 1;
     }
     let has_survivor = matches!(frontends, Frontends::Alive | Frontends::OneLost);
@@ -144,30 +172,47 @@ fn run(disaster: Disaster, frontends: Frontends) {
         let is_up = |cluster: &mut LocalCluster| {
             Ok((cluster.status().unwrap().relationships[0].state == "NORMAL").then_some(()))
         };
-        cluster.wait_until("the new frontends", TIMEOUT, is_up).unwrap();
+        cluster
+            .wait_until("the new frontends", TIMEOUT, is_up)
+            .unwrap();
     }
 
     // New and former clients ask first, before renewals can confirm anything.
     let must_serve = has_survivor || disaster == Disaster::Reverted;
     let timeout = if must_serve { TIMEOUT } else { PATIENCE };
     clients.each(&former, Client::start);
-    let (arrivals, mut served) = ([SMALL, LARGE].map(|link| clients.arrive(link, GROUP)), [None; 2]);
+    let (arrivals, mut served) = (
+        [SMALL, LARGE].map(|link| clients.arrive(link, GROUP)),
+        [None; 2],
+    );
     let all_served = clients.run_until(timeout, |clients| {
         for (group, time) in arrivals.iter().zip(&mut served) {
-            *time = time.or(clients.addresses(group).iter().all(Option::is_some).then(|| started.elapsed()));
+            *time = time.or(clients
+                .addresses(group)
+                .iter()
+                .all(Option::is_some)
+                .then(|| started.elapsed()));
         }
         served.iter().all(Option::is_some)
     });
     let is_served = |clients: &Clients| clients.addresses(&arrivals[1]).iter().all(Option::is_some);
     assert!(clients.run_until(TIMEOUT, is_served), "a /64 never waits");
     clients.each(&holders, |client, now| client.extend(now, false));
-    clients.run_until(timeout, |clients| clients.addresses(&holders).iter().all(Option::is_some));
+    clients.run_until(timeout, |clients| {
+        clients.addresses(&holders).iter().all(Option::is_some)
+    });
     // A client that cannot renew loses its address when the lease expires.
-    let renumbered =
-        clients.addresses(&holders).iter().zip(&before).filter(|(now, then)| now != then).count();
+    let renumbered = clients
+        .addresses(&holders)
+        .iter()
+        .zip(&before)
+        .filter(|(now, then)| now != then)
+        .count();
 
     let status = cluster.status().unwrap();
-    let wait_ms = status.grants_held_until_ms.saturating_sub(status.cluster_time_ms);
+    let wait_ms = status
+        .grants_held_until_ms
+        .saturating_sub(status.cluster_time_ms);
     let [small, large] = served.map(|time| match time {
         Some(time) => format!("{:.1} s", time.as_secs_f64()),
         None => format!("held for {}", format_millis(wait_ms)),
@@ -183,7 +228,10 @@ fn run(disaster: Disaster, frontends: Frontends) {
     assert!(renumbered == 0 || !must_serve);
     assert!(wait_ms == 0 || frontends != Frontends::Alive);
     let is_accurate = |predicted: u64| predicted.abs_diff(wait_ms) <= wait_ms / 100;
-    assert!(report["wait_ms"].as_u64().is_none_or(is_accurate), "the wait is {wait_ms} ms");
+    assert!(
+        report["wait_ms"].as_u64().is_none_or(is_accurate),
+        "the wait is {wait_ms} ms"
+    );
 }
 
 macro_rules! rows {
@@ -219,17 +267,26 @@ rows! {
 fn recover_changes_nothing_without_need_or_confirmation() {
     let (mut cluster, _dir) = start();
     let id = cluster.status().unwrap().cluster_id;
-    assert_eq!(cluster.leasehold(&["recover", "--yes"]).unwrap()["action"], "none");
+    assert_eq!(
+        cluster.leasehold(&["recover", "--yes"]).unwrap()["action"],
+        "none"
+    );
     for name in &STORES[1..] {
         cluster.kill(name).unwrap();
     }
-    let recover =
-        |args: &[&str]| cluster.leasehold(&[&["recover"], args].concat()).map_err(|e| e.to_string());
+    let recover = |args: &[&str]| {
+        cluster
+            .leasehold(&[&["recover"], args].concat())
+            .map_err(|e| e.to_string())
+    };
     let lost = "--lost=store-2,store-3";
     std::thread::scope(|scope| {
         scope.spawn(|| assert!(recover(&["--yes"]).unwrap_err().contains("--lost store-")));
         scope.spawn(|| assert!(recover(&[lost]).unwrap_err().contains("add --yes")));
-        assert_eq!(recover(&[lost, "--yes", "--dry-run"]).unwrap()["source"], "store-1");
+        assert_eq!(
+            recover(&[lost, "--yes", "--dry-run"]).unwrap()["source"],
+            "store-1"
+        );
     });
     cluster.start("store-2").unwrap();
     assert_eq!(cluster.status().unwrap().cluster_id, id);
@@ -243,7 +300,14 @@ fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
         for name in STORES {
             cluster.kill(name).unwrap();
         }
-        assert!(Command::new("sh").args(["-ec", script]).current_dir(dir.path()).status().unwrap().success());
+        assert!(
+            Command::new("sh")
+                .args(["-ec", script])
+                .current_dir(dir.path())
+                .status()
+                .unwrap()
+                .success()
+        );
         cluster.start_all().unwrap();
     };
     restart_after(&mut cluster, "mkdir snapshot; cp -a *.data snapshot");
@@ -251,10 +315,18 @@ fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
     add_clients(&mut cluster, &mut clients);
     let before = active_leases(&mut cluster);
     restart_after(&mut cluster, "rm -r *.data; mv snapshot/* .");
-    assert_eq!(cluster.leasehold(&["recover", "--yes"]).unwrap()["action"], "restore");
+    assert_eq!(
+        cluster.leasehold(&["recover", "--yes"]).unwrap()["action"],
+        "restore"
+    );
     add_clients(&mut cluster, &mut clients);
     let after = active_leases(&mut cluster);
-    assert!(before.iter().all(|(address, duid)| after.get(address) == Some(duid)), "a lease is lost");
+    assert!(
+        before
+            .iter()
+            .all(|(address, duid)| after.get(address) == Some(duid)),
+        "a lease is lost"
+    );
 }
 
 #[test]
@@ -270,11 +342,18 @@ fn overlooked_backup_is_kept_and_can_be_restored_later() {
         strike(&mut cluster, Disaster::AllLost, Frontends::Restarted);
         cluster.start_all().unwrap();
         cluster.leasehold(first_attempt).unwrap();
-        cluster.leasehold(&["admin", "network", "apply", "network.toml"]).unwrap();
+        cluster
+            .leasehold(&["admin", "network", "apply", "network.toml"])
+            .unwrap();
         cluster.leasehold(&["admin", "backup", "latest"]).unwrap();
 
         let kept = format!("latest.{}", latest["cluster_id"].as_str().unwrap());
-        assert_eq!(cluster.leasehold(&["recover", "--yes", "latest", &kept]).unwrap()["source"], kept);
+        assert_eq!(
+            cluster
+                .leasehold(&["recover", "--yes", "latest", &kept])
+                .unwrap()["source"],
+            kept
+        );
         assert_eq!(active_leases(&mut cluster), before);
         let status = cluster.status().unwrap();
         assert!(status.grants_held_until_ms > status.cluster_time_ms);

@@ -22,14 +22,20 @@ pub(crate) type DoctorResult = (Option<i32>, Value);
 
 /// Appends the `doctor` arguments to a command that ends with the binary, and runs it.
 fn doctor_with(mut program: Command, files: &[&Path], profile: Option<&Path>) -> DoctorResult {
-    program.args(["doctor", "--output", "json"]).args(files).stdin(Stdio::null());
+    program
+        .args(["doctor", "--output", "json"])
+        .args(files)
+        .stdin(Stdio::null());
     // Ignore the developer's own context.
-    program.env("XDG_CONFIG_HOME", "/nonexistent").env_remove("LEASEHOLD_CONTEXT");
+    program
+        .env("XDG_CONFIG_HOME", "/nonexistent")
+        .env_remove("LEASEHOLD_CONTEXT");
     if let Some(profile) = profile {
         program.arg("-c").arg(profile);
     }
     let output = program.output().unwrap();
-    let report = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("no report: {output:?}"));
+    let report =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("no report: {output:?}"));
     (output.status.code(), report)
 }
 
@@ -48,7 +54,12 @@ fn wait_for<T>(
         if let Some(found) = pick(&result) {
             return found;
         }
-        assert!(started.elapsed() < TIMEOUT, "{what}: exit code {:?}, {:#}", result.0, result.1);
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "{what}: exit code {:?}, {:#}",
+            result.0,
+            result.1
+        );
         std::thread::sleep(Duration::from_millis(100));
     }
 }
@@ -76,13 +87,25 @@ fn expect_finding(
         Some((*code, found.clone()))
     });
     let remedy = text(&found, "remedy");
-    println!("{fault} | {}, {check}: {} | {remedy}", text(&found, "subject"), text(&found, "problem"));
-    assert!(code == Some(7) && !remedy.is_empty(), "{fault}: exit code {code:?}, {found}");
+    println!(
+        "{fault} | {}, {check}: {} | {remedy}",
+        text(&found, "subject"),
+        text(&found, "problem")
+    );
+    assert!(
+        code == Some(7) && !remedy.is_empty(),
+        "{fault}: exit code {code:?}, {found}"
+    );
     remedy
 }
 
 fn checks(report: &Value, list: &str) -> Vec<String> {
-    report[list].as_array().unwrap().iter().map(|entry| text(entry, "check")).collect()
+    report[list]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|entry| text(entry, "check"))
+        .collect()
 }
 
 fn text(entry: &Value, field: &str) -> String {

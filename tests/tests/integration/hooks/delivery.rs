@@ -26,7 +26,10 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub(crate) fn start() -> Arc<Self> {
         let listener = TcpListener::bind("[::1]:0").unwrap();
-        let endpoint = Arc::new(Self { port: listener.local_addr().unwrap().port(), ..Self::default() });
+        let endpoint = Arc::new(Self {
+            port: listener.local_addr().unwrap().port(),
+            ..Self::default()
+        });
         let shared = Arc::clone(&endpoint);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten().map(BufReader::new) {
@@ -38,10 +41,19 @@ impl Endpoint {
     }
 
     fn serve(&self, stream: &mut BufReader<TcpStream>) -> Option<()> {
-        let head =
-            Vec::from_iter(stream.by_ref().lines().map_while(Result::ok).take_while(|l| !l.is_empty()));
-        let len =
-            head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
+        let head = Vec::from_iter(
+            stream
+                .by_ref()
+                .lines()
+                .map_while(Result::ok)
+                .take_while(|l| !l.is_empty()),
+        );
+        let len = head.iter().find_map(|line| {
+            line.to_lowercase()
+                .strip_prefix("content-length: ")?
+                .parse()
+                .ok()
+        });
         if self.is_down.load(Ordering::Relaxed) {
             return None;
         }
@@ -49,7 +61,10 @@ impl Endpoint {
         stream.read_exact(&mut body).ok()?;
         let status = &head[0].strip_prefix("POST /")?[..3];
         if status == "200" {
-            self.accepted.lock().unwrap().push(serde_json::from_slice(&body).unwrap());
+            self.accepted
+                .lock()
+                .unwrap()
+                .push(serde_json::from_slice(&body).unwrap());
         }
         stream
             .get_mut()
@@ -76,10 +91,19 @@ pub(super) fn serve(cluster: &mut LocalCluster) {
     cluster.wait_serving(&["fe-a"]).unwrap();
 }
 
-pub(super) fn wait_for_hook(cluster: &mut LocalCluster, name: &str, check: impl Fn(&Value) -> bool) {
+pub(super) fn wait_for_hook(
+    cluster: &mut LocalCluster,
+    name: &str,
+    check: impl Fn(&Value) -> bool,
+) {
     until(cluster, name, |cluster| {
-        let all: Value = serde_json::from_slice(&admin(cluster, &["hooks"]).stdout).unwrap_or_default();
-        let is_met = all.as_array().into_iter().flatten().any(|hook| hook["name"] == name && check(hook));
+        let all: Value =
+            serde_json::from_slice(&admin(cluster, &["hooks"]).stdout).unwrap_or_default();
+        let is_met = all
+            .as_array()
+            .into_iter()
+            .flatten()
+            .any(|hook| hook["name"] == name && check(hook));
         is_met.then_some(()).ok_or(all.to_string())
     });
 }
@@ -96,11 +120,19 @@ fn deliver_through_failures(per_second: u32, secs: u64, has_hook: bool) {
     serve(&mut cluster);
     let plan = new_client_plan(&cluster, per_second, Duration::from_secs(secs));
     let duration = plan.duration + Duration::from_secs(1);
-    let run = Run::start(Plan { release_at_end: true, duration, ..plan }).unwrap();
+    let run = Run::start(Plan {
+        release_at_end: true,
+        duration,
+        ..plan
+    })
+    .unwrap();
     let count = || endpoint.accepted.lock().unwrap().len() as u64;
     let wait_for_more = |cluster: &mut LocalCluster, before: u64| {
-        let is_met = || !has_hook || count() > before || before >= 2 * run.snapshot().leases_given.max(1);
-        until(cluster, "a delivery", |_| is_met().then_some(()).ok_or(String::new()));
+        let is_met =
+            || !has_hook || count() > before || before >= 2 * run.snapshot().leases_given.max(1);
+        until(cluster, "a delivery", |_| {
+            is_met().then_some(()).ok_or(String::new())
+        });
     };
     let kill_leader = |cluster: &mut LocalCluster| {
         let leader = cluster.leader().unwrap();
@@ -121,26 +153,44 @@ fn deliver_through_failures(per_second: u32, secs: u64, has_hook: bool) {
     kill_leader(&mut cluster);
     let outcome = run.join().unwrap();
     expect_clean("clients", &outcome);
-    println!("hook: {has_hook}, time to obtain a lease: {:?}", outcome.report.new_lease);
+    println!(
+        "hook: {has_hook}, time to obtain a lease: {:?}",
+        outcome.report.new_lease
+    );
     if !has_hook {
         return;
     }
 
     let expected = 2 * outcome.report.leases_given;
-    wait_for_hook(&mut cluster, "billing", |hook| hook["delivered"] == expected && hook["pending"] == 0);
+    wait_for_hook(&mut cluster, "billing", |hook| {
+        hook["delivered"] == expected && hook["pending"] == 0
+    });
     let accepted = endpoint.accepted.lock().unwrap();
     let ids = BTreeSet::from_iter(accepted.iter().map(|event| event["id"].as_str().unwrap()));
-    println!("{} events, {} repeated", ids.len(), accepted.len() - ids.len());
+    println!(
+        "{} events, {} repeated",
+        ids.len(),
+        accepted.len() - ids.len()
+    );
     assert_eq!(ids.len() as u64, expected);
     let mut by_lease = BTreeMap::<&str, Vec<&Value>>::new();
     for event in accepted.iter() {
-        by_lease.entry(event["data"]["lease"].as_str().unwrap()).or_default().push(event);
+        by_lease
+            .entry(event["data"]["lease"].as_str().unwrap())
+            .or_default()
+            .push(event);
     }
     for mut events in by_lease.into_values() {
         // A repeat is identical, and precedes the lease's next event.
         events.dedup();
-        assert_eq!(Vec::from_iter(events.iter().map(|e| &e["type"])), ["lease.assigned", "lease.released"]);
-        assert_eq!(["link", "pool"].map(|key| &events[1]["data"][key]), ["lan", "addresses"]);
+        assert_eq!(
+            Vec::from_iter(events.iter().map(|e| &e["type"])),
+            ["lease.assigned", "lease.released"]
+        );
+        assert_eq!(
+            ["link", "pool"].map(|key| &events[1]["data"][key]),
+            ["lan", "addresses"]
+        );
     }
 }
 
@@ -153,7 +203,8 @@ fn no_event_is_lost_or_reordered() {
 #[test]
 #[ignore = "takes four minutes"]
 fn on_demand_latency_with_and_without_a_hook() {
-    let events: u32 = std::env::var("LEASEHOLD_HOOK_EVENTS").map_or(10_000, |text| text.parse().unwrap());
+    let events: u32 =
+        std::env::var("LEASEHOLD_HOOK_EVENTS").map_or(10_000, |text| text.parse().unwrap());
     for has_hook in [true, false] {
         deliver_through_failures(events / 200, 100, has_hook);
     }
@@ -163,7 +214,11 @@ fn on_demand_latency_with_and_without_a_hook() {
 fn failing_hooks_are_bounded_reported_and_kept_until_removed() {
     let ((mut cluster, _dir), endpoint) = (lay_out(1, &["fe-a"]), Endpoint::start());
     let add = |name, status, keys| {
-        append_config(&cluster, "store-1", &(endpoint.hook(&cluster, name, status) + keys))
+        append_config(
+            &cluster,
+            "store-1",
+            &(endpoint.hook(&cluster, name, status) + keys),
+        )
     };
     add("good", 200, "links = [\"lan\", \"lam\"]");
     add("refusing", 422, "");
@@ -174,24 +229,53 @@ fn failing_hooks_are_bounded_reported_and_kept_until_removed() {
     obtain_leases(&mut cluster, 400, 1);
     wait_for_hook(&mut cluster, "good", |hook| hook["delivered"] == 400);
     wait_for_hook(&mut cluster, "refusing", |hook| hook["dropped"] == 400);
-    wait_for_hook(&mut cluster, "dead", |hook| hook["problem"].to_string().contains("503"));
-    let dead = cluster.status().unwrap().hooks.into_iter().find(|hook| hook.name == "dead").unwrap();
-    assert!(dead.pending + dead.dropped == 400 && dead.queue_bytes <= 65536, "{dead:?}");
+    wait_for_hook(&mut cluster, "dead", |hook| {
+        hook["problem"].to_string().contains("503")
+    });
+    let dead = cluster
+        .status()
+        .unwrap()
+        .hooks
+        .into_iter()
+        .find(|hook| hook.name == "dead")
+        .unwrap();
+    assert!(
+        dead.pending + dead.dropped == 400 && dead.queue_bytes <= 65536,
+        "{dead:?}"
+    );
     let expect = |cluster: &mut LocalCluster, args: &[&str], text| {
         until(cluster, text, |cluster| {
             let output = admin(cluster, args);
-            check_contains(String::from_utf8([output.stdout, output.stderr].concat()).unwrap(), text)
+            check_contains(
+                String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+                text,
+            )
         });
     };
     expect(&mut cluster, &["events"], "events dropped");
-    expect(&mut cluster, &["hooks", "remove", "dead"], "still configured on store-1");
+    expect(
+        &mut cluster,
+        &["hooks", "remove", "dead"],
+        "still configured on store-1",
+    );
 
     std::fs::write(file, without_dead).unwrap();
     cluster.kill("store-1").unwrap();
     cluster.start("store-1").unwrap();
-    for finding in ["dead is missing from this node's file", "dead has dropped events", "selects link lam,"] {
+    for finding in [
+        "dead is missing from this node's file",
+        "dead has dropped events",
+        "selects link lam,",
+    ] {
         expect(&mut cluster, &["status", "--check"], finding);
     }
-    assert_eq!(admin_json(&cluster, &["hooks", "remove", "dead"])["discarded"], dead.pending);
-    expect(&mut cluster, &["hooks", "remove", "dead"], "there is no hook with that name");
+    assert_eq!(
+        admin_json(&cluster, &["hooks", "remove", "dead"])["discarded"],
+        dead.pending
+    );
+    expect(
+        &mut cluster,
+        &["hooks", "remove", "dead"],
+        "there is no hook with that name",
+    );
 }

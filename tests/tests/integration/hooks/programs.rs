@@ -34,8 +34,9 @@ seq 20000; seq 20000 >&2; echo "private detail" >&2; exit 65"#;
 fn exchange(cluster: &mut LocalCluster, level: &Level, message: Message) -> Vec<u8> {
     let message = message.option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, 0xab]);
     let relay = Relay::on_loopback(&servers(cluster)).unwrap();
-    let response =
-        cluster.wait_until("a response", TIMEOUT, |_| Ok(relay.exchange(level, &message).unwrap()));
+    let response = cluster.wait_until("a response", TIMEOUT, |_| {
+        Ok(relay.exchange(level, &message).unwrap())
+    });
     response.unwrap().server_id().unwrap().to_vec()
 }
 
@@ -48,10 +49,18 @@ fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
     fs::write(dir.path().join("allowed"), "").unwrap();
     for (name, script, settings) in [
         ("record", RECORD, "kea = true\ntimeout = '60s'"),
-        ("probe", PROBE, "events = ['assigned']\nread = ['allowed']\ntimeout = '60s'"),
+        (
+            "probe",
+            PROBE,
+            "events = ['assigned']\nread = ['allowed']\ntimeout = '60s'",
+        ),
         ("unruly", UNRULY, "events = ['assigned']\ntimeout = '3s'"),
     ] {
-        fs::write(dir.path().join(name), format!("#!/bin/sh\ncd \"$1\" || exit\n{script}\n")).unwrap();
+        fs::write(
+            dir.path().join(name),
+            format!("#!/bin/sh\ncd \"$1\" || exit\n{script}\n"),
+        )
+        .unwrap();
         fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
         let hook = format!(
             "[[hook]]\nname = '{name}'\nprogram = ['{name}', {out:?}]\nwrite = [{out:?}]\n{settings}"
@@ -60,27 +69,50 @@ fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
     }
     cluster.start_all().unwrap();
     let network = dir.path().join("network.toml");
-    fs::write(&network, format!("{NETWORK}\n[names]\ndomain = 'example.org'")).unwrap();
+    fs::write(
+        &network,
+        format!("{NETWORK}\n[names]\ndomain = 'example.org'"),
+    )
+    .unwrap();
     cluster.apply_network(&network).unwrap();
     cluster.wait_serving(&["fe-a"]).unwrap();
     let hooks = |cluster: &LocalCluster| admin_json(cluster, &["hooks"]).to_string();
-    until(&mut cluster, "the hooks", |cluster| check_contains(hooks(cluster), "unruly"));
+    until(&mut cluster, "the hooks", |cluster| {
+        check_contains(hooks(cluster), "unruly")
+    });
     let read = |cluster: &mut LocalCluster, name: &str| {
-        cluster.wait_until(name, TIMEOUT, |_| Ok(fs::read_to_string(out.join(name)).ok())).unwrap()
+        cluster
+            .wait_until(name, TIMEOUT, |_| {
+                Ok(fs::read_to_string(out.join(name)).ok())
+            })
+            .unwrap()
     };
 
-    let hostile = format!(r#"'"; $(touch '{0}/ran') `touch '{0}/ran'` \ <script>=1+1"#, out.display());
+    let hostile = format!(
+        r#"'"; $(touch '{0}/ran') `touch '{0}/ran'` \ <script>=1+1"#,
+        out.display()
+    );
     let relay = Level::on(&LINK_ADDRESS.to_string())
         .option(18, &hostile)
         .option(37, b"\0\0\0\x09() { :; }; touch ran")
         .option(38, b"\0\nA=\x1b\xff");
-    let solicit = Message::new(kind::SOLICIT, 1).option(14, []).na(7, &[]).oro(&[39]);
-    let server = exchange(&mut cluster, &relay, solicit.option(39, b"\x01\x0ca$(id)\n\0\";`b"));
+    let solicit = Message::new(kind::SOLICIT, 1)
+        .option(14, [])
+        .na(7, &[])
+        .oro(&[39]);
+    let server = exchange(
+        &mut cluster,
+        &relay,
+        solicit.option(39, b"\x01\x0ca$(id)\n\0\";`b"),
+    );
     let environment = read(&mut cluster, "lease.assigned.leases6_committed");
     let event: Value = serde_json::from_str(&read(&mut cluster, "lease.assigned.json")).unwrap();
     let address = event["data"]["lease"].as_str().unwrap();
     let has = |environment: &str, line: &str| {
-        assert!(environment.lines().any(|it| it == line), "{line} in {environment}")
+        assert!(
+            environment.lines().any(|it| it == line),
+            "{line} in {environment}"
+        )
     };
     for (field, expected) in [
         ("interface_id", hostile.as_str()),
@@ -91,20 +123,41 @@ fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
         ("pool", "addresses"),
     ] {
         assert_eq!(event["data"][field], expected, "{event}");
-        has(&environment, &format!("LEASEHOLD_{}={expected}", field.to_uppercase()));
+        has(
+            &environment,
+            &format!("LEASEHOLD_{}={expected}", field.to_uppercase()),
+        );
     }
     has(&environment, &format!("LEASES6_AT0_ADDRESS={address}"));
-    has(&environment, "LEASES6_AT0_DUID=00:03:00:01:02:00:00:00:00:ab");
-    assert!(!["\nHOME=", "CARGO", "LAUNCH"].iter().any(|name| environment.contains(name)), "{environment}");
+    has(
+        &environment,
+        "LEASES6_AT0_DUID=00:03:00:01:02:00:00:00:00:ab",
+    );
+    assert!(
+        !["\nHOME=", "CARGO", "LAUNCH"]
+            .iter()
+            .any(|name| environment.contains(name)),
+        "{environment}"
+    );
 
-    let release = Message::new(kind::RELEASE, 2).option(2, server).na(7, &[cidr(&format!("{address}/128"))]);
+    let release = Message::new(kind::RELEASE, 2)
+        .option(2, server)
+        .na(7, &[cidr(&format!("{address}/128"))]);
     exchange(&mut cluster, &relay, release);
-    has(&read(&mut cluster, "lease.released.lease6_release"), &format!("LEASE6_ADDRESS={address}"));
-    has(&read(&mut cluster, "lease.released.leases6_committed"), "DELETED_LEASES6_AT0_IAID=7");
+    has(
+        &read(&mut cluster, "lease.released.lease6_release"),
+        &format!("LEASE6_ADDRESS={address}"),
+    );
+    has(
+        &read(&mut cluster, "lease.released.leases6_committed"),
+        "DELETED_LEASES6_AT0_IAID=7",
+    );
     assert!(!out.join("ran").exists());
     assert_eq!(read(&mut cluster, "probed"), "read ../allowed\n");
 
-    until(&mut cluster, "a rejected event", |cluster| check_contains(hooks(cluster), r#""dropped":1"#));
+    until(&mut cluster, "a rejected event", |cluster| {
+        check_contains(hooks(cluster), r#""dropped":1"#)
+    });
     assert!(!hooks(&cluster).contains("private detail"));
     let stat = format!("/proc/{}/stat", read(&mut cluster, "child").trim());
     until(&mut cluster, "the end of the program's child", |_| {
@@ -119,28 +172,56 @@ fn settings_are_checked_and_printed_with_defaults() {
     let node = fs::read_to_string(&file).unwrap();
     let check = |text: &str| {
         fs::write(&file, text).unwrap();
-        let output = Command::new(binary()).args(["config", "check"]).arg(&file).output().unwrap();
+        let output = Command::new(binary())
+            .args(["config", "check"])
+            .arg(&file)
+            .output()
+            .unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+        if output.status.success() {
+            Ok(text(output.stdout))
+        } else {
+            Err(text(output.stderr))
+        }
     };
     let blocks = include_str!("../../../../docs/guides/hooks.md").split("```");
-    let examples: String = blocks.filter_map(|block| block.strip_prefix("toml")).collect();
+    let examples: String = blocks
+        .filter_map(|block| block.strip_prefix("toml"))
+        .collect();
     let effective = check(&format!("{node}{examples}")).unwrap();
-    assert!(effective.contains(r#"events = ["assigned", "released", "expired", "declined"]"#), "{effective}");
+    assert!(
+        effective.contains(r#"events = ["assigned", "released", "expired", "declined"]"#),
+        "{effective}"
+    );
     assert_eq!(check(&effective), Ok(effective));
     for (settings, expected) in [
         ("", "either `url` or `program`"),
         ("url = 'http://[::1]'", "secret_file: missing"),
-        ("url = 'http://[::1]'\nsecret_file = 's'\nca = 'c'", "https://"),
-        ("url = 'http://[::1]'\nprogram = ['p']", "cannot be combined"),
+        (
+            "url = 'http://[::1]'\nsecret_file = 's'\nca = 'c'",
+            "https://",
+        ),
+        (
+            "url = 'http://[::1]'\nprogram = ['p']",
+            "cannot be combined",
+        ),
         ("program = []", "must not be empty"),
-        ("program = ['p']\nevents = ['leased']", "valid events: assigned"),
+        (
+            "program = ['p']\nevents = ['leased']",
+            "valid events: assigned",
+        ),
         ("program = ['p']\nlink = ['lan']", "did you mean `links`"),
         ("program = ['p']\ntimeout = '2m'", "at most"),
         ("program = ['p']\nqueue_size = '2GiB'", "1GiB"),
-        ("program = ['p']\n[[hook]]\nname = 'h'\nprogram = ['q']", "used twice"),
+        (
+            "program = ['p']\n[[hook]]\nname = 'h'\nprogram = ['q']",
+            "used twice",
+        ),
     ] {
-        check_contains(check(&format!("{node}\n[[hook]]\nname = 'h'\n{settings}")).unwrap_err(), expected)
-            .unwrap();
+        check_contains(
+            check(&format!("{node}\n[[hook]]\nname = 'h'\n{settings}")).unwrap_err(),
+            expected,
+        )
+        .unwrap();
     }
 }

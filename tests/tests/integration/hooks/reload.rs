@@ -12,7 +12,10 @@ use crate::site::{STORES, TIMEOUT, admin, append_config, check_contains, obtain_
 fn expect_finding(cluster: &mut LocalCluster, text: &str) {
     until(cluster, text, |cluster| {
         let output = admin(cluster, &["status", "--check"]);
-        check_contains(String::from_utf8([output.stdout, output.stderr].concat()).unwrap(), text)
+        check_contains(
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+            text,
+        )
     });
 }
 
@@ -36,7 +39,10 @@ fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
         cluster.signal(name, Signal::SIGHUP).unwrap();
     }
     wait_for_hook(&mut cluster, "billing", |_| true);
-    expect_finding(&mut cluster, &format!("{}: hook billing is missing", others[1]));
+    expect_finding(
+        &mut cluster,
+        &format!("{}: hook billing is missing", others[1]),
+    );
 
     // A broken file changes nothing, and its content stays out of the API.
     let file = cluster.layout().config_file(&first);
@@ -44,7 +50,11 @@ fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
     fs::write(&file, format!("{text}\nprivate_detail = 1")).unwrap();
     cluster.signal(&first, Signal::SIGHUP).unwrap();
     expect_finding(&mut cluster, "could not be reloaded");
-    assert!(!String::from_utf8(admin(&cluster, &["status"]).stdout).unwrap().contains("private_detail"));
+    assert!(
+        !String::from_utf8(admin(&cluster, &["status"]).stdout)
+            .unwrap()
+            .contains("private_detail")
+    );
     obtain_leases(&mut cluster, 5, 1);
     wait_for_hook(&mut cluster, "billing", |hook| hook["delivered"] == 5);
 
@@ -57,12 +67,22 @@ fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
     append_config(
         &cluster,
         others[0],
-        &endpoint.hook(&cluster, "crm", 404).replace("[[hook]]", "[[lookup]]"),
+        &endpoint
+            .hook(&cluster, "crm", 404)
+            .replace("[[hook]]", "[[lookup]]"),
     );
     cluster.signal(others[0], Signal::SIGHUP).unwrap();
     let network = dir.path().join("network.toml");
-    fs::write(&network, NETWORK.replacen("name = \"lan\"", "name = \"lan\"\nlookup = \"crm\"", 1)).unwrap();
-    cluster.wait_until("the lookup", TIMEOUT, |cluster| Ok(cluster.apply_network(&network).ok())).unwrap();
+    fs::write(
+        &network,
+        NETWORK.replacen("name = \"lan\"", "name = \"lan\"\nlookup = \"crm\"", 1),
+    )
+    .unwrap();
+    cluster
+        .wait_until("the lookup", TIMEOUT, |cluster| {
+            Ok(cluster.apply_network(&network).ok())
+        })
+        .unwrap();
     expect_finding(&mut cluster, "lookup crm is missing");
     assert_eq!(cluster.pids(), pids);
 }

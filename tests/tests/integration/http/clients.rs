@@ -15,8 +15,15 @@ use crate::site::obtain_leases;
 fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
     let mut site = Site::start_with(1, |_| {});
     let (api, dir) = (site.client("operator"), tempfile::tempdir().unwrap());
-    std::fs::write(dir.path().join("openapi.json"), api.get("/v1/openapi.json").body).unwrap();
-    let generated = Command::new("../scripts/test/clients/generate.sh").arg(dir.path()).output().unwrap();
+    std::fs::write(
+        dir.path().join("openapi.json"),
+        api.get("/v1/openapi.json").body,
+    )
+    .unwrap();
+    let generated = Command::new("../scripts/test/clients/generate.sh")
+        .arg(dir.path())
+        .output()
+        .unwrap();
     assert!(
         generated.status.success(),
         "{}",
@@ -24,7 +31,10 @@ fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
     );
     let listed = obtain_leases(&mut site.cluster, 3, 1).held[0].prefix.ip();
 
-    for (program, example) in [("venv/bin/python", "http_client.py"), ("node", "http-client.js")] {
+    for (program, example) in [
+        ("venv/bin/python", "http_client.py"),
+        ("node", "http-client.js"),
+    ] {
         let output = dir.path().join("output");
         let mut client = Command::new("timeout")
             .args(["60", program, example, &api.url()])
@@ -43,11 +53,17 @@ fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
         assert!(wait_until(example, TIMEOUT, has_ended).unwrap().success());
         let output = std::fs::read_to_string(output).unwrap();
         println!("{example}:\n{output}");
-        for expected in [&format!("listed {listed} active"), "host changed: true", "active 52:54:00:00:00:07"]
-        {
+        for expected in [
+            &format!("listed {listed} active"),
+            "host changed: true",
+            "active 52:54:00:00:00:07",
+        ] {
             assert!(output.contains(expected), "{expected}");
         }
-        assert_eq!(api.get("/v1/hosts/camera").expect(200)["macs"][0], "52:54:00:00:00:21");
+        assert_eq!(
+            api.get("/v1/hosts/camera").expect(200)["macs"][0],
+            "52:54:00:00:00:21"
+        );
         api.delete("/v1/hosts/camera").expect(200);
     }
 }

@@ -39,13 +39,17 @@ fn start() -> (Site, Client) {
             append_config(cluster, node, "[history]\nkeep = '1d'");
         }
     });
-    let outcome =
-        Run::start(new_client_plan(&site.cluster, 10, Duration::from_secs(1))).unwrap().join().unwrap();
+    let outcome = Run::start(new_client_plan(&site.cluster, 10, Duration::from_secs(1)))
+        .unwrap()
+        .join()
+        .unwrap();
     expect_all_committed(&mut site.cluster, &[&outcome]);
     let api = site.client("admin");
-    api.send("PUT", "/v1/network", "", [NETWORK, SPARE].concat()).expect(200);
+    api.send("PUT", "/v1/network", "", [NETWORK, SPARE].concat())
+        .expect(200);
     import(&api, [0x77, 0x78, 0x79], "");
-    api.put("/v1/hosts/printer", &json!({ "duid": "000901" })).expect(200);
+    api.put("/v1/hosts/printer", &json!({ "duid": "000901" }))
+        .expect(200);
     (site, api)
 }
 
@@ -57,7 +61,9 @@ fn import(api: &Client, numbers: impl IntoIterator<Item = u16>, query: &str) {
         })
     };
     let body = json!({ "leases": Value::from_iter(numbers.into_iter().map(lease)) });
-    let response = api.post(&format!("/v1/import/leases{query}"), &body).expect(200);
+    let response = api
+        .post(&format!("/v1/import/leases{query}"), &body)
+        .expect(200);
     assert_eq!(response["results"][0]["change"], "taken", "{response}");
 }
 
@@ -79,32 +85,67 @@ fn watches_resume_on_another_node(site: &Site, api: &Client) {
     import(api, [0x80], "");
     import(api, [0x81], "?dry_run=true");
     import(api, [0x82], "");
-    assert_eq!(api.post("/v1/frontends/fe-b/drain", &json!({})).expect(200)["changed"], true);
-    let resume = |id: &str, path| api.on(site, "store-2").header("Last-Event-ID", id).stream(path);
+    assert_eq!(
+        api.post("/v1/frontends/fe-b/drain", &json!({})).expect(200)["changed"],
+        true
+    );
+    let resume = |id: &str, path| {
+        api.on(site, "store-2")
+            .header("Last-Event-ID", id)
+            .stream(path)
+    };
     let mut changes = std::iter::from_fn(|| leases.next_event());
-    let seen = changes.find(|event| event.data["leases"][0]["prefix"] == "2001:db8:1::80").unwrap();
+    let seen = changes
+        .find(|event| event.data["leases"][0]["prefix"] == "2001:db8:1::80")
+        .unwrap();
     let next = resume(&seen.id, "/v1/watch/leases").next_event().unwrap();
     assert_eq!(next.data["leases"][0]["prefix"], "2001:db8:1::82");
 
     let seen = events.next_event().unwrap();
-    api.post("/v1/frontends/fe-b/undrain", &json!({})).expect(200);
+    api.post("/v1/frontends/fe-b/undrain", &json!({}))
+        .expect(200);
     let next = resume(&seen.id, "/v1/watch/events").next_event().unwrap();
-    assert_eq!(next.data["events"][0]["number"], seen.data["position"]["number"].as_u64().unwrap() + 1);
-    assert_eq!(resume("7777-1", "/v1/watch/leases").status, 410, "an id of another cluster");
+    assert_eq!(
+        next.data["events"][0]["number"],
+        seen.data["position"]["number"].as_u64().unwrap() + 1
+    );
+    assert_eq!(
+        resume("7777-1", "/v1/watch/leases").status,
+        410,
+        "an id of another cluster"
+    );
     assert_eq!(resume("yesterday", "/v1/watch/leases").status, 400);
 
-    let trace = api.post("/v1/trace", &json!({ "duid": DUID, "span_ms": 1000 })).text();
-    assert!(trace.starts_with("data: ") && trace.contains("fe-a"), "{trace}");
+    let trace = api
+        .post("/v1/trace", &json!({ "duid": DUID, "span_ms": 1000 }))
+        .text();
+    assert!(
+        trace.starts_with("data: ") && trace.contains("fe-a"),
+        "{trace}"
+    );
 }
 
 fn history_is_text_in_both_directions(api: &Client) {
     let found = |query: &str| api.get(&format!("/v1/history?{query}")).expect(200)["items"].take();
-    assert_eq!(found(&format!("address={LEASE}"))[0]["holder"]["duid"], DUID);
-    assert_eq!(found("mac=02-00-00-00-00-77&from=2020-01-01T00:00:00Z")[0]["holder"]["prefix"], LEASE);
-    assert_eq!(found(&format!("duid={DUID}&until=2020-01-01T00:00:00%2B01:00")), json!([]));
+    assert_eq!(
+        found(&format!("address={LEASE}"))[0]["holder"]["duid"],
+        DUID
+    );
+    assert_eq!(
+        found("mac=02-00-00-00-00-77&from=2020-01-01T00:00:00Z")[0]["holder"]["prefix"],
+        LEASE
+    );
+    assert_eq!(
+        found(&format!("duid={DUID}&until=2020-01-01T00:00:00%2B01:00")),
+        json!([])
+    );
     let changes = || api.get("/v1/history/changes").expect(200)["items"].take();
     let before = changes();
-    api.post("/v1/history/merge", &json!({ "pages": [{ "changes": before }] })).expect(200);
+    api.post(
+        "/v1/history/merge",
+        &json!({ "pages": [{ "changes": before }] }),
+    )
+    .expect(200);
     assert_eq!(changes(), before);
 }
 
@@ -117,44 +158,106 @@ fn bad_requests_are_problems(api: &Client) {
         ("GET /v1/pools?limit=10001", "", 400, "from 1 to 10000"),
         ("GET /v1/pools?limit=1&limit=2", "", 400, "twice"),
         ("GET /v1/pools?cursor=AAAA", "", 400, "next_cursor"),
-        ("GET /v1/history?address=::1&duid=000901", "", 400, "cannot be combined"),
-        ("POST /v1/frontends/fe-a/drain?dry_run=true", "", 400, "unknown query parameter"),
-        ("POST /v1/frontends/fe-a/drain", r#"{"on": false}"#, 400, "takes no body"),
-        ("POST /v1/frontends/fe-a/declare-down", "", 409, "confirmation_required"),
-        ("DELETE /v1/nodes/store-3?dry_run=false&confirm=false", "", 409, "confirmation_required"),
-        ("POST /v1/reconfigure", r#"{"everyone": false, "message": "renew"}"#, 400, "invalid_argument"),
-        ("POST /v1/reconfigure", "\u{feff}{\"lnik\": \"lan\"}\r\n", 400, "did you mean `link`"),
+        (
+            "GET /v1/history?address=::1&duid=000901",
+            "",
+            400,
+            "cannot be combined",
+        ),
+        (
+            "POST /v1/frontends/fe-a/drain?dry_run=true",
+            "",
+            400,
+            "unknown query parameter",
+        ),
+        (
+            "POST /v1/frontends/fe-a/drain",
+            r#"{"on": false}"#,
+            400,
+            "takes no body",
+        ),
+        (
+            "POST /v1/frontends/fe-a/declare-down",
+            "",
+            409,
+            "confirmation_required",
+        ),
+        (
+            "DELETE /v1/nodes/store-3?dry_run=false&confirm=false",
+            "",
+            409,
+            "confirmation_required",
+        ),
+        (
+            "POST /v1/reconfigure",
+            r#"{"everyone": false, "message": "renew"}"#,
+            400,
+            "invalid_argument",
+        ),
+        (
+            "POST /v1/reconfigure",
+            "\u{feff}{\"lnik\": \"lan\"}\r\n",
+            400,
+            "did you mean `link`",
+        ),
         ("POST /v1/reconfigure", "{\0}\0", 400, "UTF-16"),
         ("POST /v1/trace", "{}", 400, "select a client"),
     ] {
         let (method, path) = line.split_once(' ').unwrap();
         let response = api.send(method, path, "", body);
         assert_eq!(response.expect(status)["status"], status);
-        assert_eq!(response.header("content-type"), Some("application/problem+json"));
-        assert!(response.text().contains(reason), "{line}: {}", response.text());
+        assert_eq!(
+            response.header("content-type"),
+            Some("application/problem+json")
+        );
+        assert!(
+            response.text().contains(reason),
+            "{line}: {}",
+            response.text()
+        );
     }
-    api.header("If-Match", "\"1\"").post("/v1/frontends/fe-a/drain", &json!({})).expect(400);
-    assert_eq!(api.delete("/v1/nodes/store-3?dry_run=true").expect(200)["nodes"][2]["name"], "store-3");
+    api.header("If-Match", "\"1\"")
+        .post("/v1/frontends/fe-a/drain", &json!({}))
+        .expect(400);
+    assert_eq!(
+        api.delete("/v1/nodes/store-3?dry_run=true").expect(200)["nodes"][2]["name"],
+        "store-3"
+    );
 }
 
 fn cursors_work_on_any_node(site: &Site, api: &Client) {
     let column = |list: &str, limit: usize, key: &str| {
         let (mut values, mut cursor) = (Vec::new(), String::new());
         for node in NODES.iter().cycle().take(100) {
-            let page = api.on(site, node).get(&format!("/v1/{list}?limit={limit}{cursor}")).expect(200);
+            let page = api
+                .on(site, node)
+                .get(&format!("/v1/{list}?limit={limit}{cursor}"))
+                .expect(200);
             let items = page["items"].as_array().unwrap();
             assert!(items.len() <= limit);
-            values.extend(items.iter().map(|item| item.pointer(key).unwrap().to_string()));
-            let Some(next) = page["next_cursor"].as_str() else { return values };
+            values.extend(
+                items
+                    .iter()
+                    .map(|item| item.pointer(key).unwrap().to_string()),
+            );
+            let Some(next) = page["next_cursor"].as_str() else {
+                return values;
+            };
             cursor = format!("&cursor={next}");
         }
         panic!("{list} has no last page");
     };
-    for (list, limit, key) in
-        [("nodes", 1, "/name"), ("pools", 1, "/name"), ("events", 5, "/number"), ("audit", 3, "/number")]
-    {
+    for (list, limit, key) in [
+        ("nodes", 1, "/name"),
+        ("pools", 1, "/name"),
+        ("events", 5, "/number"),
+        ("audit", 3, "/number"),
+    ] {
         let all = column(list, 10_000, key);
-        assert!(all.len() > limit && column(list, limit, key).starts_with(&all), "{list}");
+        assert!(
+            all.len() > limit && column(list, limit, key).starts_with(&all),
+            "{list}"
+        );
     }
     // More than one page of the RPC.
     let before = column("history/changes", 10_000, "/holder/prefix").len();
@@ -162,23 +265,41 @@ fn cursors_work_on_any_node(site: &Site, api: &Client) {
         import(api, batch * 1000..batch * 1000 + 700, "");
     }
     let changes = column("history/changes", 900, "/holder/prefix");
-    assert_eq!([changes.len(), std::collections::BTreeSet::from_iter(changes).len()], [before + 2100; 2]);
+    assert_eq!(
+        [
+            changes.len(),
+            std::collections::BTreeSet::from_iter(changes).len()
+        ],
+        [before + 2100; 2]
+    );
 
     // Removing an item of an earlier page must not skip one.
     for name in ["a-1", "a-2"] {
-        api.post("/v1/tokens", &json!({ "name": name, "role": "viewer" })).expect(200);
+        api.post("/v1/tokens", &json!({ "name": name, "role": "viewer" }))
+            .expect(200);
     }
     let page = api.get("/v1/tokens?limit=1").expect(200);
-    api.delete(&format!("/v1/tokens/{}", page["items"][0]["id"].as_str().unwrap())).expect(200);
+    api.delete(&format!(
+        "/v1/tokens/{}",
+        page["items"][0]["id"].as_str().unwrap()
+    ))
+    .expect(200);
     let cursor = page["next_cursor"].as_str().unwrap();
-    assert_eq!(api.get(&format!("/v1/tokens?cursor={cursor}")).expect(200)["items"][0]["name"], "a-2");
+    assert_eq!(
+        api.get(&format!("/v1/tokens?cursor={cursor}")).expect(200)["items"][0]["name"],
+        "a-2"
+    );
     api.get(&format!("/v1/pools?cursor={cursor}")).expect(400);
 }
 
 fn a_backup_verifies(site: &Site, api: &Client) {
     let file = site.cluster.layout().dir().join("downloaded");
     std::fs::write(&file, api.get("/v1/backup?history=true").body).unwrap();
-    let check = Command::new(binary()).args(["backup", "--check", "--history"]).arg(file).output().unwrap();
+    let check = Command::new(binary())
+        .args(["backup", "--check", "--history"])
+        .arg(file)
+        .output()
+        .unwrap();
     assert!(check.status.success(), "{check:?}");
 }
 
@@ -210,12 +331,31 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
             _ => "absent",
         };
         let (query, body) = example(&operation.line);
-        let path = template.replace("{name}", name).replace("{address}", &format!("2001:db8:1::{number:x}"));
+        let path = template
+            .replace("{name}", name)
+            .replace("{address}", &format!("2001:db8:1::{number:x}"));
         let path = path.replace("{version}", "1").replace("{id}", "00") + query;
-        let path = path + if operation.needs_confirmation { "?confirm=true" } else { "" };
+        let path = path
+            + if operation.needs_confirmation {
+                "?confirm=true"
+            } else {
+                ""
+            };
         let body = if method == "GET" { "" } else { &body };
-        let status = |client: &Client| client.open(method, &path, "", body.as_bytes()).unwrap().status;
-        assert_eq!(status(&Client { token: None, ..api.clone() }), 401, "{method} {path}");
+        let status = |client: &Client| {
+            client
+                .open(method, &path, "", body.as_bytes())
+                .unwrap()
+                .status
+        };
+        assert_eq!(
+            status(&Client {
+                token: None,
+                ..api.clone()
+            }),
+            401,
+            "{method} {path}"
+        );
         for role in (0..ROLES.len()).rev() {
             match (operation.allowed[role], status(&clients[role])) {
                 (true, 200 | 204 | 404) | (false, 403) => {}
@@ -230,10 +370,16 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
 #[test]
 #[ignore = "needs root and Python"]
 fn schemathesis_finds_no_errors() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/test/schemathesis.sh");
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../scripts/test/schemathesis.sh"
+    );
     let run = |command: &mut Command| {
         let output = command.output().unwrap();
-        println!("{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+        println!(
+            "{}",
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
+        );
         assert!(output.status.success());
     };
     run(Command::new(script).arg("--version"));
@@ -245,7 +391,10 @@ fn schemathesis_finds_no_errors() {
         run(Command::new(script)
             .current_dir(site.cluster.layout().dir())
             .args(["run", &format!("{}/v1/openapi.json", api.url())])
-            .args(["--header", &format!("Authorization: Bearer {}", api.token.as_ref().unwrap())])
+            .args([
+                "--header",
+                &format!("Authorization: Bearer {}", api.token.as_ref().unwrap()),
+            ])
             .arg("--tls-verify")
             .arg(site.ca()));
         // With a revoked token, every later request would have passed without testing anything.

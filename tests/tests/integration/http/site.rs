@@ -31,19 +31,35 @@ impl Site {
     /// `edit` can change the node files before the processes start.
     pub(crate) fn start_with(stores: usize, edit: impl FnOnce(&LocalCluster)) -> Self {
         let (mut cluster, dir) = lay_out(stores, &["fe-a", "fe-b"]);
-        let names = cluster.layout().stores().iter().map(|(name, _)| name.clone());
-        let addresses: BTreeMap<_, _> = names.zip(cluster.layout().enable_http().unwrap()).collect();
+        let names = cluster
+            .layout()
+            .stores()
+            .iter()
+            .map(|(name, _)| name.clone());
+        let addresses: BTreeMap<_, _> =
+            names.zip(cluster.layout().enable_http().unwrap()).collect();
         for name in addresses.keys() {
             append_config(&cluster, name, "requests_per_second = 100000");
         }
         edit(&cluster);
         cluster.start_all().unwrap();
         configure(&mut cluster);
-        let mut site = Self { cluster, addresses, _dir: dir };
+        let mut site = Self {
+            cluster,
+            addresses,
+            _dir: dir,
+        };
         for name in site.addresses.clone().keys() {
             let client = site.anonymous(name);
-            let is_ready = || client.open("GET", "/healthz", "", b"").ok().filter(|head| head.status == 200);
-            site.cluster.wait_until("the HTTP port", TIMEOUT, |_| Ok(is_ready())).unwrap();
+            let is_ready = || {
+                client
+                    .open("GET", "/healthz", "", b"")
+                    .ok()
+                    .filter(|head| head.status == 200)
+            };
+            site.cluster
+                .wait_until("the HTTP port", TIMEOUT, |_| Ok(is_ready()))
+                .unwrap();
         }
         site
     }
@@ -55,18 +71,25 @@ impl Site {
     /// A node other than the leader, if there is one.
     pub(crate) fn follower(&self) -> String {
         let status = admin_json(&self.cluster, &["status"]);
-        self.addresses.keys().min_by_key(|name| status["leader"] == **name).unwrap().clone()
+        self.addresses
+            .keys()
+            .min_by_key(|name| status["leader"] == **name)
+            .unwrap()
+            .clone()
     }
 
     pub(crate) fn token(&self, name: &str, role: &str) -> String {
-        let created =
-            admin_json(&self.cluster, &["token", "create", "--api", "--name", name, "--role", role]);
+        let created = admin_json(
+            &self.cluster,
+            &["token", "create", "--api", "--name", name, "--role", role],
+        );
         created["token"].as_str().unwrap().to_owned()
     }
 
     /// A client of a follower, with a new token that is named after its role.
     pub(crate) fn client(&self, role: &str) -> Client {
-        self.anonymous(&self.follower()).bearer(&self.token(role, role))
+        self.anonymous(&self.follower())
+            .bearer(&self.token(role, role))
     }
 
     pub(crate) fn anonymous(&self, node: &str) -> Client {
@@ -87,7 +110,13 @@ type Connection = StreamOwned<ClientConnection, TcpStream>;
 
 impl Client {
     pub(crate) fn new(address: SocketAddrV6, ca: PathBuf) -> Self {
-        Self { address, ca, certificate: None, token: None, headers: String::new() }
+        Self {
+            address,
+            ca,
+            certificate: None,
+            token: None,
+            headers: String::new(),
+        }
     }
 
     pub(crate) fn url(&self) -> String {
@@ -95,15 +124,24 @@ impl Client {
     }
 
     pub(crate) fn bearer(&self, token: &str) -> Self {
-        Self { token: Some(token.to_owned()), ..self.clone() }
+        Self {
+            token: Some(token.to_owned()),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn header(&self, name: &str, value: &str) -> Self {
-        Self { headers: format!("{}{name}: {value}\r\n", self.headers), ..self.clone() }
+        Self {
+            headers: format!("{}{name}: {value}\r\n", self.headers),
+            ..self.clone()
+        }
     }
 
     pub(crate) fn on(&self, site: &Site, node: &str) -> Self {
-        Self { address: site.addresses[node], ..self.clone() }
+        Self {
+            address: site.addresses[node],
+            ..self.clone()
+        }
     }
 
     pub(crate) fn get(&self, path: &str) -> Response {
@@ -129,11 +167,21 @@ impl Client {
         content_type: &str,
         body: impl AsRef<[u8]>,
     ) -> Response {
-        let Stream { status, head, mut reader } =
-            self.open(method, path, content_type, body.as_ref()).unwrap();
+        let Stream {
+            status,
+            head,
+            mut reader,
+        } = self
+            .open(method, path, content_type, body.as_ref())
+            .unwrap();
         let mut body = Vec::new();
         reader.read_to_end(&mut body).unwrap();
-        Response { status, body, head, request: format!("{method} {path}") }
+        Response {
+            status,
+            body,
+            head,
+            request: format!("{method} {path}"),
+        }
     }
 
     pub(crate) fn stream(&self, path: &str) -> Stream {
@@ -148,28 +196,52 @@ impl Client {
         content_type: &str,
         body: &[u8],
     ) -> io::Result<Stream> {
-        let mut request = format!("{method} {path} HTTP/1.0\r\nHost: {}\r\n{}", self.address, self.headers);
-        request.extend(self.token.iter().map(|token| format!("Authorization: Bearer {token}\r\n")));
+        let mut request = format!(
+            "{method} {path} HTTP/1.0\r\nHost: {}\r\n{}",
+            self.address, self.headers
+        );
+        request.extend(
+            self.token
+                .iter()
+                .map(|token| format!("Authorization: Bearer {token}\r\n")),
+        );
         if !content_type.is_empty() {
             request += &format!("Content-Type: {content_type}\r\n");
         }
         request += &format!("Content-Length: {}\r\n\r\n", body.len());
         let (mut reader, mut head) = (BufReader::new(self.connect()?), String::new());
-        reader.get_mut().write_all(&[request.as_bytes(), body].concat())?;
+        reader
+            .get_mut()
+            .write_all(&[request.as_bytes(), body].concat())?;
         while reader.read_line(&mut head)? > 2 {}
-        let status = head.get(9..12).ok_or(io::ErrorKind::UnexpectedEof)?.parse().unwrap();
-        Ok(Stream { status, head, reader })
+        let status = head
+            .get(9..12)
+            .ok_or(io::ErrorKind::UnexpectedEof)?
+            .parse()
+            .unwrap();
+        Ok(Stream {
+            status,
+            head,
+            reader,
+        })
     }
 
     fn connect(&self) -> io::Result<Connection> {
-        let read =
-            |file: &PathBuf| CertificateDer::pem_file_iter(file).unwrap().flatten().collect::<Vec<_>>();
+        let read = |file: &PathBuf| {
+            CertificateDer::pem_file_iter(file)
+                .unwrap()
+                .flatten()
+                .collect::<Vec<_>>()
+        };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(read(&self.ca));
         let config = ClientConfig::builder().with_root_certificates(roots);
         let config = match &self.certificate {
             Some(own) => config
-                .with_client_auth_cert(read(&own.cert), PrivateKeyDer::from_pem_file(&own.key).unwrap())
+                .with_client_auth_cert(
+                    read(&own.cert),
+                    PrivateKeyDer::from_pem_file(&own.key).unwrap(),
+                )
                 .unwrap(),
             None => config.with_no_client_auth(),
         };
@@ -202,7 +274,9 @@ impl Response {
 
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         let mut fields = self.head.lines().filter_map(|line| line.split_once(": "));
-        fields.find(|field| field.0.eq_ignore_ascii_case(name)).map(|field| field.1)
+        fields
+            .find(|field| field.0.eq_ignore_ascii_case(name))
+            .map(|field| field.1)
     }
 
     #[track_caller]
@@ -231,7 +305,10 @@ impl Stream {
     pub(crate) fn next_event(&mut self) -> Option<Event> {
         let (mut event, start) = (Event::default(), std::time::Instant::now());
         for line in (&mut self.reader).lines() {
-            assert!(start.elapsed() < TIMEOUT, "the stream sends only keep-alive comments");
+            assert!(
+                start.elapsed() < TIMEOUT,
+                "the stream sends only keep-alive comments"
+            );
             match line.unwrap().split_once(':') {
                 Some(("id", id)) => event.id = id.trim().to_owned(),
                 Some(("event", name)) => event.name = name.trim().to_owned(),

@@ -33,7 +33,12 @@ impl FreeRadius {
     /// Writes the configuration, without starting the server.
     pub(super) fn new() -> Self {
         let program = debian::program("freeradius").unwrap();
-        let modules = program.path().ancestors().nth(2).unwrap().join("lib/freeradius");
+        let modules = program
+            .path()
+            .ancestors()
+            .nth(2)
+            .unwrap()
+            .join("lib/freeradius");
         let dir = tempfile::tempdir().unwrap();
         let [access, accounting] = [(); 2].map(|()| free_address().unwrap().port());
         let (path, modules) = (dir.path().display(), modules.display());
@@ -59,7 +64,12 @@ impl FreeRadius {
         );
         fs::write(dir.path().join("radiusd.conf"), config).unwrap();
         let [access, accounting] = [access, accounting].map(|port| format!("127.0.0.1:{port}"));
-        Self { dir, access, accounting, process: None }
+        Self {
+            dir,
+            access,
+            accounting,
+            process: None,
+        }
     }
 
     /// Starts or restarts the server.
@@ -68,13 +78,19 @@ impl FreeRadius {
         let (dir, program) = (self.dir.path(), debian::program("freeradius").unwrap());
         fs::write(dir.join("users"), users).unwrap();
         let dictionaries = debian::program("dictionary.rfc6911").unwrap();
-        let (log, mut command) = (fs::File::create(dir.join("log")).unwrap(), program.command());
+        let (log, mut command) = (
+            fs::File::create(dir.join("log")).unwrap(),
+            program.command(),
+        );
         command
             .args(["-f", "-l", "stdout", "-d"])
             .arg(dir)
             .arg("-D")
             .arg(dictionaries.path().parent().unwrap());
-        command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
+        command
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap())
+            .stderr(log);
         self.process = Some(KillOnDrop(command.spawn().unwrap()));
         until(cluster, "FreeRADIUS", |_| {
             check_contains(fs::read_to_string(dir.join("log")).unwrap(), "Ready to")

@@ -12,7 +12,9 @@ use serde_json::json;
 use super::router::{Router, apply};
 use super::system::System;
 use crate::http::site::Site;
-use crate::site::{add_metrics, admin, admin_json, check_contains, http_get, start_restoring, until};
+use crate::site::{
+    add_metrics, admin, admin_json, check_contains, http_get, start_restoring, until,
+};
 
 const FIRST: &str = "2001:db8:aa00:100::/56";
 const SECOND: &str = "2001:db8:aa00:200::/56";
@@ -28,11 +30,19 @@ pub(super) fn network(keys: &str) -> String {
 pub(super) fn switch_to(cluster: &mut LocalCluster, network: &str) {
     apply(cluster, network).unwrap();
     let has_arrived = |cluster: &mut LocalCluster| {
-        let version = cluster.status().map_err(|error| error.to_string())?.network_version;
+        let version = cluster
+            .status()
+            .map_err(|error| error.to_string())?
+            .network_version;
         let frontends = cluster.frontends().map_err(|error| error.to_string())?;
-        Ok(frontends.iter().all(|one| !one.current || one.network_version == version).then_some(()))
+        Ok(frontends
+            .iter()
+            .all(|one| !one.current || one.network_version == version)
+            .then_some(()))
     };
-    cluster.wait_until("the new network", TIMEOUT, has_arrived).unwrap();
+    cluster
+        .wait_until("the new network", TIMEOUT, has_arrived)
+        .unwrap();
 }
 
 fn start(lookup_keys: &str, link_keys: &str) -> (Site, Arc<System>) {
@@ -45,7 +55,10 @@ fn start(lookup_keys: &str, link_keys: &str) -> (Site, Arc<System>) {
 fn expect_output(cluster: &mut LocalCluster, args: &[&str], text: &str) {
     until(cluster, text, |cluster| {
         let output = admin(cluster, args);
-        check_contains(String::from_utf8([output.stdout, output.stderr].concat()).unwrap(), text)
+        check_contains(
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+            text,
+        )
     });
 }
 
@@ -57,7 +70,18 @@ fn the_answer_decides_what_a_client_gets_and_is_asked_for_once() {
     system.set(&fixed.duid(), 200, answer);
     system.set(&pooled.duid(), 200, "{}");
     system.set(&refused.duid(), 403, "");
-    admin_json(cluster, &["hosts", "add", "local", "--duid", &local.duid(), "--prefix", SECOND]);
+    admin_json(
+        cluster,
+        &[
+            "hosts",
+            "add",
+            "local",
+            "--duid",
+            &local.duid(),
+            "--prefix",
+            SECOND,
+        ],
+    );
 
     let mut fixed = fixed.on_line("port-1").bound(cluster);
     fixed.repeat(cluster, RENEW, |router| router.address() == "2001:db8:1::9");
@@ -83,7 +107,10 @@ fn the_answer_decides_what_a_client_gets_and_is_asked_for_once() {
 
     assert!(refused.is_ignored(cluster) && unknown.is_ignored(cluster));
     apply(cluster, &network("lookup_unknown = 'guests'")).unwrap();
-    assert_eq!(unknown.bound(cluster).option(TIME_ZONE), Some(&b"GUEST0"[..]));
+    assert_eq!(
+        unknown.bound(cluster).option(TIME_ZONE),
+        Some(&b"GUEST0"[..])
+    );
     assert!(refused.is_ignored(cluster));
     check_contains(
         apply(cluster, &network("").replace("'crm'", "'cmr'")).unwrap_err(),
@@ -94,11 +121,15 @@ fn the_answer_decides_what_a_client_gets_and_is_asked_for_once() {
 
 #[test]
 fn a_slow_answer_serves_the_retransmission() {
-    let (Site { cluster, .. }, system) = &mut start("timeout = '30s'", "lookup_fallback = 'guests'");
+    let (Site { cluster, .. }, system) =
+        &mut start("timeout = '30s'", "lookup_fallback = 'guests'");
     let router = Router::new(1);
     system.set(&router.duid(), 200, json!({ "prefixes": [FIRST] }));
     system.state().delay = Duration::from_secs(4);
-    assert_eq!((&*router.bound(cluster).prefix(), system.state().requests), (FIRST, 1));
+    assert_eq!(
+        (&*router.bound(cluster).prefix(), system.state().requests),
+        (FIRST, 1)
+    );
 }
 
 #[test]
@@ -119,14 +150,19 @@ fn known_clients_survive_outages_and_new_ones_follow_the_policy() {
     assert!(new.is_ignored(cluster));
     expect_output(cluster, &["status", "--check"], "lookup crm is failing");
     until(cluster, "the metric", |_| {
-        check_contains(http_get(metrics.unwrap(), "/metrics").1, "lookup_failing{lookup=\"crm\"} 1")
+        check_contains(
+            http_get(metrics.unwrap(), "/metrics").1,
+            "lookup_failing{lookup=\"crm\"} 1",
+        )
     });
     known.repeat(cluster, RENEW, |router| router.prefix() == FIRST);
     switch_to(cluster, &network("lookup_fallback = 'guests'"));
     let mut new = new.bound(cluster);
     assert_eq!(new.option(TIME_ZONE), Some(&b"GUEST0"[..]));
     system.state().is_down = false;
-    new.repeat(cluster, RENEW, |router| router.prefix() == SECOND && router.option(TIME_ZONE).is_none());
+    new.repeat(cluster, RENEW, |router| {
+        router.prefix() == SECOND && router.option(TIME_ZONE).is_none()
+    });
 
     cluster.kill("store-1").unwrap();
     assert_eq!(late.bound(cluster).option(TIME_ZONE), Some(&b"GUEST0"[..]));
@@ -140,20 +176,32 @@ fn changes_take_effect_on_request_and_in_the_background() {
     let duid = Router::new(1).duid();
     system.set(&duid, 200, json!({ "prefixes": [FIRST] }));
     let mut router = Router::new(1).bound(cluster);
-    assert_eq!(admin_json(cluster, &["lookups", "refresh", &duid])["changed"], false);
+    assert_eq!(
+        admin_json(cluster, &["lookups", "refresh", &duid])["changed"],
+        false
+    );
     system.set(&duid, 200, json!({ "prefixes": [SECOND] }));
     assert_eq!(
-        operator.post("/v1/lookups/refresh", &json!({ "client": FIRST })).expect(200)["changed"],
+        operator
+            .post("/v1/lookups/refresh", &json!({ "client": FIRST }))
+            .expect(200)["changed"],
         true
     );
     router.repeat(cluster, RENEW, |router| router.prefix() == SECOND);
 
     system.set(&duid, 200, "<html>");
-    expect_output(cluster, &["lookups", "refresh", &duid], "the stored answer still applies");
+    expect_output(
+        cluster,
+        &["lookups", "refresh", &duid],
+        "the stored answer still applies",
+    );
     system.set(&duid, 403, "");
     admin_json(cluster, &["lookups", "forget", "02:00:00:00:00:01"]);
     until(cluster, "silence", |cluster| {
-        Router::new(1).is_ignored(cluster).then_some(()).ok_or(String::new())
+        Router::new(1)
+            .is_ignored(cluster)
+            .then_some(())
+            .ok_or(String::new())
     });
 
     let (Site { cluster, .. }, system) = &mut start("refresh = '2s'", "");
@@ -163,7 +211,10 @@ fn changes_take_effect_on_request_and_in_the_background() {
     router.repeat(cluster, RENEW, |router| router.prefix() == SECOND);
     system.set(&duid, 403, "");
     until(cluster, "the removal", |cluster| {
-        check_contains(admin_json(cluster, &["lookups"]).to_string(), "\"answers\":0,")
+        check_contains(
+            admin_json(cluster, &["lookups"]).to_string(),
+            "\"answers\":0,",
+        )
     });
 }
 
@@ -174,11 +225,23 @@ fn two_clients_never_get_the_same_prefix() {
     for router in [&first, &second] {
         system.set(&router.duid(), 200, json!({ "prefixes": [FIRST] }));
     }
-    system.set(&third.duid(), 200, json!({ "prefixes": ["2001:db8:aa00::/48"] }));
+    system.set(
+        &third.duid(),
+        200,
+        json!({ "prefixes": ["2001:db8:aa00::/48"] }),
+    );
     let mut first = first.bound(cluster);
     assert!(second.is_ignored(cluster) && third.is_ignored(cluster));
-    expect_output(cluster, &["status", "--check"], "lookup crm gave an invalid answer");
-    expect_output(cluster, &["status", "--check"], "run `leasehold lookups forget lookup-");
+    expect_output(
+        cluster,
+        &["status", "--check"],
+        "lookup crm gave an invalid answer",
+    );
+    expect_output(
+        cluster,
+        &["status", "--check"],
+        "run `leasehold lookups forget lookup-",
+    );
     first.repeat(cluster, RENEW, |router| router.prefix() == FIRST);
 
     // The system moves the prefix, but the first router still holds it.
@@ -195,7 +258,13 @@ fn a_replacement_router_gets_the_answer_of_its_line_even_during_an_outage() {
     system.set("port-1", 200, json!({ "prefixes": [FIRST] }));
     for number in 1..=3 {
         system.state().is_down = number == 3;
-        assert_eq!(Router::new(number).on_line("port-1").bound(cluster).prefix(), FIRST);
+        assert_eq!(
+            Router::new(number)
+                .on_line("port-1")
+                .bound(cluster)
+                .prefix(),
+            FIRST
+        );
     }
     assert_eq!(admin_json(cluster, &["lookups"])[0]["answers"], 1);
 }
@@ -207,7 +276,10 @@ fn a_refused_router_does_not_cost_the_line_its_answer() {
     Router::new(1).on_line("port-1").bound(cluster);
     system.set(&Router::new(2).duid(), 403, "");
     assert!(Router::new(2).on_line("port-1").is_ignored(cluster));
-    assert_eq!(Router::new(3).on_line("port-1").bound(cluster).prefix(), FIRST);
+    assert_eq!(
+        Router::new(3).on_line("port-1").bound(cluster).prefix(),
+        FIRST
+    );
 }
 
 #[test]
@@ -216,17 +288,28 @@ fn a_router_that_moves_is_looked_up_again() {
     let (Site { cluster, .. }, system) = &mut start("", "");
     system.set("port-1", 200, json!({ "prefixes": [FIRST] }));
     system.set("port-2", 200, json!({ "prefixes": [SECOND] }));
-    assert_eq!(Router::new(1).on_line("port-1").bound(cluster).prefix(), FIRST);
-    Router::new(1).on_line("port-2").repeat(cluster, SOLICIT, |router| router.prefix() == SECOND);
+    assert_eq!(
+        Router::new(1).on_line("port-1").bound(cluster).prefix(),
+        FIRST
+    );
+    Router::new(1)
+        .on_line("port-2")
+        .repeat(cluster, SOLICIT, |router| router.prefix() == SECOND);
     until(cluster, "silence", |cluster| {
-        Router::new(1).on_line("port-3").is_ignored(cluster).then_some(()).ok_or(String::new())
+        Router::new(1)
+            .on_line("port-3")
+            .is_ignored(cluster)
+            .then_some(())
+            .ok_or(String::new())
     });
 
     // And the other way round, so that the router's old answer has its prefix.
     let (Site { cluster, .. }, system) = &mut start("", "identify_by = 'interface_id'");
     system.set(&Router::new(1).duid(), 200, json!({ "prefixes": [FIRST] }));
     Router::new(1).on_line("port-1").bound(cluster);
-    Router::new(1).on_line("port-2").repeat(cluster, SOLICIT, |router| router.prefix() == FIRST);
+    Router::new(1)
+        .on_line("port-2")
+        .repeat(cluster, SOLICIT, |router| router.prefix() == FIRST);
 }
 
 #[test]
@@ -235,30 +318,55 @@ fn two_clients_can_swap_prefixes() {
     let duids = [1, 2].map(|number| Router::new(number).duid());
     let assign = |prefixes: [&str; 2]| {
         for (duid, prefix) in duids.iter().zip(prefixes) {
-            system.set(duid, 200, json!({ "prefixes": [prefix], "addresses": null, "valid_lifetime": 600 }));
+            system.set(
+                duid,
+                200,
+                json!({ "prefixes": [prefix], "addresses": null, "valid_lifetime": 600 }),
+            );
         }
     };
     assign([FIRST, SECOND]);
     Router::new(1).bound(cluster);
     Router::new(2).bound(cluster);
     assign([SECOND, FIRST]);
-    assert_eq!(admin_json(cluster, &["lookups", "refresh", &duids[0]])["changed"], true);
+    assert_eq!(
+        admin_json(cluster, &["lookups", "refresh", &duids[0]])["changed"],
+        true
+    );
     let lookup = &admin_json(cluster, &["lookups"])[0];
     assert_eq!([&lookup["answers"], &lookup["invalid"]], [2, 0]);
-    assert_eq!(admin_json(cluster, &["lookups", "refresh", &duids[1]])["changed"], false);
+    assert_eq!(
+        admin_json(cluster, &["lookups", "refresh", &duids[1]])["changed"],
+        false
+    );
 }
 
 #[test]
 fn the_lease_loss_guard_covers_answers() {
     let (Site { cluster, .. }, system) = &mut start("", "");
-    system.set(&Router::new(1).duid(), 200, json!({ "prefixes": [FIRST], "classes": ["guests"] }));
+    system.set(
+        &Router::new(1).duid(),
+        200,
+        json!({ "prefixes": [FIRST], "classes": ["guests"] }),
+    );
     Router::new(1).bound(cluster);
     expect_output(cluster, &["leases"], FIRST);
     let file = cluster.layout().dir().join("changed.toml");
-    let changes = [("lookup = 'crm'", "", FIRST), ("'guests'", "'visitors'", "uses class `guests`")];
+    let changes = [
+        ("lookup = 'crm'", "", FIRST),
+        ("'guests'", "'visitors'", "uses class `guests`"),
+    ];
     for (old, new, reason) in changes {
         std::fs::write(&file, network("").replace(old, new)).unwrap();
-        let output = admin(cluster, &["network", "apply", file.to_str().unwrap(), "--refuse-lease-loss"]);
+        let output = admin(
+            cluster,
+            &[
+                "network",
+                "apply",
+                file.to_str().unwrap(),
+                "--refuse-lease-loss",
+            ],
+        );
         assert!(!output.status.success());
         check_contains(format!("{output:?}"), reason).unwrap();
     }
@@ -268,16 +376,26 @@ fn the_lease_loss_guard_covers_answers() {
 fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
     let (Site { cluster, .. }, system) = &mut start("", "");
     system.state().accepts_all = true;
-    system.set(&Router::new(2).duid(), 200, json!({ "classes": ["guests"] }));
+    system.set(
+        &Router::new(2).duid(),
+        200,
+        json!({ "classes": ["guests"] }),
+    );
     let mut known = Router::new(1).bound(cluster);
     expect_output(cluster, &["leases"], &known.prefix());
     for name in ["fe-a", "fe-b", "store-1"] {
         cluster.kill(name).unwrap();
     }
-    let (layout, export) = (cluster.layout(), cluster.layout().dir().join("state.export"));
+    let (layout, export) = (
+        cluster.layout(),
+        cluster.layout().dir().join("state.export"),
+    );
     let mut command = Command::new(binary());
-    let output =
-        command.args(["store-export", "-c"]).arg(layout.config_file("store-1")).arg(&export).output();
+    let output = command
+        .args(["store-export", "-c"])
+        .arg(layout.config_file("store-1"))
+        .arg(&export)
+        .output();
     assert!(output.unwrap().status.success());
     std::fs::remove_dir_all(layout.data_dir("store-1")).unwrap();
     start_restoring(cluster, "store-1", &export);
@@ -287,7 +405,10 @@ fn new_clients_are_looked_up_during_the_wait_after_a_restore() {
         new.repeat(cluster, kind, |router| !router.address().is_empty());
     }
     assert_eq!(new.option(TIME_ZONE), Some(&b"GUEST0"[..]));
-    assert!(!cluster.status().unwrap().held_pools.is_empty(), "the wait is over");
+    assert!(
+        !cluster.status().unwrap().held_pools.is_empty(),
+        "the wait is over"
+    );
     known.repeat(cluster, RENEW, |router| !router.address().is_empty());
     assert_eq!(system.state().requests, 2);
 }

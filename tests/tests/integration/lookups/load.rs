@@ -34,8 +34,10 @@ impl Provider {
         let mut site = Site::start_with(3, |cluster| {
             system.configure(cluster, lookup_keys);
             if has_accounting {
-                let hook =
-                    format!("[[hook]]\nname = 'billing'\n{}", settings(cluster, &[&radius.accounting]));
+                let hook = format!(
+                    "[[hook]]\nname = 'billing'\n{}",
+                    settings(cluster, &[&radius.accounting])
+                );
                 for name in STORES {
                     append_config(cluster, name, &hook);
                 }
@@ -46,27 +48,46 @@ impl Provider {
         system.state().delay = Duration::from_millis(20);
         switch_to(&mut site.cluster, &network(""));
         let known = Run::start(renewal_plan(&site.cluster, KNOWN, LONG)).unwrap();
-        let are_bound = |_: &mut _| Ok((known.snapshot().leases_given >= KNOWN.into()).then_some(()));
-        site.cluster.wait_until("the known clients", TIMEOUT, are_bound).unwrap();
+        let are_bound =
+            |_: &mut _| Ok((known.snapshot().leases_given >= KNOWN.into()).then_some(()));
+        site.cluster
+            .wait_until("the known clients", TIMEOUT, are_bound)
+            .unwrap();
         system.state().requests = 0;
-        Self { site, system, radius, known }
+        Self {
+            site,
+            system,
+            radius,
+            known,
+        }
     }
 
     /// Starts routers that all solicit a prefix within a second.
     fn connect(&self, clients: u32, seed: u64) -> Run {
-        let avalanche =
-            Avalanche { window: Duration::from_secs(1), returning_percent: 0, rebinding_percent: 0 };
+        let avalanche = Avalanche {
+            window: Duration::from_secs(1),
+            returning_percent: 0,
+            rebinding_percent: 0,
+        };
         let mut plan = Plan::relayed(servers(&self.site.cluster), LINK_ADDRESS, clients);
         (plan.behaviour.addresses, plan.behaviour.prefixes) = (false, true);
-        Run::start(Plan { avalanche: Some(avalanche), duration: LONG, seed, ..plan }).unwrap()
+        Run::start(Plan {
+            avalanche: Some(avalanche),
+            duration: LONG,
+            seed,
+            ..plan
+        })
+        .unwrap()
     }
 
     fn join(&mut self, what: &str, run: Run) -> Outcome {
         let outcome = run.join().unwrap();
         expect_clean(what, &outcome);
         expect_all_committed(&mut self.site.cluster, &[&outcome]);
-        let (clients, times) =
-            (outcome.report.clients, outcome.report.avalanche.as_ref().unwrap().bound_after);
+        let (clients, times) = (
+            outcome.report.clients,
+            outcome.report.avalanche.as_ref().unwrap().bound_after,
+        );
         println!(
             "{what}: half of {clients} served after {} ms, all after {} ms; {:.4} requests each; peak MiB: {:?}",
             times.p50_us / 1000,
@@ -90,10 +111,16 @@ impl Provider {
 fn peak_mib(cluster: &LocalCluster) -> BTreeMap<String, u64> {
     let peak = |pid| {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-        let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
+        let kib = status
+            .lines()
+            .find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
         kib.unwrap().parse::<u64>().unwrap() / 1024
     };
-    cluster.pids().into_iter().map(|(name, pid)| (name, peak(pid))).collect()
+    cluster
+        .pids()
+        .into_iter()
+        .map(|(name, pid)| (name, peak(pid)))
+        .collect()
 }
 
 /// Kills the leader while subscribers connect. Then the outside system and the accounting server are down while a tenth
@@ -104,7 +131,9 @@ fn survive_failures(clients: u32, outage: Duration) {
     let cluster = &mut provider.site.cluster;
     let is_under_way =
         |_: &mut _| Ok((provider.system.state().requests >= u64::from(clients / 3)).then_some(()));
-    cluster.wait_until("a third of the lookups", LONG, is_under_way).unwrap();
+    cluster
+        .wait_until("a third of the lookups", LONG, is_under_way)
+        .unwrap();
     let leader = cluster.leader().unwrap();
     cluster.kill(&leader).unwrap();
     cluster.start(&leader).unwrap();
@@ -118,27 +147,60 @@ fn survive_failures(clients: u32, outage: Duration) {
     provider.system.state().is_down = false;
     provider.radius.start(&mut provider.site.cluster, "");
     let second = provider.join("outage", run);
-    let held = BTreeSet::from_iter(first.held.iter().chain(&second.held).map(|held| held.prefix));
-    assert_eq!(held.len(), (clients + clients / 10) as usize, "a prefix was given twice");
+    let held = BTreeSet::from_iter(
+        first
+            .held
+            .iter()
+            .chain(&second.held)
+            .map(|held| held.prefix),
+    );
+    assert_eq!(
+        held.len(),
+        (clients + clients / 10) as usize,
+        "a prefix was given twice"
+    );
 
     let (Site { cluster, .. }, radius) = &mut provider.finish();
     let is_delivered = |cluster: &mut LocalCluster| {
         let hook = admin_json(cluster, &["hooks"])[0].take();
-        if hook["pending"] == 0 { Ok(Some(hook)) } else { Err(hook.to_string()) }
+        if hook["pending"] == 0 {
+            Ok(Some(hook))
+        } else {
+            Err(hook.to_string())
+        }
     };
-    let hook = cluster.wait_until("the accounting records", TIMEOUT + outage, is_delivered).unwrap();
+    let hook = cluster
+        .wait_until("the accounting records", TIMEOUT + outage, is_delivered)
+        .unwrap();
     assert_eq!(hook["dropped"], 0);
     let (records, mut starts) = (radius.records(), BTreeMap::<_, BTreeSet<_>>::new());
-    for record in records.iter().filter(|record| record["Acct-Status-Type"] == "Start") {
+    for record in records
+        .iter()
+        .filter(|record| record["Acct-Status-Type"] == "Start")
+    {
         if let Some(prefix) = record.get("Delegated-IPv6-Prefix") {
-            starts.entry(prefix.clone()).or_default().insert(&record["Acct-Session-Id"]);
+            starts
+                .entry(prefix.clone())
+                .or_default()
+                .insert(&record["Acct-Session-Id"]);
         }
     }
-    for prefix in active_leases(cluster).keys().filter(|prefix| !prefix.is_address()) {
-        assert_eq!(starts.get(&prefix.to_string()).map(BTreeSet::len), Some(1), "sessions of {prefix}");
+    for prefix in active_leases(cluster)
+        .keys()
+        .filter(|prefix| !prefix.is_address())
+    {
+        assert_eq!(
+            starts.get(&prefix.to_string()).map(BTreeSet::len),
+            Some(1),
+            "sessions of {prefix}"
+        );
     }
     assert!(records.len() as u64 >= hook["delivered"].as_u64().unwrap());
-    println!("{} accounting records received for {} events", records.len(), hook["delivered"]);
+    println!(
+        "{} accounting records received for {} events",
+        records.len(),
+        hook["delivered"]
+    );
 }
 
 #[test]
@@ -168,16 +230,26 @@ fn on_demand_hundred_thousand_new_subscribers() {
 fn on_demand_flood_of_invented_duids() {
     let provider = Provider::start("answers_limit = 50000", false);
     let cluster = &provider.site.cluster;
-    let (relay, level) = (Relay::on_loopback(&servers(cluster)).unwrap(), Level::on("2001:db8:1::1"));
-    for (round, accepts_all) in [false, false, false, true, true, true].into_iter().enumerate() {
+    let (relay, level) = (
+        Relay::on_loopback(&servers(cluster)).unwrap(),
+        Level::on("2001:db8:1::1"),
+    );
+    for (round, accepts_all) in [false, false, false, true, true, true]
+        .into_iter()
+        .enumerate()
+    {
         provider.system.state().accepts_all = accepts_all;
         let start = Instant::now();
         for number in 0..400_000_u32 {
             let duid = [&[0, 2][..], &round.to_be_bytes(), &number.to_be_bytes()].concat();
-            let solicit = Message::new(kind::SOLICIT, number).option(code::CLIENT_ID, duid).pd(1, &[]);
+            let solicit = Message::new(kind::SOLICIT, number)
+                .option(code::CLIENT_ID, duid)
+                .pd(1, &[]);
             relay.forward(&level, &solicit).unwrap();
             if number % 100 == 0 {
-                std::thread::sleep((Duration::from_micros(50) * number).saturating_sub(start.elapsed()));
+                std::thread::sleep(
+                    (Duration::from_micros(50) * number).saturating_sub(start.elapsed()),
+                );
             }
         }
         let lookup = admin_json(cluster, &["lookups"])[0].take();

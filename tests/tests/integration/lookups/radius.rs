@@ -49,29 +49,65 @@ fn freeradius_authorises_clients_and_receives_their_sessions() {
         let access = settings(cluster, &[&dead.access, &server.access]);
         let accounting = settings(cluster, &[&dead.accounting, &server.accounting]);
         for name in STORES {
-            append_config(cluster, name, &format!("[[lookup]]\nname = 'crm'\n{access}{REQUEST}"));
-            append_config(cluster, name, &format!("[[hook]]\nname = 'billing'\n{accounting}"));
+            append_config(
+                cluster,
+                name,
+                &format!("[[lookup]]\nname = 'crm'\n{access}{REQUEST}"),
+            );
+            append_config(
+                cluster,
+                name,
+                &format!("[[hook]]\nname = 'billing'\n{accounting}"),
+            );
         }
     });
     server.start(cluster, USERS);
-    switch_to(cluster, &(network("").replace("\"prefixes\"]", "\"prefixes\", \"business\"]") + BUSINESS));
+    switch_to(
+        cluster,
+        &(network("").replace("\"prefixes\"]", "\"prefixes\", \"business\"]") + BUSINESS),
+    );
     let mut fixed = Router::new(1).bound(cluster);
     fixed.repeat(cluster, RENEW, |router| router.address() == "2001:db8:1::9");
-    assert_eq!((&*fixed.prefix(), fixed.valid_secs), ("2001:db8:aa00:100::/56", 3600));
+    assert_eq!(
+        (&*fixed.prefix(), fixed.valid_secs),
+        ("2001:db8:aa00:100::/56", 3600)
+    );
     let named = Router::new(2).bound(cluster);
-    assert!(named.prefix().starts_with("2001:db8:b"), "{}", named.prefix());
-    assert_eq!((named.valid_secs, named.option(41)), (300, Some(&b"GUEST0"[..])));
-    assert!(Router::new(3).on_line("port-3").bound(cluster).prefix().starts_with("2001:db8:f"));
-    assert!([4, 5, 6].into_iter().all(|number| Router::new(number).is_ignored(cluster)));
+    assert!(
+        named.prefix().starts_with("2001:db8:b"),
+        "{}",
+        named.prefix()
+    );
+    assert_eq!(
+        (named.valid_secs, named.option(41)),
+        (300, Some(&b"GUEST0"[..]))
+    );
+    assert!(
+        Router::new(3)
+            .on_line("port-3")
+            .bound(cluster)
+            .prefix()
+            .starts_with("2001:db8:f")
+    );
+    assert!(
+        [4, 5, 6]
+            .into_iter()
+            .all(|number| Router::new(number).is_ignored(cluster))
+    );
     until(cluster, "the invalid answer", |cluster| {
-        check_contains(format!("{:?}", admin(cluster, &["status", "--check"])), "2001:db8:9::9")
+        check_contains(
+            format!("{:?}", admin(cluster, &["status", "--check"])),
+            "2001:db8:9::9",
+        )
     });
 
     // The session outlasts a leader and an outage of the server.
     let session = |server: &FreeRadius| {
         let mut records = server.records();
         records.retain(|record| {
-            record.get("Delegated-IPv6-Prefix").is_some_and(|it| it == "2001:db8:aa00:100::/56")
+            record
+                .get("Delegated-IPv6-Prefix")
+                .is_some_and(|it| it == "2001:db8:aa00:100::/56")
         });
         records.dedup_by_key(|record| record["Acct-Status-Type"].clone());
         records
@@ -84,15 +120,22 @@ fn freeradius_authorises_clients_and_receives_their_sessions() {
     let lease = |cluster: &_| format!("{:?}", admin(cluster, &["lease", &prefix]));
     cluster.leader().unwrap();
     fixed.repeat(cluster, RELEASE, |_| true);
-    until(cluster, "the release", |cluster| check_contains(lease(cluster).to_lowercase(), "released"));
+    until(cluster, "the release", |cluster| {
+        check_contains(lease(cluster).to_lowercase(), "released")
+    });
     server.start(cluster, USERS);
-    until(cluster, "the stop", |_| check_contains(format!("{:?}", session(&server)), "Stop"));
+    until(cluster, "the stop", |_| {
+        check_contains(format!("{:?}", session(&server)), "Stop")
+    });
     let records = session(&server);
     let types = Vec::from_iter(records.iter().map(|record| &record["Acct-Status-Type"]));
     assert_eq!(types, ["Start", "Interim-Update", "Stop"]);
     for record in &records {
         assert_eq!(record["Acct-Session-Id"], records[0]["Acct-Session-Id"]);
-        assert_eq!([&record["User-Name"], &record["Class"]], ["02-00-00-00-00-01", "0x676f6c64"]);
+        assert_eq!(
+            [&record["User-Name"], &record["Class"]],
+            ["02-00-00-00-00-01", "0x676f6c64"]
+        );
         assert!(record.contains_key("Event-Timestamp"), "{record:?}");
     }
     assert_eq!(records[2]["Acct-Terminate-Cause"], "User-Request");

@@ -15,7 +15,11 @@ pub(super) fn apply(cluster: &LocalCluster, network: &str) -> Result<(), String>
     let file = cluster.layout().dir().join("network.toml");
     std::fs::write(&file, network).unwrap();
     let output = admin(cluster, &["network", "apply", file.to_str().unwrap()]);
-    if output.status.success() { Ok(()) } else { Err(String::from_utf8(output.stderr).unwrap()) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8(output.stderr).unwrap())
+    }
 }
 
 #[derive(Default)]
@@ -31,11 +35,17 @@ pub(super) struct Router {
 
 impl Router {
     pub(super) fn new(number: u8) -> Self {
-        Self { number, ..Self::default() }
+        Self {
+            number,
+            ..Self::default()
+        }
     }
 
     pub(super) fn on_line(self, interface_id: &'static str) -> Self {
-        Self { line: Some(interface_id), ..self }
+        Self {
+            line: Some(interface_id),
+            ..self
+        }
     }
 
     pub(super) fn duid(&self) -> String {
@@ -51,7 +61,11 @@ impl Router {
     }
 
     fn leases(&self, ia: u16) -> String {
-        self.last.iter().flat_map(|last| last.assigned_to(ia, 1)).map(|lease| lease.to_string()).collect()
+        self.last
+            .iter()
+            .flat_map(|last| last.assigned_to(ia, 1))
+            .map(|lease| lease.to_string())
+            .collect()
     }
 
     pub(super) fn option(&self, code: u16) -> Option<&[u8]> {
@@ -64,7 +78,11 @@ impl Router {
             .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, self.number])
             .oro(&[17, 23, 24, 41, 59, 65000])
             .raw(&self.extra_options);
-        let last = if kind == kind::SOLICIT { None } else { self.last.as_ref() };
+        let last = if kind == kind::SOLICIT {
+            None
+        } else {
+            self.last.as_ref()
+        };
         if let Some(server) = last.and_then(Parsed::server_id) {
             message = message.option(code::SERVER_ID, server);
         }
@@ -75,31 +93,51 @@ impl Router {
             level = level.option(code::INTERFACE_ID, line);
         }
         let relay = Relay::on_loopback(&servers(cluster)).unwrap();
-        let Some(response) = relay.exchange(&level, &message).unwrap() else { return false };
-        self.valid_secs = response.leases().map(|lease| lease.valid_secs).max().unwrap_or(0);
+        let Some(response) = relay.exchange(&level, &message).unwrap() else {
+            return false;
+        };
+        self.valid_secs = response
+            .leases()
+            .map(|lease| lease.valid_secs)
+            .max()
+            .unwrap_or(0);
         self.last = Some(response);
         true
     }
 
     /// Repeats a message until it is answered and `check` holds.
     #[track_caller]
-    pub(super) fn repeat(&mut self, cluster: &mut LocalCluster, kind: u8, check: impl Fn(&Self) -> bool) {
+    pub(super) fn repeat(
+        &mut self,
+        cluster: &mut LocalCluster,
+        kind: u8,
+        check: impl Fn(&Self) -> bool,
+    ) {
         let attempt = |cluster: &mut LocalCluster| {
             let is_done = self.send(cluster, kind) && check(self);
             if is_done {
                 Ok(Some(()))
             } else {
-                Err(format!("{} {} {:?}", self.address(), self.prefix(), self.last))
+                Err(format!(
+                    "{} {} {:?}",
+                    self.address(),
+                    self.prefix(),
+                    self.last
+                ))
             }
         };
-        cluster.wait_until("the expected response", TIMEOUT, attempt).unwrap();
+        cluster
+            .wait_until("the expected response", TIMEOUT, attempt)
+            .unwrap();
     }
 
     /// Obtains an address and a prefix.
     #[track_caller]
     pub(super) fn bound(mut self, cluster: &mut LocalCluster) -> Self {
         for kind in [kind::SOLICIT, kind::REQUEST] {
-            self.repeat(cluster, kind, |router| !router.address().is_empty() && !router.prefix().is_empty());
+            self.repeat(cluster, kind, |router| {
+                !router.address().is_empty() && !router.prefix().is_empty()
+            });
         }
         self
     }

@@ -40,7 +40,10 @@ pub(super) fn write_secret(cluster: &LocalCluster, file: &str, secret: &str) {
 impl System {
     pub(super) fn start() -> Arc<Self> {
         let listener = TcpListener::bind("[::1]:0").unwrap();
-        let system = Arc::new(Self { port: listener.local_addr().unwrap().port(), state: Mutex::default() });
+        let system = Arc::new(Self {
+            port: listener.local_addr().unwrap().port(),
+            state: Mutex::default(),
+        });
         let shared = Arc::clone(&system);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten().map(BufReader::new) {
@@ -56,23 +59,35 @@ impl System {
     }
 
     pub(super) fn set(&self, client: &str, status: u16, body: impl ToString) {
-        self.state().answers.insert(client.to_owned(), (status, body.to_string()));
+        self.state()
+            .answers
+            .insert(client.to_owned(), (status, body.to_string()));
     }
 
     /// Adds the lookup `crm`, with these further keys, to every store node's file.
     pub(super) fn configure(&self, cluster: &LocalCluster, keys: &str) {
-        write_secret(cluster, "crm.secret", &format!("whsec_{}", "AbCd".repeat(8)));
+        write_secret(
+            cluster,
+            "crm.secret",
+            &format!("whsec_{}", "AbCd".repeat(8)),
+        );
         let url = format!("http://[::1]:{}/", self.port);
         for (name, _) in cluster.layout().stores() {
-            let table =
-                format!("[[lookup]]\nname = 'crm'\nurl = '{url}'\nsecret_file = 'crm.secret'\n{keys}");
+            let table = format!(
+                "[[lookup]]\nname = 'crm'\nurl = '{url}'\nsecret_file = 'crm.secret'\n{keys}"
+            );
             append_config(cluster, name, &table);
         }
     }
 
     fn serve(&self, stream: &mut BufReader<TcpStream>) -> Option<()> {
-        let head =
-            Vec::from_iter(stream.by_ref().lines().map_while(Result::ok).take_while(|l| !l.is_empty()));
+        let head = Vec::from_iter(
+            stream
+                .by_ref()
+                .lines()
+                .map_while(Result::ok)
+                .take_while(|l| !l.is_empty()),
+        );
         let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
         let mut body = vec![0; header("content-length: ")?.parse().ok()?];
         stream.read_exact(&mut body).ok()?;
@@ -83,15 +98,20 @@ impl System {
             if state.is_down {
                 return None;
             }
-            let known =
-                ["duid", "interface_id"].iter().find_map(|key| state.answers.get(request[key].as_str()?));
-            let answer =
-                known.cloned().unwrap_or((if state.accepts_all { 200 } else { 404 }, "{}".to_owned()));
+            let known = ["duid", "interface_id"]
+                .iter()
+                .find_map(|key| state.answers.get(request[key].as_str()?));
+            let answer = known
+                .cloned()
+                .unwrap_or((if state.accepts_all { 200 } else { 404 }, "{}".to_owned()));
             (state.requests, state.last) = (state.requests + 1, request);
             (answer, state.delay)
         };
         std::thread::sleep(delay);
-        let response = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        let response = format!(
+            "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
         stream.get_mut().write_all(response.as_bytes()).ok()
     }
 }

@@ -17,7 +17,11 @@ fn lose_disks(site: &mut Site) {
 fn expect_incarnation(site: &Site, expected: u64) {
     until("the incarnation", || {
         let status = site.try_admin(&["status"])?;
-        if status["incarnation"] == expected { Ok(()) } else { Err(status.to_string()) }
+        if status["incarnation"] == expected {
+            Ok(())
+        } else {
+            Err(status.to_string())
+        }
     });
 }
 
@@ -36,7 +40,11 @@ fn lone_node_waits_after_losing_its_disk() {
     site.start("store-1", &[]);
     site.wait_logged("store-1", WAITING);
     let network = site.path("network.toml");
-    site.expect_refusal(&["network", "apply", network.to_str().unwrap()], 4, "leasehold recover");
+    site.expect_refusal(
+        &["network", "apply", network.to_str().unwrap()],
+        4,
+        "leasehold recover",
+    );
 }
 
 #[test]
@@ -59,7 +67,10 @@ fn export_is_restored_only_by_all_nodes_together_and_only_once() {
     site.wait_logged("store-1", "may only join an existing cluster");
     site.kill("store-3");
     site.start("store-3", &[restore[0], restore[1], "--without-waiting"]);
-    site.wait_logged("store-1", "--without-waiting. Start all nodes with the same export and options");
+    site.wait_logged(
+        "store-1",
+        "--without-waiting. Start all nodes with the same export and options",
+    );
     site.kill("store-3");
     site.start("store-3", &restore);
     expect_incarnation(&site, 2);
@@ -80,7 +91,9 @@ fn a_new_site_starts_by_itself_once_and_only_in_time() {
     site.start("store-1", &[]);
     expect_incarnation(&site, 1);
     until("the node's marker", || {
-        fs::metadata(site.path("store/bootstrapped")).map(drop).map_err(|e| e.to_string())
+        fs::metadata(site.path("store/bootstrapped"))
+            .map(drop)
+            .map_err(|e| e.to_string())
     });
 
     // Neither the node nor the unused marker creates a second cluster.
@@ -93,8 +106,11 @@ fn a_new_site_starts_by_itself_once_and_only_in_time() {
 
     let mut late = Site::init();
     let text = fs::read_to_string(late.path("store-1.toml")).unwrap();
-    fs::write(late.path("store-1.toml"), text.replace("bootstrap_until = \"2", "bootstrap_until = \"1"))
-        .unwrap();
+    fs::write(
+        late.path("store-1.toml"),
+        text.replace("bootstrap_until = \"2", "bootstrap_until = \"1"),
+    )
+    .unwrap();
     late.start("store-1", &[]);
     late.wait_logged("store-1", WAITING);
     let marker = late.path("admin.first-start");

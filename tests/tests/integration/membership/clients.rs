@@ -15,7 +15,8 @@ use crate::site::TIMEOUT;
 impl Site {
     /// Runs `action` while clients renew and new ones arrive. Checks that all were served and their leases recorded.
     pub(super) fn under_load(&mut self, what: &str, action: impl FnOnce(&mut Self)) {
-        let rate: u32 = std::env::var("LEASEHOLD_MEMBERSHIP_RATE").map_or(100, |rate| rate.parse().unwrap());
+        let rate: u32 =
+            std::env::var("LEASEHOLD_MEMBERSHIP_RATE").map_or(100, |rate| rate.parse().unwrap());
         let plan = |clients, per_second: u32, seed| Plan {
             in_flight: None,
             rate_per_sec: Some(per_second.into()),
@@ -25,12 +26,24 @@ impl Site {
             ..Plan::relayed(self.servers.clone(), LINK_ADDRESS, clients)
         };
         let (renewing, arriving) = (plan(rate, rate, 1), plan(6000, 10, 2));
-        let behaviour = Behaviour { renew_after: Some(Duration::from_secs(1)), ..renewing.behaviour };
-        let runs = [Plan { behaviour, ..renewing }, arriving].map(|plan| Run::start(plan).unwrap());
+        let behaviour = Behaviour {
+            renew_after: Some(Duration::from_secs(1)),
+            ..renewing.behaviour
+        };
+        let runs = [
+            Plan {
+                behaviour,
+                ..renewing
+            },
+            arriving,
+        ]
+        .map(|plan| Run::start(plan).unwrap());
         let wait_for_renewals = || {
             let goal = runs[0].snapshot().renewals_answered + u64::from(rate) / 2;
             until("renewals", || {
-                (runs[0].snapshot().renewals_answered >= goal).then_some(()).ok_or_else(String::new)
+                (runs[0].snapshot().renewals_answered >= goal)
+                    .then_some(())
+                    .ok_or_else(String::new)
             });
         };
         wait_for_renewals();
@@ -57,7 +70,10 @@ impl Site {
             let address = |lease: &Value| lease["lease"].as_str()?.split('/').next()?.parse().ok();
             let recorded: BTreeSet<Ipv6Addr> = leases.iter().filter_map(address).collect();
             let held = outcomes.iter().flat_map(|outcome| &outcome.held);
-            match held.filter(|held| !recorded.contains(&Ipv6Addr::from_bits(held.prefix.bits()))).count() {
+            match held
+                .filter(|held| !recorded.contains(&Ipv6Addr::from_bits(held.prefix.bits())))
+                .count()
+            {
                 0 => Ok(()),
                 missing => Err(format!("{missing} are missing")),
             }

@@ -11,7 +11,11 @@ impl Site {
         self.kill("fe-a");
         self.kill("store-1");
         let (library, clock) = (self.path("wall_clock.so"), self.path("clock"));
-        build_preload(&library, include_str!("../../../src/failures/nemesis/wall_clock.c")).unwrap();
+        build_preload(
+            &library,
+            include_str!("../../../src/failures/nemesis/wall_clock.c"),
+        )
+        .unwrap();
         fs::write(&clock, (days_ahead * 86_400).to_ne_bytes()).unwrap();
         self.environment = vec![("LD_PRELOAD", library), ("WALL_CLOCK", clock)];
         self.start("store-1", &[]);
@@ -33,7 +37,11 @@ impl Site {
         until("the renewals", || {
             self.try_run("status -c admin.toml")?;
             self.poll_as_frontend();
-            match files.iter().zip(&before).find(|(file, before)| self.read(file) == **before) {
+            match files
+                .iter()
+                .zip(&before)
+                .find(|(file, before)| self.read(file) == **before)
+            {
                 Some((file, _)) => Err(format!("{file} is unchanged")),
                 None => Ok(()),
             }
@@ -42,7 +50,9 @@ impl Site {
 
     fn expect_healthy(&self) {
         self.wait_logged("fe-a", "connected to the store");
-        until("a healthy cluster", || self.try_run("status --check -c admin.toml").map(drop));
+        until("a healthy cluster", || {
+            self.try_run("status --check -c admin.toml").map(drop)
+        });
     }
 }
 

@@ -8,14 +8,20 @@ use crate::site::check_contains;
 
 impl Site {
     pub(super) fn token(&self, options: &str) -> String {
-        self.try_run(&format!("token create -c admin.toml {options}")).unwrap().trim().to_owned()
+        self.try_run(&format!("token create -c admin.toml {options}"))
+            .unwrap()
+            .trim()
+            .to_owned()
     }
 
     fn join_stores(&mut self) {
         let token = self.token("--role store --uses 2");
         for name in ["store-2", "store-3"] {
             let (address, http) = (free_address(), free_address());
-            self.try_run(&format!("join {token} --dir {name} --address {address} --http {http}")).unwrap();
+            self.try_run(&format!(
+                "join {token} --dir {name} --address {address} --http {http}"
+            ))
+            .unwrap();
             self.start(name, &[]);
         }
         for name in ["store-2", "store-3"] {
@@ -23,15 +29,25 @@ impl Site {
         }
         // HTTPS clients can verify the certificates from both `init` and `join`.
         for text in ["store-1.toml", "store-2/store.toml"].map(|file| self.read(file)) {
-            let address = text.split_once("[http]").unwrap().1.split('"').nth(1).unwrap();
-            Client::new(address.parse().unwrap(), self.path("authority/ca.pem")).get("/").expect(200);
+            let address = text
+                .split_once("[http]")
+                .unwrap()
+                .1
+                .split('"')
+                .nth(1)
+                .unwrap();
+            Client::new(address.parse().unwrap(), self.path("authority/ca.pem"))
+                .get("/")
+                .expect(200);
         }
     }
 
     pub(super) fn wait_until_voter(&self, name: &str) {
         until("a new voter", || {
             let nodes = self.list(&["nodes"]);
-            let votes = nodes.iter().any(|node| node["name"] == name && node["role"] != "learner");
+            let votes = nodes
+                .iter()
+                .any(|node| node["name"] == name && node["role"] != "learner");
             votes.then_some(()).ok_or_else(|| self.log(name))
         });
     }
@@ -58,7 +74,9 @@ impl Site {
         let before = self.read("fe-b/frontend/cert.pem");
         action(self);
         until("a renewal", || {
-            (self.read("fe-b/frontend/cert.pem") != before).then_some(()).ok_or_else(|| self.log("fe-b"))
+            (self.read("fe-b/frontend/cert.pem") != before)
+                .then_some(())
+                .ok_or_else(|| self.log("fe-b"))
         });
     }
 }
@@ -68,7 +86,10 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
     let mut site = Site::single();
     site.join_frontend("20s");
     let network = site.path("network.toml");
-    assert_eq!(site.admin_json(&["network", "apply", network.to_str().unwrap()])["unchanged"], true);
+    assert_eq!(
+        site.admin_json(&["network", "apply", network.to_str().unwrap()])["unchanged"],
+        true
+    );
     site.admin_json(&["network", "diff", "--exit-code", network.to_str().unwrap()]);
     site.under_load("joining and renewal", |site| {
         site.renew_during(|site| {
@@ -77,7 +98,11 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
             site.wait_caught_up("store-3");
             until("the saved members", || {
                 let saved = site.read("fe-b/frontend/cert.members");
-                if saved.lines().count() == 3 { Ok(()) } else { Err(saved) }
+                if saved.lines().count() == 3 {
+                    Ok(())
+                } else {
+                    Err(saved)
+                }
             });
             site.kill("store-1");
         });
@@ -86,7 +111,9 @@ fn joined_nodes_renew_and_outlive_the_only_node_in_their_files() {
     site.start("fe-b", &[]);
     site.wait_logged("fe-b", "connected to the store");
     for profile in ["viewer.toml", "fe-b/viewer.toml", "store-2/viewer.toml"] {
-        until(profile, || site.try_run(&format!("status -c {profile}")).map(drop));
+        until(profile, || {
+            site.try_run(&format!("status -c {profile}")).map(drop)
+        });
     }
 }
 
@@ -96,8 +123,9 @@ fn join_is_repeatable_and_refuses_unusable_tokens() {
     let expiring = site.token("--role viewer --name late --ttl 1s");
     let token = site.token("--role operator");
     let join = |token: &str, dir: &str| site.try_run(&format!("join {token} --dir {dir}"));
-    let refused =
-        |token: &str, dir: &str, why: &str| check_contains(join(token, dir).unwrap_err(), why).unwrap();
+    let refused = |token: &str, dir: &str, why: &str| {
+        check_contains(join(token, dir).unwrap_err(), why).unwrap()
+    };
     refused(&token.replacen("operator", "admin", 1), "other", "role");
     // Fail after the token has been used.
     fs::create_dir_all(site.path("anna/operator/cert.pem")).unwrap();
@@ -107,7 +135,11 @@ fn join_is_repeatable_and_refuses_unusable_tokens() {
     check_contains(join(&token, "anna").unwrap(), "Nothing was changed").unwrap();
     site.try_run("status -c anna/operator.toml").unwrap();
     refused(&token, "other", "used");
-    refused(&site.token("--role frontend"), ".", "will not be overwritten");
+    refused(
+        &site.token("--role frontend"),
+        ".",
+        "will not be overwritten",
+    );
     until("the token to expire", || {
         site.list(&["token", "list"])
             .iter()
@@ -119,9 +151,14 @@ fn join_is_repeatable_and_refuses_unusable_tokens() {
     assert_eq!(fs::read_dir(site.path("other")).unwrap().count(), 0);
 
     // A frontend that is locked out gets new credentials without a restart.
-    site.try_run("certs revoke -c admin.toml --role frontend --name fe-a").unwrap();
+    site.try_run("certs revoke -c admin.toml --role frontend --name fe-a")
+        .unwrap();
     site.wait_logged("fe-a", "lost the connection");
-    check_contains(join(&site.token("--role frontend --name fe-a"), ".").unwrap(), "no restart").unwrap();
+    check_contains(
+        join(&site.token("--role frontend --name fe-a"), ".").unwrap(),
+        "no restart",
+    )
+    .unwrap();
     site.wait_logged("fe-a", "session resumed");
     site.under_load("new credentials", |_| {});
 }
@@ -137,13 +174,18 @@ fn joined_site_is_recovered_from_the_first_machines_configuration() {
             .try_for_each(|name| check_contains(site.read("store/cert.members"), name))
     });
     site.under_load("loss of all store disks", |site| {
-        for (name, lost) in [("store-1", "data"), ("store-2", "store-2"), ("store-3", "store-3")] {
+        for (name, lost) in [
+            ("store-1", "data"),
+            ("store-2", "store-2"),
+            ("store-3", "store-3"),
+        ] {
             site.kill(name);
             fs::remove_dir_all(site.path(lost)).unwrap();
         }
         site.start("store-1", &[]);
         site.wait_logged("store-1", "the store node is up");
-        site.try_run("recover -c admin.toml --yes --lost store-2,store-3").unwrap();
+        site.try_run("recover -c admin.toml --yes --lost store-2,store-3")
+            .unwrap();
         site.join_stores();
     });
 }

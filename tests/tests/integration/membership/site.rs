@@ -35,7 +35,10 @@ pub(super) fn free_address() -> String {
 pub(super) fn until(what: &str, mut check: impl FnMut() -> Result<(), String>) {
     let started = Instant::now();
     while let Err(last) = check() {
-        assert!(started.elapsed() < TIMEOUT, "timed out waiting for {what}: {last}");
+        assert!(
+            started.elapsed() < TIMEOUT,
+            "timed out waiting for {what}: {last}"
+        );
         std::thread::sleep(Duration::from_millis(150));
     }
 }
@@ -46,22 +49,32 @@ impl Site {
         let site = Self {
             running: BTreeMap::new(),
             addresses: BTreeMap::from([("store-1".to_owned(), free_address())]),
-            servers: (0..2).map(|_| leasehold_load::local::free_address().unwrap()).collect(),
+            servers: (0..2)
+                .map(|_| leasehold_load::local::free_address().unwrap())
+                .collect(),
             environment: Vec::new(),
             dir: tempfile::tempdir().unwrap(),
         };
-        site.try_run("init --dir . --prefix 2001:db8:1::/64").unwrap();
+        site.try_run("init --dir . --prefix 2001:db8:1::/64")
+            .unwrap();
         let listen = format!(
             "[frontend]\nlock_file = \"fe-a.lock\"\nlisten_address = \"::1\"\nlisten_port = {}\n",
             site.servers[0].port()
         );
-        for (from, to) in
-            [("store", "store-1"), ("frontend", "fe-a"), ("admin", "admin"), ("viewer", "viewer")]
-        {
+        for (from, to) in [
+            ("store", "store-1"),
+            ("frontend", "fe-a"),
+            ("admin", "admin"),
+            ("viewer", "viewer"),
+        ] {
             let text = fs::read_to_string(site.path(&format!("{from}.toml"))).unwrap();
-            let text = text.replace("[::1]:7547", &site.address("store-1")).replace("[frontend]\n", &listen);
+            let text = text
+                .replace("[::1]:7547", &site.address("store-1"))
+                .replace("[frontend]\n", &listen);
             let text = text.replace("[::1]:8547", &free_address());
-            let text = text.replace("[::1]:9547", &free_address()).replace("[::1]:9548", &free_address());
+            let text = text
+                .replace("[::1]:9547", &free_address())
+                .replace("[::1]:9548", &free_address());
             site.write(to, &text);
         }
         site
@@ -73,7 +86,10 @@ impl Site {
         site.start("store-1", &[]);
         site.start("fe-a", &[]);
         let network = site.path("network.toml");
-        until("the network", || site.try_admin(&["network", "apply", network.to_str().unwrap()]).map(drop));
+        until("the network", || {
+            site.try_admin(&["network", "apply", network.to_str().unwrap()])
+                .map(drop)
+        });
         site.wait_serving("fe-a");
         site
     }
@@ -102,9 +118,18 @@ impl Site {
 
     /// Runs a command in the site's directory. Returns its stdout, or its stderr if it fails.
     pub(super) fn try_run(&self, line: &str) -> Result<String, String> {
-        let output = self.command().args(line.split(' ')).current_dir(self.dir.path()).output().unwrap();
+        let output = self
+            .command()
+            .args(line.split(' '))
+            .current_dir(self.dir.path())
+            .output()
+            .unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+        if output.status.success() {
+            Ok(text(output.stdout))
+        } else {
+            Err(text(output.stderr))
+        }
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -114,14 +139,26 @@ impl Site {
     /// Issues a certificate if there is none.
     fn certify(&self, role: &str, name: &str) {
         if !self.path(&format!("authority/{role}-{name}.pem")).exists() {
-            self.try_run(&format!("certs issue --dir authority --role {role} --name {name}")).unwrap();
+            self.try_run(&format!(
+                "certs issue --dir authority --role {role} --name {name}"
+            ))
+            .unwrap();
         }
     }
 
     fn files_listing(&self, stores: &[&str]) -> NodeFiles {
-        let stores =
-            stores.iter().map(|name| ((*name).to_owned(), self.address(name).parse().unwrap())).collect();
-        NodeFiles { cluster: "site", stores, security: Security::Tls { dir: "authority", has_crl: false } }
+        let stores = stores
+            .iter()
+            .map(|name| ((*name).to_owned(), self.address(name).parse().unwrap()))
+            .collect();
+        NodeFiles {
+            cluster: "site",
+            stores,
+            security: Security::Tls {
+                dir: "authority",
+                has_crl: false,
+            },
+        }
     }
 
     /// Writes a node file that lists the node itself and `others`. Returns the node's new address.
@@ -134,7 +171,11 @@ impl Site {
 
     /// Writes the node files and the profile of a site that starts with these store nodes.
     pub(super) fn write_initial_stores(&mut self, names: &[&str]) {
-        self.addresses.extend(names.iter().map(|name| ((*name).to_owned(), free_address())));
+        self.addresses.extend(
+            names
+                .iter()
+                .map(|name| ((*name).to_owned(), free_address())),
+        );
         for name in names.iter() {
             self.write_node_file(name, names, "bootstrap = false\n");
         }
@@ -144,12 +185,20 @@ impl Site {
     fn write_node_file(&self, name: &str, nodes: &[&str], more_keys: &str) {
         self.certify("store", name);
         let listen = self.address(name).parse().unwrap();
-        self.write(name, &self.files_listing(nodes).store(name, listen, more_keys));
+        self.write(
+            name,
+            &self.files_listing(nodes).store(name, listen, more_keys),
+        );
     }
 
     pub(super) fn write_second_frontend(&self) {
         self.certify("frontend", "fe-b");
-        self.write("fe-b", &self.files_listing(&["store-1"]).frontend("fe-b", Some(self.servers[1]), ""));
+        self.write(
+            "fe-b",
+            &self
+                .files_listing(&["store-1"])
+                .frontend("fe-b", Some(self.servers[1]), ""),
+        );
     }
 
     /// Writes an admin profile that lists these store nodes.
@@ -163,24 +212,41 @@ impl Site {
         let log = self.path(&format!("{name}.log"));
         fs::write(&log, "").unwrap();
         let mut command = self.command();
-        let role = if name.starts_with("fe-") { "frontend" } else { "store" };
+        let role = if name.starts_with("fe-") {
+            "frontend"
+        } else {
+            "store"
+        };
         let joined = self.path(&format!("{name}/{role}.toml"));
-        let file = if joined.exists() { joined } else { self.path(&format!("{name}.toml")) };
+        let file = if joined.exists() {
+            joined
+        } else {
+            self.path(&format!("{name}.toml"))
+        };
         command.args([role, "-c"]).arg(file).args(options);
-        self.running.insert(name.to_owned(), Proc::start(name, &mut command, &log).unwrap());
+        self.running.insert(
+            name.to_owned(),
+            Proc::start(name, &mut command, &log).unwrap(),
+        );
     }
 
     /// Starts a new store node and waits until it logs the `nodes add` hint. Returns its address.
     pub(super) fn start_new(&mut self, name: &str, others: &[&str]) -> String {
         let address = self.write_store(name, others);
         self.start(name, &[]);
-        self.wait_logged(name, &format!("to add it, run `leasehold nodes add {name} {address}`"));
+        self.wait_logged(
+            name,
+            &format!("to add it, run `leasehold nodes add {name} {address}`"),
+        );
         address
     }
 
     pub(super) fn add(&mut self, name: &str) {
         let address = self.start_new(name, &["store-1"]);
-        assert_eq!(self.admin_json(&["nodes", "add", name, &address])["done"], "votes");
+        assert_eq!(
+            self.admin_json(&["nodes", "add", name, &address])["done"],
+            "votes"
+        );
     }
 
     pub(super) fn kill(&mut self, name: &str) {
@@ -189,7 +255,11 @@ impl Site {
 
     /// Stops a process as systemd does.
     pub(super) fn stop(&mut self, name: &str) {
-        self.running.get_mut(name).unwrap().signal(Signal::SIGTERM).unwrap();
+        self.running
+            .get_mut(name)
+            .unwrap()
+            .signal(Signal::SIGTERM)
+            .unwrap();
         assert_eq!(self.wait_exit(name), Some(0));
     }
 
@@ -206,18 +276,27 @@ impl Site {
         until(&format!("{name} to catch up"), || {
             let nodes = self.try_admin(&["nodes"])?;
             let all = || nodes.as_array().unwrap().iter();
-            let leader = all().find(|node| node["role"] == "leader").ok_or("no leader")?;
+            let leader = all()
+                .find(|node| node["role"] == "leader")
+                .ok_or("no leader")?;
             let goal = *goal.get_or_insert(leader["matched_index"].as_u64());
             let own = all().find(|node| node["name"] == name).unwrap();
             let is_caught_up = own["reachable"] == true && own["matched_index"].as_u64() >= goal;
-            if is_caught_up { Ok(()) } else { Err(nodes.to_string()) }
+            if is_caught_up {
+                Ok(())
+            } else {
+                Err(nodes.to_string())
+            }
         });
     }
 
     /// Waits until a process has ended, and returns its exit code.
     pub(super) fn wait_exit(&mut self, name: &str) -> Option<i32> {
         let mut process = self.running.remove(name).unwrap();
-        process.wait_exit(TIMEOUT).unwrap_or_else(|error| panic!("{error}: {}", self.log(name))).code()
+        process
+            .wait_exit(TIMEOUT)
+            .unwrap_or_else(|error| panic!("{error}: {}", self.log(name)))
+            .code()
     }
 
     pub(super) fn log(&self, name: &str) -> String {
@@ -225,14 +304,21 @@ impl Site {
     }
 
     pub(super) fn wait_logged(&self, name: &str, expected: &str) {
-        until(&format!("{name} to log \"{expected}\""), || check_contains(self.log(name), expected));
+        until(&format!("{name} to log \"{expected}\""), || {
+            check_contains(self.log(name), expected)
+        });
     }
 
     pub(super) fn wait_serving(&self, name: &str) {
         until(&format!("service by {name}"), || {
             let all = self.try_admin(&["frontends"])?;
-            let serves = |f: &Value| f["name"] == name && f["live"] == true && f["ranges_granted"] != 0;
-            if all.as_array().unwrap().iter().any(serves) { Ok(()) } else { Err(all.to_string()) }
+            let serves =
+                |f: &Value| f["name"] == name && f["live"] == true && f["ranges_granted"] != 0;
+            if all.as_array().unwrap().iter().any(serves) {
+                Ok(())
+            } else {
+                Err(all.to_string())
+            }
         });
     }
 
@@ -241,7 +327,11 @@ impl Site {
     }
 
     pub(super) fn try_admin(&self, args: &[&str]) -> Result<Value, String> {
-        let Output { status, stdout, stderr } = self.admin(args);
+        let Output {
+            status,
+            stdout,
+            stderr,
+        } = self.admin(args);
         if status.success() {
             Ok(serde_json::from_slice(&stdout).unwrap())
         } else {
@@ -257,7 +347,9 @@ impl Site {
     /// Runs a list command, retrying during elections.
     pub(super) fn list(&self, args: &[&str]) -> Vec<Value> {
         let mut response = Value::Null;
-        until(&args.join(" "), || self.try_admin(args).map(|read| response = read));
+        until(&args.join(" "), || {
+            self.try_admin(args).map(|read| response = read)
+        });
         response.as_array().unwrap().clone()
     }
 
@@ -276,15 +368,23 @@ impl Site {
     pub(super) fn expect_members(&self, expected: &[&str]) {
         let name = |node: &Value| {
             assert!(node["raft_id"].as_u64().unwrap() < 1 << 53, "{node}");
-            format!("{}{}", node["name"].as_str().unwrap(), if node["role"] == "learner" { "?" } else { "" })
+            format!(
+                "{}{}",
+                node["name"].as_str().unwrap(),
+                if node["role"] == "learner" { "?" } else { "" }
+            )
         };
-        assert_eq!(self.list(&["nodes"]).iter().map(name).collect::<Vec<_>>(), expected);
+        assert_eq!(
+            self.list(&["nodes"]).iter().map(name).collect::<Vec<_>>(),
+            expected
+        );
     }
 
     pub(super) fn expect_event(&self, subject: &str, what: &str) {
         let events = self.list(&["events"]);
-        let matches =
-            |event: &Value| event["subject"] == subject && event["what"].as_str().unwrap().starts_with(what);
+        let matches = |event: &Value| {
+            event["subject"] == subject && event["what"].as_str().unwrap().starts_with(what)
+        };
         assert!(events.iter().any(matches), "{subject} {what}: {events:?}");
     }
 
@@ -293,8 +393,13 @@ impl Site {
         let terminal = nix::pty::openpty(None, None).unwrap();
         nix::unistd::write(&terminal.master, b"n\n").unwrap();
         let mut command = Command::new(binary());
-        command.args(["admin", "-c"]).arg(self.path("admin.toml")).args(args);
-        command.stdin(terminal.slave.try_clone().unwrap()).stderr(terminal.slave);
+        command
+            .args(["admin", "-c"])
+            .arg(self.path("admin.toml"))
+            .args(args);
+        command
+            .stdin(terminal.slave.try_clone().unwrap())
+            .stderr(terminal.slave);
         assert_eq!(command.status().unwrap().code(), Some(1));
         // Once the slave side is closed, reading returns the buffered output and then an error.
         drop(command);

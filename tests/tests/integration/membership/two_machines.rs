@@ -13,7 +13,10 @@ impl Site {
     fn two_machines() -> Self {
         let mut site = Self::single();
         let (token, address) = (site.token("--role store"), free_address());
-        site.try_run(&format!("join {token} --dir store-2 --address {address} --http off")).unwrap();
+        site.try_run(&format!(
+            "join {token} --dir store-2 --address {address} --http off"
+        ))
+        .unwrap();
         site.start("store-2", &[]);
         site.wait_until_voter("store-2");
         site.join_frontend("1d");
@@ -35,7 +38,9 @@ impl Site {
     }
 
     fn expect_full_service(&self) {
-        until("a healthy cluster", || self.try_run("status --check -c admin.toml").map(drop));
+        until("a healthy cluster", || {
+            self.try_run("status --check -c admin.toml").map(drop)
+        });
         self.expect_members(&["store-1", "store-2"]);
     }
 }
@@ -60,12 +65,15 @@ fn recover_without(lost: Machine, survivor: Machine) {
     site.under_load("an outage and the recovery", |site| {
         let refusal = site.try_run("recover -c admin.toml --yes").unwrap_err();
         check_contains(refusal, &format!("`--lost {}`", lost[0])).unwrap();
-        site.try_run(&format!("recover -c admin.toml --yes --lost {}", lost[0])).unwrap();
+        site.try_run(&format!("recover -c admin.toml --yes --lost {}", lost[0]))
+            .unwrap();
     });
     site.expect_members(&[survivor[0]]);
     // The survivor can now change the configuration and start its frontend.
-    site.try_run("hosts add printer -c admin.toml --link-layer 52:54:00:12:34:56 --hostname printer")
-        .unwrap();
+    site.try_run(
+        "hosts add printer -c admin.toml --link-layer 52:54:00:12:34:56 --hostname printer",
+    )
+    .unwrap();
     site.stop(survivor[1]);
     site.start(survivor[1], &[]);
     site.wait_serving(survivor[1]);

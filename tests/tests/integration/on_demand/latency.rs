@@ -52,16 +52,28 @@ type Window = (Kind, Duration, Duration);
 #[ignore = "on demand: make bench-parts"]
 fn fo_106_replies_with_the_store_stopped_and_slow() {
     let number = |name: &str, default: u64| {
-        std::env::var(name).ok().map_or(Ok(default), |text| text.parse::<u64>()).unwrap()
+        std::env::var(name)
+            .ok()
+            .map_or(Ok(default), |text| text.parse::<u64>())
+            .unwrap()
     };
     let rounds = number("LATENCY_ROUNDS", 3);
     let window = Duration::from_secs(number("LATENCY_WINDOW_SECS", 10));
     let result = in_lab("fo_106_replies_with_the_store_stopped_and_slow", |lab| {
         let proxy = SlowStore::start(lab)?;
         // With these lifetimes no real client renews during a run, so nothing disturbs the measurement.
-        let setup = Setup { preferred_secs: 3600, valid_secs: 7200, ..setup() };
-        let max_duration = (window * 4 + SETTLING * 2) * u32::try_from(rounds)? + Duration::from_secs(60);
-        let workload = Workload { renewing_clients: 400, new_clients_per_second: 100, max_duration };
+        let setup = Setup {
+            preferred_secs: 3600,
+            valid_secs: 7200,
+            ..setup()
+        };
+        let max_duration =
+            (window * 4 + SETTLING * 2) * u32::try_from(rounds)? + Duration::from_secs(60);
+        let workload = Workload {
+            renewing_clients: 400,
+            new_clients_per_second: 100,
+            max_duration,
+        };
         let mut site = Site::start(lab, setup, workload)?;
         site.wait_steady()?;
         let mut windows = Vec::new();
@@ -71,10 +83,14 @@ fn fo_106_replies_with_the_store_stopped_and_slow() {
         for outcome in site.stop_loads()? {
             ensure!(outcome.report.passed, "wrong answers: {}", outcome.report);
         }
-        ensure!(site.stop_capture()? == 0, "frames were missed, so the result is inconclusive");
-        for (wait_kind, what) in
-            [(WaitKind::Renewal, "Renew"), (WaitKind::Offered, "Request of a new client")]
-        {
+        ensure!(
+            site.stop_capture()? == 0,
+            "frames were missed, so the result is inconclusive"
+        );
+        for (wait_kind, what) in [
+            (WaitKind::Renewal, "Renew"),
+            (WaitKind::Offered, "Request of a new client"),
+        ] {
             report(&site, &windows, wait_kind, what)?;
         }
         Ok(())
@@ -82,7 +98,12 @@ fn fo_106_replies_with_the_store_stopped_and_slow() {
     result.unwrap_or_else(|error| panic!("{error:?}"));
 }
 
-fn round(site: &mut Site<'_>, proxy: &SlowStore, window: Duration, windows: &mut Vec<Window>) -> Result<()> {
+fn round(
+    site: &mut Site<'_>,
+    proxy: &SlowStore,
+    window: Duration,
+    windows: &mut Vec<Window>,
+) -> Result<()> {
     let mut measure = |site: &Site<'_>, kind: Kind, duration: Duration| -> Result<()> {
         let started = now()?;
         site.run_for(duration);
@@ -104,7 +125,10 @@ fn round(site: &mut Site<'_>, proxy: &SlowStore, window: Duration, windows: &mut
     let forwarded = proxy.forwarded();
     proxy.set(DELAY);
     measure(site, Kind::SlowStore, window)?;
-    ensure!(proxy.forwarded() > forwarded, "the frontends bypass the proxy");
+    ensure!(
+        proxy.forwarded() > forwarded,
+        "the frontends bypass the proxy"
+    );
     proxy.set(Duration::ZERO);
     measure(site, Kind::AfterSlow, SETTLING)?;
     site.cluster.wait_serving(&[Side::A, Side::B])
@@ -113,24 +137,42 @@ fn round(site: &mut Site<'_>, proxy: &SlowStore, window: Duration, windows: &mut
 /// For one kind of Reply, prints the median p50 and p99 per window kind and their ratio to undisturbed service.
 fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) -> Result<()> {
     let first = windows.first().context("no window")?.1;
-    let waits: Vec<_> = site
-        .with_checker(|checker| checker.waits_since(first).filter(|wait| wait.kind == wait_kind).collect());
+    let waits: Vec<_> = site.with_checker(|checker| {
+        checker
+            .waits_since(first)
+            .filter(|wait| wait.kind == wait_kind)
+            .collect()
+    });
     let mut kinds: BTreeMap<Kind, Vec<(Duration, Duration)>> = BTreeMap::new();
     let mut counts: BTreeMap<Kind, usize> = BTreeMap::new();
     for (kind, started, ended) in windows {
-        let inside = waits.iter().filter(|wait| (*started..*ended).contains(&wait.since));
-        let mut latencies: Vec<Duration> =
-            inside.map(|wait| wait.until.unwrap_or(Duration::MAX).saturating_sub(wait.since)).collect();
+        let inside = waits
+            .iter()
+            .filter(|wait| (*started..*ended).contains(&wait.since));
+        let mut latencies: Vec<Duration> = inside
+            .map(|wait| {
+                wait.until
+                    .unwrap_or(Duration::MAX)
+                    .saturating_sub(wait.since)
+            })
+            .collect();
         latencies.sort();
         let at = |percent: usize| latencies.get(latencies.len() * percent / 100).copied();
-        let (p50, p99) = at(50).zip(at(99)).with_context(|| format!("no {what} while {}", kind.name()))?;
+        let (p50, p99) = at(50)
+            .zip(at(99))
+            .with_context(|| format!("no {what} while {}", kind.name()))?;
         kinds.entry(*kind).or_default().push((p50, p99));
         *counts.entry(*kind).or_default() += latencies.len();
     }
     let median = |values: Vec<Duration>| {
         let mut sorted = values;
         sorted.sort();
-        sorted.get(sorted.len() / 2).copied().unwrap_or_default().as_secs_f64() * 1e6
+        sorted
+            .get(sorted.len() / 2)
+            .copied()
+            .unwrap_or_default()
+            .as_secs_f64()
+            * 1e6
     };
     let medians = |kind: Kind| {
         let windows = kinds.get(&kind).cloned().unwrap_or_default();
@@ -148,7 +190,10 @@ fn report(site: &Site<'_>, windows: &[Window], wait_kind: WaitKind, what: &str) 
             _ => "",
         };
         let each = kinds.get(kind).map(Vec::as_slice).unwrap_or_default();
-        let each: Vec<_> = each.iter().map(|(_, p99)| p99.as_micros().to_string()).collect();
+        let each: Vec<_> = each
+            .iter()
+            .map(|(_, p99)| p99.as_micros().to_string())
+            .collect();
         println!(
             "  {:<30} {count:>6} Replies, p50 {p50:>6.0} us (x {ratio50:.2}), p99 {p99:>6.0} us (x {ratio99:.2}){goal}; p99 of each: {}",
             kind.name(),

@@ -8,11 +8,15 @@ use leasehold_tests::netns::in_lab;
 #[test]
 #[ignore = "on demand: make bench-migration"]
 fn with_postgresql() -> Result<()> {
-    in_lab("with_postgresql", |lab| round_trip(lab, Some(&Database::start(lab, "postgresql")?)))
+    in_lab("with_postgresql", |lab| {
+        round_trip(lab, Some(&Database::start(lab, "postgresql")?))
+    })
 }
 
 #[test]
 #[ignore = "on demand: make bench-migration"]
 fn with_mysql() -> Result<()> {
-    in_lab("with_mysql", |lab| round_trip(lab, Some(&Database::start(lab, "mysql")?)))
+    in_lab("with_mysql", |lab| {
+        round_trip(lab, Some(&Database::start(lab, "mysql")?))
+    })
 }

@@ -13,17 +13,24 @@ use leasehold_tests::netns::in_lab;
 const DEFAULT_SECS: u64 = 1;
 
 fn env_number(variable: &str) -> Option<u64> {
-    let text = std::env::var(variable).ok().filter(|text| !text.is_empty())?;
-    Some(text.parse().unwrap_or_else(|_| panic!("{variable}={text}: expected a number")))
+    let text = std::env::var(variable)
+        .ok()
+        .filter(|text| !text.is_empty())?;
+    Some(
+        text.parse()
+            .unwrap_or_else(|_| panic!("{variable}={text}: expected a number")),
+    )
 }
 
 #[test]
 #[ignore = "on demand: make nemesis"]
 fn fo_108_no_lease_is_lost_or_duplicated_under_random_faults() {
     let test = "fo_108_no_lease_is_lost_or_duplicated_under_random_faults";
-    let until =
-        Instant::now() + Duration::from_secs(env_number("LEASEHOLD_NEMESIS_SECS").unwrap_or(DEFAULT_SECS));
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is past 1970");
+    let until = Instant::now()
+        + Duration::from_secs(env_number("LEASEHOLD_NEMESIS_SECS").unwrap_or(DEFAULT_SECS));
+    let since = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .expect("the clock is past 1970");
     let first = env_number("LEASEHOLD_NEMESIS_SEED").unwrap_or(since.as_secs());
     let mut tally = Tally::default();
     let mut failed = Vec::new();
@@ -31,13 +38,17 @@ fn fo_108_no_lease_is_lost_or_duplicated_under_random_faults() {
     for seed in first.. {
         let before = tally.rounds;
         let left = rounds.map_or(u64::MAX, |rounds| rounds - before);
-        if let Err(error) = in_lab(test, |lab| run_trial(lab, seed, left.min(ROUNDS_PER_TRIAL), &mut tally)) {
+        if let Err(error) = in_lab(test, |lab| {
+            run_trial(lab, seed, left.min(ROUNDS_PER_TRIAL), &mut tally)
+        }) {
             println!("FOUND by seed {seed}: {error:?}");
             failed.push(seed);
         }
         println!("nemesis: {tally}");
         // If no round started, the cluster cannot be set up on this machine.
-        if tally.rounds == before || rounds.map_or(Instant::now() >= until, |rounds| tally.rounds >= rounds) {
+        if tally.rounds == before
+            || rounds.map_or(Instant::now() >= until, |rounds| tally.rounds >= rounds)
+        {
             break;
         }
     }

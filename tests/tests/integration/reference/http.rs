@@ -21,24 +21,39 @@ pub(crate) fn operations(api: &Client) -> Vec<Operation> {
     let permissions = read("docs/reference/permissions.md");
     let allows = |rpc: &Value, role: usize| {
         let start = format!("| `{}` |", rpc.as_str().unwrap());
-        let cells = permissions.lines().find_map(|line| line.strip_prefix(&start)).expect(&start);
+        let cells = permissions
+            .lines()
+            .find_map(|line| line.strip_prefix(&start))
+            .expect(&start);
         cells.split('|').nth(2 + role) == Some(" yes ")
     };
     let mut operations = Vec::new();
-    for (path, methods) in api.get("/v1/openapi.json").expect(200)["paths"].as_object().unwrap() {
-        operations.extend(methods.as_object().unwrap().iter().map(|(method, operation)| {
-            Operation {
-                line: format!("{} {path}", method.to_uppercase()),
-                allowed: [0, 1, 2]
-                    .map(|role| operation["x-rpcs"].as_array().unwrap().iter().all(|rpc| allows(rpc, role))),
-                needs_confirmation: operation["parameters"]
-                    .as_array()
-                    .unwrap()
-                    .iter()
-                    .any(|one| one["name"] == "confirm"),
-                summary: operation["summary"].as_str().unwrap().to_owned(),
-            }
-        }));
+    for (path, methods) in api.get("/v1/openapi.json").expect(200)["paths"]
+        .as_object()
+        .unwrap()
+    {
+        operations.extend(
+            methods
+                .as_object()
+                .unwrap()
+                .iter()
+                .map(|(method, operation)| Operation {
+                    line: format!("{} {path}", method.to_uppercase()),
+                    allowed: [0, 1, 2].map(|role| {
+                        operation["x-rpcs"]
+                            .as_array()
+                            .unwrap()
+                            .iter()
+                            .all(|rpc| allows(rpc, role))
+                    }),
+                    needs_confirmation: operation["parameters"]
+                        .as_array()
+                        .unwrap()
+                        .iter()
+                        .any(|one| one["name"] == "confirm"),
+                    summary: operation["summary"].as_str().unwrap().to_owned(),
+                }),
+        );
     }
     operations
 }
@@ -49,13 +64,22 @@ fn read(file: &str) -> String {
 
 #[test]
 fn the_route_table_is_current() {
-    let (file, mark) =
-        ("docs/reference/http.md", "<!-- `make reference` generates the rest of this page. -->\n");
+    let (file, mark) = (
+        "docs/reference/http.md",
+        "<!-- `make reference` generates the rest of this page. -->\n",
+    );
     let mut page = read(file).split_inclusive(mark).next().unwrap().to_owned();
     page += &table(&["Route", "Admin", "Operator", "Viewer", "Description"]);
     let site = Site::start_with(1, |_| {});
-    for Operation { line, allowed, summary, .. } in operations(&site.client("viewer")) {
-        let [admin, operator, viewer] = allowed.map(|is_allowed| if is_allowed { "yes" } else { "" });
+    for Operation {
+        line,
+        allowed,
+        summary,
+        ..
+    } in operations(&site.client("viewer"))
+    {
+        let [admin, operator, viewer] =
+            allowed.map(|is_allowed| if is_allowed { "yes" } else { "" });
         page += &row(&[&format!("`{line}`"), admin, operator, viewer, &summary]);
     }
     expect_current(file, &page);

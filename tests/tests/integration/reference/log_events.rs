@@ -10,15 +10,23 @@ type Events = BTreeMap<(&'static str, String), Option<String>>;
 
 /// The last reference comment in `before`, unless it belongs to an earlier call.
 fn description(before: &str) -> Option<String> {
-    let (_, rest) =
-        before.rsplit_once("// Log reference: ").filter(|(_, rest)| !rest.contains("event = \""))?;
+    let (_, rest) = before
+        .rsplit_once("// Log reference: ")
+        .filter(|(_, rest)| !rest.contains("event = \""))?;
     let mut lines = rest.lines();
     let first = lines.next()?.to_owned();
-    Some(lines.map_while(|line| line.trim().strip_prefix("//")).fold(first, |text, line| text + line))
+    Some(
+        lines
+            .map_while(|line| line.trim().strip_prefix("//"))
+            .fold(first, |text, line| text + line),
+    )
 }
 
 fn collect(directory: &Path, events: &mut Events) {
-    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+    for path in std::fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
         if path.is_dir() {
             collect(&path, events);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -26,12 +34,18 @@ fn collect(directory: &Path, events: &mut Events) {
             for level in ["info", "warn", "error"] {
                 for (at, call) in source.match_indices(&format!("{level}!(")) {
                     let arguments = source[at + call.len()..].trim_start();
-                    let name = arguments.strip_prefix("event = \"").and_then(|rest| rest.split_once('"'));
-                    let (name, _) =
-                        name.unwrap_or_else(|| panic!("a message in {} has no `event`", path.display()));
+                    let name = arguments
+                        .strip_prefix("event = \"")
+                        .and_then(|rest| rest.split_once('"'));
+                    let (name, _) = name.unwrap_or_else(|| {
+                        panic!("a message in {} has no `event`", path.display())
+                    });
                     let known = events.entry((level, name.to_owned())).or_default();
                     if let Some(text) = description(&source[..at]) {
-                        assert!(known.replace(text).is_none(), "{name} has two reference comments");
+                        assert!(
+                            known.replace(text).is_none(),
+                            "{name} has two reference comments"
+                        );
                     }
                 }
             }
@@ -42,7 +56,10 @@ fn collect(directory: &Path, events: &mut Events) {
 /// Collects from the crate in `directory` and from the crates nested in it.
 fn collect_crates(directory: &Path, events: &mut Events) {
     collect(&directory.join("src"), events);
-    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
+    for path in std::fs::read_dir(directory)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+    {
         if path.join("Cargo.toml").exists() {
             collect_crates(&path, events);
         }
@@ -67,11 +84,16 @@ fn the_log_reference_is_current() {
     for (level, title) in [("error", "Errors"), ("warn", "Warnings")] {
         page += &format!("\n## {title}\n{}", table(&["Event", "Meaning and action"]));
         for (name, text) in at(level) {
-            let text = text.as_ref().unwrap_or_else(|| panic!("{name} needs a `// Log reference:` comment"));
+            let text = text
+                .as_ref()
+                .unwrap_or_else(|| panic!("{name} needs a `// Log reference:` comment"));
             page += &row(&[&format!("`{name}`"), text]);
         }
     }
     let informational: Vec<_> = at("info").map(|(name, _)| format!("`{name}`")).collect();
-    page += &format!("\n## Information\n\nThese events need no action:\n{}.\n", informational.join(",\n"));
+    page += &format!(
+        "\n## Information\n\nThese events need no action:\n{}.\n",
+        informational.join(",\n")
+    );
     expect_current("docs/reference/log-events.md", &page);
 }

@@ -9,13 +9,23 @@ use super::{heading, row, table};
 /// A table row for each metric that has a sample.
 fn rows(served: &str) -> BTreeSet<String> {
     let after = |prefix: &str| served.lines().find_map(|line| line.strip_prefix(prefix));
-    let families = served.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
+    let families = served
+        .lines()
+        .filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' '));
     let describe = |(name, kind): (&str, &str)| {
         after(name)?;
         let help = after(&format!("# HELP {name} ")).unwrap();
-        let name = if kind == "counter" { format!("{name}_total") } else { name.to_owned() };
-        let pairs = after(&format!("{name}{{")).into_iter().flat_map(|labels| labels.split(','));
-        let labels: Vec<_> = pairs.map(|pair| format!("`{}`", pair.split('=').next().unwrap())).collect();
+        let name = if kind == "counter" {
+            format!("{name}_total")
+        } else {
+            name.to_owned()
+        };
+        let pairs = after(&format!("{name}{{"))
+            .into_iter()
+            .flat_map(|labels| labels.split(','));
+        let labels: Vec<_> = pairs
+            .map(|pair| format!("`{}`", pair.split('=').next().unwrap()))
+            .collect();
         Some(row(&[&format!("`{name}`"), kind, &labels.join(", "), help]))
     };
     families.filter_map(describe).collect()
@@ -24,8 +34,10 @@ fn rows(served: &str) -> BTreeSet<String> {
 /// The page, from the metrics of a leader, a follower and a frontend.
 pub(crate) fn page(served: &[String; 3]) -> String {
     let [leader, follower, frontend] = served.each_ref().map(|served| rows(served));
-    let mut page = heading("Metrics", "`/metrics` and tests/tests/integration/reference/metrics.md")
-        + include_str!("metrics.md");
+    let mut page = heading(
+        "Metrics",
+        "`/metrics` and tests/tests/integration/reference/metrics.md",
+    ) + include_str!("metrics.md");
     for (placeholder, rows) in [
         ("{common}", &frontend & &follower),
         ("{frontend}", &frontend - &follower),
@@ -37,7 +49,9 @@ pub(crate) fn page(served: &[String; 3]) -> String {
     }
     page += &table(&["Value", "Meaning"]);
     page.extend(
-        Discard::ALL.iter().map(|reason| row(&[&format!("`{}`", reason.name()), &reason.to_string()])),
+        Discard::ALL
+            .iter()
+            .map(|reason| row(&[&format!("`{}`", reason.name()), &reason.to_string()])),
     );
     page
 }

@@ -12,7 +12,10 @@ pub(crate) fn expect_current(file: &str, generated: &str) {
         std::fs::write(&path, generated).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap();
-    let difference = committed.lines().zip(generated.lines()).find(|(old, new)| old != new);
+    let difference = committed
+        .lines()
+        .zip(generated.lines())
+        .find(|(old, new)| old != new);
     assert!(
         committed == generated,
         "{file} is out of date: rerun with LEASEHOLD_WRITE_DOCS=1\n{difference:#?}"
@@ -28,8 +31,16 @@ fn table(columns: &[&str]) -> String {
 }
 
 fn row(cells: &[&str]) -> String {
-    let cell = |text: &&str| escape(text).replace('|', "\\|").replace("\n\n", "<br>").replace('\n', " ");
-    format!("| {} |\n", cells.iter().map(cell).collect::<Vec<_>>().join(" | "))
+    let cell = |text: &&str| {
+        escape(text)
+            .replace('|', "\\|")
+            .replace("\n\n", "<br>")
+            .replace('\n', " ")
+    };
+    format!(
+        "| {} |\n",
+        cells.iter().map(cell).collect::<Vec<_>>().join(" | ")
+    )
 }
 
 /// Escapes HTML and turns the paths of manual pages into links, except in code spans.

@@ -8,7 +8,15 @@ use super::{parse_gzip, released_files};
 use crate::http::site::Site;
 
 /// Keywords that do not affect clients.
-const IGNORED: [&str; 7] = ["info", "description", "summary", "title", "examples", "tags", "x-rpcs"];
+const IGNORED: [&str; 7] = [
+    "info",
+    "description",
+    "summary",
+    "title",
+    "examples",
+    "tags",
+    "x-rpcs",
+];
 
 /// Adds a line for each value in a document, such as `paths /v1/hosts get parameters query:link required false`.
 fn flatten(path: &str, value: &Value, lines: &mut BTreeSet<String>) {
@@ -45,14 +53,20 @@ fn breaking_changes(old: &Value, new: &Value) -> Vec<String> {
     });
     // Release 0.3.0 declared defaults that it refused, and a schema that generators reject.
     let is_mistake = |line: &str| {
-        line.contains(" query:") && line.ends_with(" default \"\"") || line.ends_with(" schema true")
+        line.contains(" query:") && line.ends_with(" default \"\"")
+            || line.ends_with(" schema true")
     };
     let removed = old.difference(&new).filter(|line| !is_mistake(line));
     let mut changes = Vec::from_iter(removed.map(|line| format!("removed or changed:{line}")));
     for line in new.difference(&old) {
-        let Some((owner, value)) = line.rsplit_once(" required ") else { continue };
+        let Some((owner, value)) = line.rsplit_once(" required ") else {
+            continue;
+        };
         // A parameter or body is required by its operation, and a field by its object.
-        let owner = match (owner.split_once(" parameters "), owner.strip_suffix(" requestBody")) {
+        let owner = match (
+            owner.split_once(" parameters "),
+            owner.strip_suffix(" requestBody"),
+        ) {
             (Some((operation, _)), _) | (_, Some(operation)) => operation,
             _ if owner.contains(" requestBody ") => owner,
             _ => continue,
@@ -81,13 +95,24 @@ fn breaking_changes_are_told_from_additions() {
     let body = format!("{put}/requestBody/content/application~1json/schema");
     let lease = "/components/schemas/ClientLease/properties";
     let with_parameter = |required: bool| {
-        let mut all = old.pointer(put).unwrap()["parameters"].as_array().unwrap().clone();
-        all.insert(0, json!({ "in": "query", "name": "new", "required": required }));
+        let mut all = old.pointer(put).unwrap()["parameters"]
+            .as_array()
+            .unwrap()
+            .clone();
+        all.insert(
+            0,
+            json!({ "in": "query", "name": "new", "required": required }),
+        );
         Value::Array(all)
     };
     for (object, key, value, is_breaking) in [
         ("/paths", "/v1/hosts/{name}", json!({}), true),
-        ("/paths", "/v1/new", json!({ "put": { "parameters": with_parameter(true) } }), false),
+        (
+            "/paths",
+            "/v1/new",
+            json!({ "put": { "parameters": with_parameter(true) } }),
+            false,
+        ),
         (put, "summary", json!("Reworded."), false),
         (put, "parameters", with_parameter(false), false),
         (put, "parameters", with_parameter(true), true),
@@ -97,6 +122,10 @@ fn breaking_changes_are_told_from_additions() {
     ] {
         let mut new = old.clone();
         new.pointer_mut(object).unwrap()[key] = value;
-        assert_eq!(!breaking_changes(&old, &new).is_empty(), is_breaking, "{object} {key}");
+        assert_eq!(
+            !breaking_changes(&old, &new).is_empty(),
+            is_breaking,
+            "{object} {key}"
+        );
     }
 }

@@ -44,7 +44,11 @@ impl Client {
         )?;
         let socket = lab.inside(node, || UdpSocket::bind("[::]:546"))??;
         let index = lab.inside(node, || nix::net::if_::if_nametoindex("eth0"))??;
-        Ok(Self { number, socket, servers: SocketAddrV6::new("ff02::1:2".parse()?, 547, 0, index) })
+        Ok(Self {
+            number,
+            socket,
+            servers: SocketAddrV6::new("ff02::1:2".parse()?, 547, 0, index),
+        })
     }
 
     /// Sends a Solicit with Rapid Commit.
@@ -55,7 +59,10 @@ impl Client {
             .option(code::ELAPSED_TIME, [0, 0])
             .option(code::RAPID_COMMIT, [])
             .na(0, &[]);
-        Ok(self.socket.send_to(message.bytes(), self.servers).map(drop)?)
+        Ok(self
+            .socket
+            .send_to(message.bytes(), self.servers)
+            .map(drop)?)
     }
 
     fn receive(&self, timeout: Duration) -> Result<String> {
@@ -63,14 +70,24 @@ impl Client {
         self.socket.set_read_timeout(Some(timeout))?;
         let len = self.socket.recv(&mut buffer)?;
         let response = Parsed::from_server(&buffer[..len])?;
-        ensure!(response.levels.is_empty() && matches!(response.kind, kind::ADVERTISE | kind::REPLY));
-        Ok(response.listed().first().context("no address")?.address.to_string())
+        ensure!(
+            response.levels.is_empty() && matches!(response.kind, kind::ADVERTISE | kind::REPLY)
+        );
+        Ok(response
+            .listed()
+            .first()
+            .context("no address")?
+            .address
+            .to_string())
     }
 
     /// The address in the first response.
     fn obtain(&self) -> Result<String> {
         wait_until("a response", TIMEOUT, || {
-            Ok(self.solicit().and_then(|()| self.receive(Duration::from_secs(1))).ok())
+            Ok(self
+                .solicit()
+                .and_then(|()| self.receive(Duration::from_secs(1)))
+                .ok())
         })
     }
 }
@@ -80,12 +97,18 @@ impl Client {
 fn reservation_by_mac_matches_the_first_solicit_on_both_partners() -> Result<()> {
     in_lab("MAC addresses of direct clients", |lab| {
         let [primary, secondary] = [Side::A, Side::B].map(Node::Frontend);
-        let wrapper = ["setpriv", "--bounding-set=-all,+net_bind_service"].map(Into::into).to_vec();
+        let wrapper = ["setpriv", "--bounding-set=-all,+net_bind_service"]
+            .map(Into::into)
+            .to_vec();
         let wrappers = vec![(primary, wrapper.clone()), (secondary, wrapper)];
         let (one, two) = (Client::new(lab, "near", 1)?, Client::new(lab, "near", 2)?);
         let mut cluster = Deployment::start_with(
             lab,
-            Setup { network: Some(NETWORK.into()), wrappers, ..Setup::default() },
+            Setup {
+                network: Some(NETWORK.into()),
+                wrappers,
+                ..Setup::default()
+            },
         )?;
         wait_until("the reservations to take effect", TIMEOUT, || {
             Ok((cluster.admin(&["status"])?["reservations_waiting"] == 0).then_some(()))
@@ -96,7 +119,11 @@ fn reservation_by_mac_matches_the_first_solicit_on_both_partners() -> Result<()>
         cluster.signal(primary, nix::sys::signal::Signal::SIGSTOP)?;
         two.solicit()?;
         cluster.kill_node(primary)?;
-        assert_eq!(two.receive(Duration::from_secs(5)).or_else(|_| two.obtain())?, "2001:db8:1::102");
+        assert_eq!(
+            two.receive(Duration::from_secs(5))
+                .or_else(|_| two.obtain())?,
+            "2001:db8:1::102"
+        );
         Ok(())
     })
 }
@@ -109,14 +136,24 @@ fn pattern_serves_a_new_interface_on_the_link_of_its_address() -> Result<()> {
             frontend: "[[interface]]\nname = 'v*'\nlink = '*'".into(),
             ..ExtraConfig::default()
         };
-        let _cluster =
-            Deployment::start_with(lab, Setup { network: Some(NETWORK.into()), extra, ..Setup::default() })?;
+        let _cluster = Deployment::start_with(
+            lab,
+            Setup {
+                network: Some(NETWORK.into()),
+                extra,
+                ..Setup::default()
+            },
+        )?;
         lab.plug(Node::Frontend(Side::A), "v7", "far")?;
         lab.configure(
             Node::Frontend(Side::A),
             "address add fe80::a/64 dev v7; address add 2001:db8:2::a/64 dev v7",
         )?;
-        assert!(Client::new(lab, "far", 9)?.obtain()?.starts_with("2001:db8:2:"));
+        assert!(
+            Client::new(lab, "far", 9)?
+                .obtain()?
+                .starts_with("2001:db8:2:")
+        );
         Ok(())
     })
 }

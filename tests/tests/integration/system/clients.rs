@@ -18,12 +18,18 @@ use leasehold_tests::netns::{ClientMode, Side};
 /// T1 is 28 s and T2 is 44 s. They must not be closer, since `systemd-networkd` may be ten seconds late for T1, and takes
 /// up to a tenth off T2. The valid lifetime is long enough for all clients to rebind.
 fn setup() -> Setup {
-    Setup { preferred_secs: 56, valid_secs: 112, ..Setup::default() }
+    Setup {
+        preferred_secs: 56,
+        valid_secs: 112,
+        ..Setup::default()
+    }
 }
 
 fn full_lifecycle(test: &str, frontends: Frontends) {
     run_case(test, frontends, setup(), |site| {
-        let servers = [Side::A, Side::B].map(|side| site.lab.near_address(side)).to_vec();
+        let servers = [Side::A, Side::B]
+            .map(|side| site.lab.near_address(side))
+            .to_vec();
         let _relay = relay::start(site.lab, &Upstream::Unicast(servers))?;
         lifecycle::add_all_clients(site)?;
         lifecycle::obtain(site, |mode| match mode {
@@ -50,7 +56,8 @@ fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_relea
 
 #[test]
 #[ignore = "needs root"]
-fn sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9() {
+fn sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9()
+{
     full_lifecycle(
         "sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9",
         Frontends::Pair,
@@ -87,7 +94,11 @@ fn sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9() {
 
 /// Infinite leases, which `clients::decline` needs.
 fn infinite_leases() -> Setup {
-    Setup { preferred_secs: INFINITE, valid_secs: INFINITE, ..Setup::default() }
+    Setup {
+        preferred_secs: INFINITE,
+        valid_secs: INFINITE,
+        ..Setup::default()
+    }
 }
 
 #[test]
@@ -111,13 +122,23 @@ fn sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9() {
 #[test]
 #[ignore = "needs root"]
 fn sv_351_information_for_every_program() {
-    run_case("sv_351_information_for_every_program", Frontends::One, setup(), information);
+    run_case(
+        "sv_351_information_for_every_program",
+        Frontends::One,
+        setup(),
+        information,
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn sv_351_information_for_every_program_through_kill_9() {
-    run_case("sv_351_information_for_every_program_through_kill_9", Frontends::Pair, setup(), information);
+    run_case(
+        "sv_351_information_for_every_program_through_kill_9",
+        Frontends::Pair,
+        setup(),
+        information,
+    );
 }
 
 #[test]
@@ -136,7 +157,12 @@ fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9()
 
 /// T1 is beyond the end of the case, so every Renew must be due to a Reconfigure.
 fn with_reconfigure() -> Setup {
-    Setup { preferred_secs: 3600, valid_secs: 7200, reconfigure: true, ..Setup::default() }
+    Setup {
+        preferred_secs: 3600,
+        valid_secs: 7200,
+        reconfigure: true,
+        ..Setup::default()
+    }
 }
 
 #[test]
@@ -164,7 +190,12 @@ fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
 #[ignore = "needs root"]
 fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
     let test = "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut";
-    run_case(test, Frontends::Both, Setup::default(), failover::silent_cut);
+    run_case(
+        test,
+        Frontends::Both,
+        Setup::default(),
+        failover::silent_cut,
+    );
 }
 
 #[test]

@@ -29,7 +29,12 @@ fn every_difference_to_kea_has_a_verdict() {
             }
         }
         let mismatches = report::mismatches(&outcomes, TABLE);
-        ensure!(mismatches.is_empty(), "{} mismatches:\n{}", mismatches.len(), mismatches.join("\n"));
+        ensure!(
+            mismatches.is_empty(),
+            "{} mismatches:\n{}",
+            mismatches.len(),
+            mismatches.join("\n")
+        );
         expect_current("tests/src/differential/found.md", &list);
         expect_current("docs/reference/kea-differences.md", &report::page(TABLE));
         Ok(())
@@ -52,10 +57,16 @@ fn imported_configurations_differ_from_kea_3_only_as_reported() -> anyhow::Resul
 /// `LEASEHOLD_KEA_SEEDS=100..400` runs other configurations. A range of one seed prints its files.
 fn compare_imported(release: Release) -> anyhow::Result<()> {
     let seeds = std::env::var("LEASEHOLD_KEA_SEEDS").unwrap_or("0..40".to_owned());
-    let (first, end) = seeds.split_once("..").context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
+    let (first, end) = seeds
+        .split_once("..")
+        .context("LEASEHOLD_KEA_SEEDS: expected FIRST..END")?;
     let totals = generated::compare(release, &(first.parse()?..end.parse()?))?;
     println!("{totals:#?}");
-    ensure!(totals.unreported.is_empty(), "unreported differences:\n{}", totals.unreported.join("\n"));
+    ensure!(
+        totals.unreported.is_empty(),
+        "unreported differences:\n{}",
+        totals.unreported.join("\n")
+    );
     Ok(())
 }
 
@@ -66,7 +77,11 @@ fn a_script_gets_the_same_calls_as_under_kea_3() -> anyhow::Result<()> {
     for is_kea in [true, false] {
         in_lab("a_script_gets_the_same_calls_as_under_kea_3", |lab| {
             let mut calls = hook_calls::record(lab, is_kea)?;
-            println!("{}:\n{}", if is_kea { "Kea" } else { "Leasehold" }, calls.join("\n"));
+            println!(
+                "{}:\n{}",
+                if is_kea { "Kea" } else { "Leasehold" },
+                calls.join("\n")
+            );
             // Kea does not wait for one call before it makes the next.
             calls.sort();
             all.push(calls);

@@ -27,7 +27,10 @@ fn fo_205_load_through_kill_and_cut() {
     let cut = in_lab("fo_205_load_through_kill_and_cut (cut)", |lab| {
         run_under_load(lab, "serving frontend fully partitioned", |server| {
             let node = Node::Frontend(server.active_side()?);
-            lab.firewall(node, "add rule inet lab in drop\nadd rule inet lab out drop\n")
+            lab.firewall(
+                node,
+                "add rule inet lab in drop\nadd rule inet lab out drop\n",
+            )
         })
     });
     cut.unwrap_or_else(|error| panic!("{error:?}"));
@@ -41,23 +44,53 @@ fn run_under_load(
 ) -> Result<()> {
     let mut server = Deployment::start(lab)?;
     let seconds = LOAD_DURATION.as_secs();
-    let (duration, clients, arrivals) =
-        (format!("{seconds}s"), RENEWING_CLIENTS.to_string(), (100 * seconds).to_string());
+    let (duration, clients, arrivals) = (
+        format!("{seconds}s"),
+        RENEWING_CLIENTS.to_string(),
+        (100 * seconds).to_string(),
+    );
     let common = ["--duration", &duration];
-    let pace = ["--renew-interval", "2s", "--ia", "both", "--seed", "1", "--clients", &clients, "--rate"];
+    let pace = [
+        "--renew-interval",
+        "2s",
+        "--ia",
+        "both",
+        "--seed",
+        "1",
+        "--clients",
+        &clients,
+        "--rate",
+    ];
     let renewers = server.load(&[&common[..], &pace, &[&clients]].concat())?;
-    let newcomers =
-        server.load(&[&common[..], &["--seed", "2", "--clients", &arrivals, "--rate", "100"]].concat())?;
+    let newcomers = server.load(
+        &[
+            &common[..],
+            &["--seed", "2", "--clients", &arrivals, "--rate", "100"],
+        ]
+        .concat(),
+    )?;
     // Wait until the store has the leases of all renewing clients and many new ones.
-    let before = wait_until("the regular clients' leases in the store", LOAD_DURATION / 2, || {
-        let active = server.active_leases()?;
-        Ok((active.len() as u64 > 2 * RENEWING_CLIENTS + 500).then_some(active))
-    })?;
+    let before = wait_until(
+        "the regular clients' leases in the store",
+        LOAD_DURATION / 2,
+        || {
+            let active = server.active_leases()?;
+            Ok((active.len() as u64 > 2 * RENEWING_CLIENTS + 500).then_some(active))
+        },
+    )?;
     event(&mut server)?;
 
     let timeout = LOAD_DURATION + Duration::from_secs(20);
-    let reports = [load_report(renewers, timeout)?, load_report(newcomers, timeout)?];
-    let each = |key: &str| reports.iter().map(|report| number(report, key)).collect::<Result<Vec<_>>>();
+    let reports = [
+        load_report(renewers, timeout)?,
+        load_report(newcomers, timeout)?,
+    ];
+    let each = |key: &str| {
+        reports
+            .iter()
+            .map(|report| number(report, key))
+            .collect::<Result<Vec<_>>>()
+    };
     // Include clients that were still waiting at the end.
     let longest = |what: &str| -> Result<u64> {
         let finished = each(&format!("/longest_waits/{what}_ms"))?;
@@ -76,17 +109,31 @@ fn run_under_load(
             ensure!(number(report, key)? == 0, "{key}: {report:#}");
         }
     }
-    ensure!(number(&reports[0], "/clients_bound")? == RENEWING_CLIENTS, "{:#}", reports[0]);
-    ensure!(renewal.max(new_lease) < LONGEST_WAIT_MS, "{what}: {reports:#?}");
+    ensure!(
+        number(&reports[0], "/clients_bound")? == RENEWING_CLIENTS,
+        "{:#}",
+        reports[0]
+    );
+    ensure!(
+        renewal.max(new_lease) < LONGEST_WAIT_MS,
+        "{what}: {reports:#?}"
+    );
 
     let held = 2 * RENEWING_CLIENTS + number(&reports[1], "/clients_bound")?;
     let mut after = before.clone();
-    wait_until(&format!("{held} active leases in the store"), LOAD_DURATION, || {
-        after = server.active_leases()?;
-        Ok((after.len() as u64 >= held).then_some(()))
-    })
+    wait_until(
+        &format!("{held} active leases in the store"),
+        LOAD_DURATION,
+        || {
+            after = server.active_leases()?;
+            Ok((after.len() as u64 >= held).then_some(()))
+        },
+    )
     .with_context(|| format!("{what}: {held} leases are held"))?;
-    let lost: Vec<_> = before.iter().filter(|(lease, duid)| after.get(*lease) != Some(duid)).collect();
+    let lost: Vec<_> = before
+        .iter()
+        .filter(|(lease, duid)| after.get(*lease) != Some(duid))
+        .collect();
     ensure!(lost.is_empty(), "committed leases were lost: {lost:?}");
     Ok(())
 }

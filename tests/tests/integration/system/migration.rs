@@ -14,7 +14,10 @@ use leasehold_tests::netns::{Lab, Node, Side, in_lab};
 #[test]
 #[ignore = "needs root"]
 fn kea_clients_keep_leases_through_migration_and_rollback() -> Result<()> {
-    in_lab("kea_clients_keep_leases_through_migration_and_rollback", |lab| round_trip(lab, None))
+    in_lab(
+        "kea_clients_keep_leases_through_migration_and_rollback",
+        |lab| round_trip(lab, None),
+    )
 }
 
 #[test]
@@ -29,10 +32,18 @@ fn dhcpd_clients_keep_leases_through_migration() -> Result<()> {
 /// difference.
 fn shadow(lab: &Lab, old: &OldServer<'_>) -> Result<Vec<String>> {
     let _running = old.start()?;
-    let network = leasehold(lab, &["import", old.kind, old.file, "--server-duid", old.duid_file])?;
+    let network = leasehold(
+        lab,
+        &["import", old.kind, old.file, "--server-duid", old.duid_file],
+    )?;
     let file = lab.dir().join("planted.toml");
     fs::write(&file, network.replace("2001:db8::53", "2001:db8::35"))?;
-    let argv = [binary().into_os_string(), "shadow".into(), file.into(), "--interface=eth0".into()];
+    let argv = [
+        binary().into_os_string(),
+        "shadow".into(),
+        file.into(),
+        "--interface=eth0".into(),
+    ];
     let mut shadow = lab.spawn(Node::Frontend(Side::A), &argv)?;
     shadow.wait_output("Listening", Duration::from_secs(30))?;
     clients::perfdhcp(lab, client_count(), old.per_second)?;
@@ -49,18 +60,28 @@ fn shadow(lab: &Lab, old: &OldServer<'_>) -> Result<Vec<String>> {
         .collect();
     println!("{}", counted.join("\n"));
     ensure!(report.contains("messages compared"), "no counts");
-    Ok(counted.into_iter().filter(|line| line.contains("(first: ")).collect())
+    Ok(counted
+        .into_iter()
+        .filter(|line| line.contains("(first: "))
+        .collect())
 }
 
 /// Checks that the planted difference is found for all four message types, and that all others are `known`.
 fn check_differences(found: &[String], known: &[&str]) -> Result<()> {
-    let planted =
-        r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: configured in [options]"#;
-    let (expected, others): (Vec<_>, Vec<_>) = found.iter().partition(|line| line.contains(planted));
+    let planted = r#"(dns_servers): live ["2001:db8::53"], Leasehold ["2001:db8::35"]: configured in [options]"#;
+    let (expected, others): (Vec<_>, Vec<_>) =
+        found.iter().partition(|line| line.contains(planted));
     // A busy machine may lose a message between the shadow and the server.
-    let is_known =
-        |line: &&String| known.iter().chain(&["answer: live none"]).any(|reason| line.contains(reason));
-    ensure!(expected.len() == 4 && others.iter().all(is_known), "{found:#?}");
+    let is_known = |line: &&String| {
+        known
+            .iter()
+            .chain(&["answer: live none"])
+            .any(|reason| line.contains(reason))
+    };
+    ensure!(
+        expected.len() == 4 && others.iter().all(is_known),
+        "{found:#?}"
+    );
     Ok(())
 }
 
@@ -68,7 +89,10 @@ fn check_differences(found: &[String], known: &[&str]) -> Result<()> {
 #[ignore = "needs root"]
 fn shadow_of_kea_finds_planted_difference() -> Result<()> {
     in_lab("shadow_of_kea_finds_planted_difference", |lab| {
-        check_differences(&shadow(lab, &OldServer::kea(lab, None)?)?, &["limited to the `mclt`"])
+        check_differences(
+            &shadow(lab, &OldServer::kea(lab, None)?)?,
+            &["limited to the `mclt`"],
+        )
     })
 }
 
@@ -78,7 +102,11 @@ fn shadow_of_dhcpd_finds_planted_difference() -> Result<()> {
     in_lab("shadow_of_dhcpd_finds_planted_difference", |lab| {
         // On a slow machine cached leases age. dhcpd keeps its T1 and T2, whereas Leasehold derives them from the
         // remaining lifetime.
-        let known = ["limited to the `mclt`", "`cache_threshold`", "T1 and T2: live 25m and 40m"];
+        let known = [
+            "limited to the `mclt`",
+            "`cache_threshold`",
+            "T1 and T2: live 25m and 40m",
+        ];
         check_differences(&shadow(lab, &OldServer::dhcpd(lab)?)?, &known)
     })
 }

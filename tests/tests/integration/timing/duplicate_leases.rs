@@ -22,9 +22,15 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 fn new_clients(lab: &Lab) -> Result<Run> {
     let node = lab.add_client(Place::Direct)?;
     lab.inside(node, || -> Result<Run> {
-        let target = Target::Direct { interface_index: nix::net::if_::if_nametoindex("eth0")? };
-        let behaviour =
-            Behaviour { addresses: true, prefixes: false, rapid_commit: false, renew_after: None };
+        let target = Target::Direct {
+            interface_index: nix::net::if_::if_nametoindex("eth0")?,
+        };
+        let behaviour = Behaviour {
+            addresses: true,
+            prefixes: false,
+            rapid_commit: false,
+            renew_after: None,
+        };
         Ok(Run::start(Plan {
             avalanche: None,
             target,
@@ -48,8 +54,14 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
     // disk can stall for that long at any time. To count only those of packet loss, the cluster's files are in memory.
     let memory = tempfile::tempdir_in("/dev/shm")?;
     std::os::unix::fs::symlink(memory.path(), cluster_dir(lab))?;
-    let cluster =
-        Deployment::start_with(lab, Setup { preferred_secs: 3600, valid_secs: 7200, ..Setup::default() })?;
+    let cluster = Deployment::start_with(
+        lab,
+        Setup {
+            preferred_secs: 3600,
+            valid_secs: 7200,
+            ..Setup::default()
+        },
+    )?;
     for frontend in FRONTENDS {
         lab.add_packet_loss(frontend, "eth0", LOST_PERCENT)?;
     }
@@ -59,7 +71,10 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
         std::thread::sleep(Duration::from_secs(5));
     }
     let report = new_clients(lab)?.join()?.report;
-    ensure!(report.passed && report.clients_bound == u64::from(CLIENTS), "{report}");
+    ensure!(
+        report.passed && report.clients_bound == u64::from(CLIENTS),
+        "{report}"
+    );
     for frontend in FRONTENDS {
         lab.heal(frontend)?;
     }
@@ -74,9 +89,18 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
         Ok((by_client.len() >= expected).then_some(by_client))
     })?;
     let duplicates = leases.values().filter(|count| **count > 1).count();
-    let case = if is_disconnected { "one frontend disconnected from the store" } else { "both connected" };
+    let case = if is_disconnected {
+        "one frontend disconnected from the store"
+    } else {
+        "both connected"
+    };
     let line = format!("{case} | {CLIENTS} | {duplicates}");
-    table::put("one-answer", "5 % of datagrams lost | clients | with two leases", 1, &[line])?;
+    table::put(
+        "one-answer",
+        "5 % of datagrams lost | clients | with two leases",
+        1,
+        &[line],
+    )?;
     Ok(duplicates)
 }
 

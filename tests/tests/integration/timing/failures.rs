@@ -40,7 +40,12 @@ const fn secs(count: u64) -> Duration {
 
 /// Describes a failure, with the maximum waits allowed for renewals and new leases.
 fn failure(test: &'static str, what: &'static str, renew_secs: u64, new_secs: u64) -> Failure {
-    Failure { test, what, renew_max: secs(renew_secs), new_max: secs(new_secs) }
+    Failure {
+        test,
+        what,
+        renew_max: secs(renew_secs),
+        new_max: secs(new_secs),
+    }
 }
 
 fn run(failure: &Failure, inject: impl Fn(&mut Site<'_>) -> Result<String>) {
@@ -53,13 +58,21 @@ fn no_remarks() -> Result<String> {
 
 /// A store node that is not among these.
 fn other_than(nodes: &[Node]) -> Result<Node> {
-    STORES.into_iter().find(|node| !nodes.contains(node)).context("no other store node")
+    STORES
+        .into_iter()
+        .find(|node| !nodes.contains(node))
+        .context("no other store node")
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_107_kill_9_of_the_serving_frontend() {
-    let failure = failure("fo_107_kill_9_of_the_serving_frontend", "frontend, kill -9", 2, 2);
+    let failure = failure(
+        "fo_107_kill_9_of_the_serving_frontend",
+        "frontend, kill -9",
+        2,
+        2,
+    );
     run(&failure, |site| {
         let killed = now()?;
         site.cluster.kill_node(SERVING)?;
@@ -74,13 +87,21 @@ fn takeover_time(site: &Site<'_>, since: Duration) -> Result<String> {
     let first = site
         .with_checker(|checker| checker.first_reply_from(address, since))
         .context("the partner answered nobody")?;
-    Ok(format!("the partner's first Reply after {} ms", first.saturating_sub(since).as_millis()))
+    Ok(format!(
+        "the partner's first Reply after {} ms",
+        first.saturating_sub(since).as_millis()
+    ))
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_913_clean_restart_of_the_serving_frontend() {
-    let failure = failure("fo_913_clean_restart_of_the_serving_frontend", "frontend, clean restart", 3, 3);
+    let failure = failure(
+        "fo_913_clean_restart_of_the_serving_frontend",
+        "frontend, clean restart",
+        3,
+        3,
+    );
     run(&failure, |site| {
         let status = site.cluster.stop_node(SERVING)?;
         ensure!(status.success(), "a clean stop ends with {status}");
@@ -94,7 +115,12 @@ fn fo_913_clean_restart_of_the_serving_frontend() {
 #[test]
 #[ignore = "needs root"]
 fn fo_107_crash_loop_of_the_serving_frontend() {
-    let failure = failure("fo_107_crash_loop_of_the_serving_frontend", "frontend, crash loop", 5, 5);
+    let failure = failure(
+        "fo_107_crash_loop_of_the_serving_frontend",
+        "frontend, crash loop",
+        5,
+        5,
+    );
     run(&failure, |site| {
         for _ in 0..5 {
             site.cluster.kill_node(SERVING)?;
@@ -116,11 +142,19 @@ fn fo_107_crash_loop_of_the_serving_frontend() {
 #[test]
 #[ignore = "needs root"]
 fn fo_107_power_cut_of_the_serving_frontend() {
-    let failure = failure("fo_107_power_cut_of_the_serving_frontend", "frontend, power cut", 10, 10);
+    let failure = failure(
+        "fo_107_power_cut_of_the_serving_frontend",
+        "frontend, power cut",
+        10,
+        10,
+    );
     run(&failure, |site| {
         let cut = now()?;
         // Its peers receive nothing more, not even a connection close.
-        site.lab.firewall(SERVING, "add rule inet lab in drop\nadd rule inet lab out drop\n")?;
+        site.lab.firewall(
+            SERVING,
+            "add rule inet lab in drop\nadd rule inet lab out drop\n",
+        )?;
         site.cluster.kill_node(SERVING)?;
         site.run_for(RENEW_RETRY_WAIT);
         takeover_time(site, cut)
@@ -131,36 +165,52 @@ fn fo_107_power_cut_of_the_serving_frontend() {
 #[ignore = "needs root"]
 fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
     let test = "fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network";
-    run(&failure(test, "client network of a frontend, no carrier", 10, 10), |site| {
-        let cut = now()?;
-        site.lab.set_carrier(SERVING, "eth0", false)?;
-        site.run_for(FAILURE_DURATION);
-        site.lab.set_carrier(SERVING, "eth0", true)?;
-        site.run_for(FAILURE_DURATION);
-        takeover_time(site, cut)
-    });
+    run(
+        &failure(test, "client network of a frontend, no carrier", 10, 10),
+        |site| {
+            let cut = now()?;
+            site.lab.set_carrier(SERVING, "eth0", false)?;
+            site.run_for(FAILURE_DURATION);
+            site.lab.set_carrier(SERVING, "eth0", true)?;
+            site.run_for(FAILURE_DURATION);
+            takeover_time(site, cut)
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
     let test = "fo_104_the_client_network_of_the_serving_frontend_is_cut_silently";
-    run(&failure(test, "client network of a frontend, silent cut", 10, 10), |site| {
-        let cut = now()?;
-        site.lab.cut(SERVING, "eth0")?;
-        site.run_for(FAILURE_DURATION);
-        site.lab.heal(SERVING)?;
-        site.run_for(FAILURE_DURATION);
-        takeover_time(site, cut)
-    });
+    run(
+        &failure(test, "client network of a frontend, silent cut", 10, 10),
+        |site| {
+            let cut = now()?;
+            site.lab.cut(SERVING, "eth0")?;
+            site.run_for(FAILURE_DURATION);
+            site.lab.heal(SERVING)?;
+            site.run_for(FAILURE_DURATION);
+            takeover_time(site, cut)
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() {
     let test = "fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
-    let failure = failure(test, "frontend, SIGSTOP past autonomy (6 s), SIGCONT", 10, 10);
-    let short = |_: &Lab| Ok(Setup { autonomy: Some("6s"), ..setup() });
+    let failure = failure(
+        test,
+        "frontend, SIGSTOP past autonomy (6 s), SIGCONT",
+        10,
+        10,
+    );
+    let short = |_: &Lab| {
+        Ok(Setup {
+            autonomy: Some("6s"),
+            ..setup()
+        })
+    };
     let inject = |site: &mut Site<'_>| {
         site.cluster.signal(SERVING, Signal::SIGSTOP)?;
         site.run_for(secs(13));
@@ -171,14 +221,24 @@ fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() 
         site.run_for(secs(3));
         let address = site.lab.link_local(Side::A);
         let from_old: Vec<Prefix> = site.with_checker(|checker| {
-            let promises = checker.new_promises_since(woken).filter(|promise| promise.from == address);
+            let promises = checker
+                .new_promises_since(woken)
+                .filter(|promise| promise.from == address);
             let in_old = |lease: &Prefix| {
-                old_ranges.iter().any(|(first, last)| (*first..=*last).contains(&lease.ip()))
+                old_ranges
+                    .iter()
+                    .any(|(first, last)| (*first..=*last).contains(&lease.ip()))
             };
-            promises.map(|promise| promise.lease).filter(in_old).collect()
+            promises
+                .map(|promise| promise.lease)
+                .filter(in_old)
+                .collect()
         });
         // One batch of Replies may have passed the last check before the process was stopped.
-        ensure!(from_old.len() <= 64, "new promises from old ranges: {from_old:?}");
+        ensure!(
+            from_old.len() <= 64,
+            "new promises from old ranges: {from_old:?}"
+        );
         Ok(format!("{} new promises after resuming", from_old.len()))
     };
     run_failure(&failure, short, inject).unwrap_or_else(|error| panic!("{error:?}"));
@@ -190,39 +250,49 @@ fn ranges_of(site: &Site<'_>, frontend: &str) -> Result<Vec<(Ipv6Addr, Ipv6Addr)
     let ranges = listed.as_array().context("a list of ranges is expected")?;
     let own = ranges.iter().filter(|range| range["frontend"] == frontend);
     let end = |range: &serde_json::Value, key: &str| -> Result<Ipv6Addr> {
-        Ok(range[key].as_str().with_context(|| format!("no `{key}` in {range}"))?.parse()?)
+        Ok(range[key]
+            .as_str()
+            .with_context(|| format!("no `{key}` in {range}"))?
+            .parse()?)
     };
-    own.map(|range| Ok((end(range, "first")?, end(range, "last")?))).collect()
+    own.map(|range| Ok((end(range, "first")?, end(range, "last")?)))
+        .collect()
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
     let test = "fo_904_the_serving_frontend_is_disconnected_from_the_store";
-    run(&failure(test, "one frontend disconnected from the store", 5, 6), |site| {
-        site.lab.cut(SERVING, "eth1")?;
-        site.run_for(FAILURE_DURATION);
-        site.lab.heal(SERVING)?;
-        site.cluster.wait_serving(&[Side::A, Side::B])?;
-        no_remarks()
-    });
+    run(
+        &failure(test, "one frontend disconnected from the store", 5, 6),
+        |site| {
+            site.lab.cut(SERVING, "eth1")?;
+            site.run_for(FAILURE_DURATION);
+            site.lab.heal(SERVING)?;
+            site.cluster.wait_serving(&[Side::A, Side::B])?;
+            no_remarks()
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_904_both_frontends_are_disconnected_from_the_store() {
     let test = "fo_904_both_frontends_are_disconnected_from_the_store";
-    run(&failure(test, "both frontends disconnected from the store", 2, 6), |site| {
-        for frontend in FRONTENDS {
-            site.lab.cut(frontend, "eth1")?;
-        }
-        let summary = new_leases_during(site, FAILURE_DURATION)?;
-        for frontend in FRONTENDS {
-            site.lab.heal(frontend)?;
-        }
-        site.cluster.wait_serving(&[Side::A, Side::B])?;
-        Ok(summary)
-    });
+    run(
+        &failure(test, "both frontends disconnected from the store", 2, 6),
+        |site| {
+            for frontend in FRONTENDS {
+                site.lab.cut(frontend, "eth1")?;
+            }
+            let summary = new_leases_during(site, FAILURE_DURATION)?;
+            for frontend in FRONTENDS {
+                site.lab.heal(frontend)?;
+            }
+            site.cluster.wait_serving(&[Side::A, Side::B])?;
+            Ok(summary)
+        },
+    );
 }
 
 /// Runs the clients for `duration`, requires that they get new leases, and reports how many.
@@ -238,35 +308,50 @@ fn new_leases_during(site: &Site<'_>, duration: Duration) -> Result<String> {
 #[ignore = "needs root"]
 fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
     let test = "fo_108_a_mixed_partition_splits_frontends_store_and_clients";
-    run(&failure(test, "mixed partition: a frontend with a store minority, clients split", 5, 6), |site| {
-        let leader = site.cluster.leader()?;
-        let visible = other_than(&[leader])?;
-        let mut hidden = Vec::new();
-        for store in STORES.into_iter().filter(|store| *store != visible) {
-            hidden.push(site.lab.store_address(store)?);
-        }
-        // fe-a reaches only the renewing clients and dhclient, fe-b only the new clients and dhcpcd.
-        let sides = [[site.load_nodes[0], site.clients[0].0], [site.load_nodes[1], site.clients[1].0]];
-        let mut blocked = Vec::new();
-        for nodes in sides {
-            blocked.push([link_local(site.lab, nodes[0])?, link_local(site.lab, nodes[1])?]);
-        }
-        let drop_all = |addresses: &[Ipv6Addr]| -> String {
-            let rules = addresses.iter().map(|address| {
+    run(
+        &failure(
+            test,
+            "mixed partition: a frontend with a store minority, clients split",
+            5,
+            6,
+        ),
+        |site| {
+            let leader = site.cluster.leader()?;
+            let visible = other_than(&[leader])?;
+            let mut hidden = Vec::new();
+            for store in STORES.into_iter().filter(|store| *store != visible) {
+                hidden.push(site.lab.store_address(store)?);
+            }
+            // fe-a reaches only the renewing clients and dhclient, fe-b only the new clients and dhcpcd.
+            let sides = [
+                [site.load_nodes[0], site.clients[0].0],
+                [site.load_nodes[1], site.clients[1].0],
+            ];
+            let mut blocked = Vec::new();
+            for nodes in sides {
+                blocked.push([
+                    link_local(site.lab, nodes[0])?,
+                    link_local(site.lab, nodes[1])?,
+                ]);
+            }
+            let drop_all = |addresses: &[Ipv6Addr]| -> String {
+                let rules = addresses.iter().map(|address| {
                 format!("add rule inet lab in ip6 saddr {address} drop\nadd rule inet lab out ip6 daddr {address} drop\n")
             });
-            rules.collect()
-        };
-        site.lab.firewall(SERVING, &(drop_all(&hidden) + &drop_all(&blocked[1])))?;
-        site.lab.firewall(PARTNER, &drop_all(&blocked[0]))?;
-        let summary = new_leases_during(site, secs(8))?;
-        for frontend in FRONTENDS {
-            site.lab.heal(frontend)?;
-        }
-        site.cluster.wait_serving(&[Side::A, Side::B])?;
-        site.run_for(FAILURE_DURATION);
-        Ok(summary)
-    });
+                rules.collect()
+            };
+            site.lab
+                .firewall(SERVING, &(drop_all(&hidden) + &drop_all(&blocked[1])))?;
+            site.lab.firewall(PARTNER, &drop_all(&blocked[0]))?;
+            let summary = new_leases_during(site, secs(8))?;
+            for frontend in FRONTENDS {
+                site.lab.heal(frontend)?;
+            }
+            site.cluster.wait_serving(&[Side::A, Side::B])?;
+            site.run_for(FAILURE_DURATION);
+            Ok(summary)
+        },
+    );
 }
 
 /// The link-local address of a client's `eth0`.
@@ -274,53 +359,76 @@ fn link_local(lab: &Lab, node: Node) -> Result<Ipv6Addr> {
     let mut args = debian::tool("ip")?.argv();
     args.extend(["-6", "-o", "addr", "show", "dev", "eth0", "scope", "link"].map(OsString::from));
     let output = lab.run(node, &args)?;
-    let address =
-        output.split_whitespace().find_map(|field| field.split_once("/64")).map(|(address, _)| address);
-    Ok(address.with_context(|| format!("no address in {output:?}"))?.parse()?)
+    let address = output
+        .split_whitespace()
+        .find_map(|field| field.split_once("/64"))
+        .map(|(address, _)| address);
+    Ok(address
+        .with_context(|| format!("no address in {output:?}"))?
+        .parse()?)
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_212_kill_9_of_the_store_leader() {
-    run(&failure("fo_212_kill_9_of_the_store_leader", "store leader, kill -9", 2, 6), |site| {
-        let leader = site.cluster.leader()?;
-        site.cluster.kill_node(leader)?;
-        site.run_for(FAILURE_DURATION);
-        site.cluster.run(leader)?;
-        site.cluster.wait_caught_up(leader)?;
-        no_remarks()
-    });
+    run(
+        &failure(
+            "fo_212_kill_9_of_the_store_leader",
+            "store leader, kill -9",
+            2,
+            6,
+        ),
+        |site| {
+            let leader = site.cluster.leader()?;
+            site.cluster.kill_node(leader)?;
+            site.run_for(FAILURE_DURATION);
+            site.cluster.run(leader)?;
+            site.cluster.wait_caught_up(leader)?;
+            no_remarks()
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
     let test = "fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes";
-    run(&failure(test, "store leader, SIGSTOP past an election, SIGCONT", 2, 6), |site| {
-        let leader = site.cluster.leader()?;
-        site.cluster.signal(leader, Signal::SIGSTOP)?;
-        let summary = new_leases_during(site, secs(8))?;
-        let committed = site.committed_at(other_than(&[leader])?)?;
-        site.cluster.signal(leader, Signal::SIGCONT)?;
-        // The node may refuse or defer to the new leader, but must not answer from its stale state.
-        let response = site.committed_at(leader);
-        let remark = match &response {
-            Ok(reported) => {
-                ensure_all_reported(&committed, reported)?;
-                "it answers in full"
-            }
-            Err(_) => "it refuses to answer",
-        };
-        site.cluster.wait_caught_up(leader)?;
-        Ok(format!("{summary}; after resuming, {remark}"))
-    });
+    run(
+        &failure(
+            test,
+            "store leader, SIGSTOP past an election, SIGCONT",
+            2,
+            6,
+        ),
+        |site| {
+            let leader = site.cluster.leader()?;
+            site.cluster.signal(leader, Signal::SIGSTOP)?;
+            let summary = new_leases_during(site, secs(8))?;
+            let committed = site.committed_at(other_than(&[leader])?)?;
+            site.cluster.signal(leader, Signal::SIGCONT)?;
+            // The node may refuse or defer to the new leader, but must not answer from its stale state.
+            let response = site.committed_at(leader);
+            let remark = match &response {
+                Ok(reported) => {
+                    ensure_all_reported(&committed, reported)?;
+                    "it answers in full"
+                }
+                Err(_) => "it refuses to answer",
+            };
+            site.cluster.wait_caught_up(leader)?;
+            Ok(format!("{summary}; after resuming, {remark}"))
+        },
+    );
 }
 
 fn ensure_all_reported(
     committed: &BTreeMap<Prefix, String>,
     reported: &BTreeMap<Prefix, String>,
 ) -> Result<()> {
-    match committed.iter().find(|(lease, duid)| reported.get(*lease) != Some(duid)) {
+    match committed
+        .iter()
+        .find(|(lease, duid)| reported.get(*lease) != Some(duid))
+    {
         Some((lease, duid)) => bail!("{lease} of {duid} is committed but was not reported"),
         None => Ok(()),
     }
@@ -330,28 +438,36 @@ fn ensure_all_reported(
 #[ignore = "needs root"]
 fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
     let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
-    run(&failure(test, "store, quorum lost and regained", 2, 6), |site| {
-        let leader = site.cluster.leader()?;
-        let victims = [leader, other_than(&[leader])?];
-        for node in victims {
-            site.cluster.kill_node(node)?;
-        }
-        let summary = new_leases_during(site, FAILURE_DURATION)?;
-        for node in victims {
-            site.cluster.run(node)?;
-        }
-        for node in victims {
-            site.cluster.wait_caught_up(node)?;
-        }
-        Ok(summary)
-    });
+    run(
+        &failure(test, "store, quorum lost and regained", 2, 6),
+        |site| {
+            let leader = site.cluster.leader()?;
+            let victims = [leader, other_than(&[leader])?];
+            for node in victims {
+                site.cluster.kill_node(node)?;
+            }
+            let summary = new_leases_during(site, FAILURE_DURATION)?;
+            for node in victims {
+                site.cluster.run(node)?;
+            }
+            for node in victims {
+                site.cluster.wait_caught_up(node)?;
+            }
+            Ok(summary)
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs root"]
 fn fo_214_the_whole_site_loses_power() {
     run(
-        &failure("fo_214_the_whole_site_loses_power", "whole site, kill -9 of all at once", 20, 20),
+        &failure(
+            "fo_214_the_whole_site_loses_power",
+            "whole site, kill -9 of all at once",
+            20,
+            20,
+        ),
         |site| {
             for node in Deployment::nodes() {
                 site.cluster.signal(node, Signal::SIGSTOP)?;
@@ -376,7 +492,12 @@ fn fo_214_the_whole_site_loses_power() {
 #[ignore = "needs root"]
 fn fo_912_five_percent_of_all_packets_are_lost() {
     run(
-        &failure("fo_912_five_percent_of_all_packets_are_lost", "5 % packet loss on all links", 25, 10),
+        &failure(
+            "fo_912_five_percent_of_all_packets_are_lost",
+            "5 % packet loss on all links",
+            25,
+            10,
+        ),
         |site| {
             for frontend in FRONTENDS {
                 site.lab.add_packet_loss(frontend, "eth0", 5)?;
@@ -403,11 +524,17 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
     let disks = RefCell::new(None);
     let small = |lab: &Lab| {
         let mounted = Disks::mount(&[Deployment::data_dir(lab, victim)?])?;
-        Ok(Setup { wrappers: vec![(victim, disks.borrow_mut().insert(mounted).enter())], ..setup() })
+        Ok(Setup {
+            wrappers: vec![(victim, disks.borrow_mut().insert(mounted).enter())],
+            ..setup()
+        })
     };
     let inject = |site: &mut Site<'_>| {
         let disks = disks.borrow();
-        let (disks, dir) = (disks.as_ref().context("no disk")?, Deployment::data_dir(site.lab, victim)?);
+        let (disks, dir) = (
+            disks.as_ref().context("no disk")?,
+            Deployment::data_dir(site.lab, victim)?,
+        );
         disks.fill(&dir)?;
         let output = wait_until("the node to end", TIMEOUT, || site.cluster.try_reap(victim))?;
         ensure!(output.contains("disk full"), "it ended with:\n{output}");
@@ -425,23 +552,34 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
 #[ignore = "needs root"]
 fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
     let test = "fo_214_the_last_record_of_a_store_nodes_log_is_torn";
-    run(&failure(test, "store leader, kill -9 and a torn last log record", 2, 6), |site| {
-        let victim = site.cluster.leader()?;
-        site.cluster.kill_node(victim)?;
-        let torn = tear(&Deployment::data_dir(site.lab, victim)?.join("log"))?;
-        site.cluster.run(victim)?;
-        site.run_for(FAILURE_DURATION);
-        let remark = match site.cluster.try_reap(victim)? {
-            None => "it recovered its log".to_owned(),
-            Some(output) => {
-                ensure!(output.contains("cannot vote safely"), "it ended with:\n{output}");
-                site.cluster.run_with(victim, &["--rejoin"])?;
-                "it refused to vote, and rejoined with --rejoin".to_owned()
-            }
-        };
-        site.cluster.wait_caught_up(victim)?;
-        Ok(format!("{torn} bytes truncated; {remark}"))
-    });
+    run(
+        &failure(
+            test,
+            "store leader, kill -9 and a torn last log record",
+            2,
+            6,
+        ),
+        |site| {
+            let victim = site.cluster.leader()?;
+            site.cluster.kill_node(victim)?;
+            let torn = tear(&Deployment::data_dir(site.lab, victim)?.join("log"))?;
+            site.cluster.run(victim)?;
+            site.run_for(FAILURE_DURATION);
+            let remark = match site.cluster.try_reap(victim)? {
+                None => "it recovered its log".to_owned(),
+                Some(output) => {
+                    ensure!(
+                        output.contains("cannot vote safely"),
+                        "it ended with:\n{output}"
+                    );
+                    site.cluster.run_with(victim, &["--rejoin"])?;
+                    "it refused to vote, and rejoined with --rejoin".to_owned()
+                }
+            };
+            site.cluster.wait_caught_up(victim)?;
+            Ok(format!("{torn} bytes truncated; {remark}"))
+        },
+    );
 }
 
 /// Truncates the newest write-ahead log in `dir` and returns the number of bytes removed.
@@ -450,14 +588,20 @@ fn tear(dir: &Path) -> Result<u64> {
     let mut newest: Option<PathBuf> = None;
     for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
         let path = entry?.path();
-        if path.extension().is_some_and(|extension| extension == "log") && newest.as_ref() < Some(&path) {
+        if path.extension().is_some_and(|extension| extension == "log")
+            && newest.as_ref() < Some(&path)
+        {
             newest = Some(path);
         }
     }
     let path = newest.with_context(|| format!("no log in {}", dir.display()))?;
-    let file = fs::File::options().write(true).open(&path).context("cannot open the log")?;
+    let file = fs::File::options()
+        .write(true)
+        .open(&path)
+        .context("cannot open the log")?;
     let length = file.metadata().context("no length")?.len();
-    file.set_len(length.checked_sub(TORN).context("an empty log")?).context("cannot tear the log")?;
+    file.set_len(length.checked_sub(TORN).context("an empty log")?)
+        .context("cannot tear the log")?;
     Ok(TORN)
 }
 
@@ -480,12 +624,18 @@ fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
             "DONT_FAKE_MONOTONIC=1".into(),
             "FAKETIME_DONT_FAKE_MONOTONIC=1".into(),
         ];
-        Ok(Setup { wrappers: vec![(victim, args.map(|arg: String| arg.into()).to_vec())], ..setup() })
+        Ok(Setup {
+            wrappers: vec![(victim, args.map(|arg: String| arg.into()).to_vec())],
+            ..setup()
+        })
     };
     let inject = |site: &mut Site<'_>| {
         // Cluster time must advance by this node's clock first, and then by another node's.
         site.cluster.admin(&["nodes", "lead", "store-3"])?;
-        ensure!(site.cluster.leader()? == victim, "{victim} is not the leader");
+        ensure!(
+            site.cluster.leader()? == victim,
+            "{victim} is not the leader"
+        );
         site.run_for(FAILURE_DURATION);
         site.cluster.kill_node(victim)?;
         site.run_for(FAILURE_DURATION);

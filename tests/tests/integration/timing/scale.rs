@@ -59,7 +59,10 @@ valid_lifetime = "1h"
 
 fn auto_network(link_ids: &[u16], frontends: &[&str]) -> String {
     // The clients renew every second. A frontend covers for its partner only if that exceeds the packet delay.
-    format!("{}\n[timing]\nflight = \"250ms\"\n[auto]\nfrontends = {frontends:?}\n", links(link_ids))
+    format!(
+        "{}\n[timing]\nflight = \"250ms\"\n[auto]\nfrontends = {frontends:?}\n",
+        links(link_ids)
+    )
 }
 
 fn apply(cluster: &mut LocalCluster, text: &str) {
@@ -85,37 +88,44 @@ fn start(frontends: &[&str], later: &[&str], network: &str) -> (LocalCluster, te
 fn wait_spread(cluster: &mut LocalCluster, frontends: &[&str], links: usize) {
     let expected: BTreeSet<String> = frontends.iter().map(|name| (*name).to_owned()).collect();
     cluster
-        .wait_until("relationships spread over all frontends", TIMEOUT, |cluster| {
-            let status = cluster.status().map_err(|e| e.to_string())?;
-            let mut primaries: BTreeMap<&String, usize> = expected.iter().map(|name| (name, 0)).collect();
-            let mut memberships: BTreeMap<&String, usize> = BTreeMap::new();
-            for r in &status.relationships {
-                if r.state != "NORMAL" || !r.primary_live || !r.secondary_live {
-                    return Err(format!("{}: {} ({})", r.name, r.state, r.reason));
+        .wait_until(
+            "relationships spread over all frontends",
+            TIMEOUT,
+            |cluster| {
+                let status = cluster.status().map_err(|e| e.to_string())?;
+                let mut primaries: BTreeMap<&String, usize> =
+                    expected.iter().map(|name| (name, 0)).collect();
+                let mut memberships: BTreeMap<&String, usize> = BTreeMap::new();
+                for r in &status.relationships {
+                    if r.state != "NORMAL" || !r.primary_live || !r.secondary_live {
+                        return Err(format!("{}: {} ({})", r.name, r.state, r.reason));
+                    }
+                    *primaries.entry(&r.primary).or_default() += 1;
+                    *memberships.entry(&r.primary).or_default() += 1;
+                    *memberships.entry(&r.secondary).or_default() += 1;
                 }
-                *primaries.entry(&r.primary).or_default() += 1;
-                *memberships.entry(&r.primary).or_default() += 1;
-                *memberships.entry(&r.secondary).or_default() += 1;
-            }
-            let (least, most) = (primaries.values().min(), primaries.values().max());
-            if status.relationships.is_empty()
-                || primaries.len() != expected.len()
-                || most > least.map(|n| n + 1).as_ref()
-            {
-                return Err(format!("primaries: {primaries:?}"));
-            }
-            let known = cluster.frontends().map_err(|e| e.to_string())?;
-            for (name, relationships) in memberships {
-                let ranges =
-                    known.iter().find(|f| f.name == *name && f.current).map_or(0, |f| f.ranges_granted);
-                let pools = u64::try_from(relationships * links * POOLS_PER_LINK).unwrap();
-                if ranges < pools {
-                    return Err(format!("{name} owns {ranges} ranges of {pools} pools"));
+                let (least, most) = (primaries.values().min(), primaries.values().max());
+                if status.relationships.is_empty()
+                    || primaries.len() != expected.len()
+                    || most > least.map(|n| n + 1).as_ref()
+                {
+                    return Err(format!("primaries: {primaries:?}"));
                 }
-            }
-            println!("primaries: {primaries:?}");
-            Ok(Some(()))
-        })
+                let known = cluster.frontends().map_err(|e| e.to_string())?;
+                for (name, relationships) in memberships {
+                    let ranges = known
+                        .iter()
+                        .find(|f| f.name == *name && f.current)
+                        .map_or(0, |f| f.ranges_granted);
+                    let pools = u64::try_from(relationships * links * POOLS_PER_LINK).unwrap();
+                    if ranges < pools {
+                        return Err(format!("{name} owns {ranges} ranges of {pools} pools"));
+                    }
+                }
+                println!("primaries: {primaries:?}");
+                Ok(Some(()))
+            },
+        )
         .unwrap();
 }
 
@@ -140,7 +150,9 @@ fn renewing(cluster: &LocalCluster, link: u16, clients: u32, duration: Duration)
 
 fn shares(cluster: &LocalCluster, run: &Run) -> Shares {
     let responses = run.responses_by_server();
-    let share = |(name, address): &(String, _)| (name.clone(), responses.get(address).copied().unwrap_or(0));
+    let share = |(name, address): &(String, _)| {
+        (name.clone(), responses.get(address).copied().unwrap_or(0))
+    };
     cluster.layout().frontends().iter().map(share).collect()
 }
 
@@ -149,7 +161,10 @@ fn shares(cluster: &LocalCluster, run: &Run) -> Shares {
 fn shares_during(cluster: &LocalCluster, run: &Run, duration: Duration) -> Shares {
     wait_for_elapsed(run, run.snapshot().elapsed_ms + 2000);
     let before = shares(cluster, run);
-    wait_for_elapsed(run, run.snapshot().elapsed_ms + u64::try_from(duration.as_millis()).unwrap());
+    wait_for_elapsed(
+        run,
+        run.snapshot().elapsed_ms + u64::try_from(duration.as_millis()).unwrap(),
+    );
     let after = shares(cluster, run);
     after
         .into_iter()
@@ -164,8 +179,10 @@ fn shares_during(cluster: &LocalCluster, run: &Run, duration: Duration) -> Share
 /// 12.5 % of the clients on average, with a standard deviation of 2 % among 300.
 fn expect_fair(what: &str, shares: &Shares) {
     let total: u64 = shares.values().sum();
-    let percent: Vec<String> =
-        shares.iter().map(|(name, n)| format!("{name} {n} ({} %)", n * 100 / total.max(1))).collect();
+    let percent: Vec<String> = shares
+        .iter()
+        .map(|(name, n)| format!("{name} {n} ({} %)", n * 100 / total.max(1)))
+        .collect();
     println!("{what}: {total} answers: {}", percent.join(", "));
     assert!(total > 0);
     for (name, responses) in shares {
@@ -189,10 +206,22 @@ fn expect_kept(what: &str, outcome: &Outcome, clients: u64) {
         report.late_answers
     );
     assert!(report.passed, "{report}");
-    assert_eq!((report.clients_bound, report.clients_unanswered), (clients, 0), "{report}");
-    assert_eq!((report.leases_lost, report.leases_expired), (0, 0), "{report}");
+    assert_eq!(
+        (report.clients_bound, report.clients_unanswered),
+        (clients, 0),
+        "{report}"
+    );
+    assert_eq!(
+        (report.leases_lost, report.leases_expired),
+        (0, 0),
+        "{report}"
+    );
     let retransmitted = |kind| report.retransmissions.get(kind).copied().unwrap_or(0);
-    assert_eq!((retransmitted("renew"), retransmitted("rebind")), (0, 0), "{report}");
+    assert_eq!(
+        (retransmitted("renew"), retransmitted("rebind")),
+        (0, 0),
+        "{report}"
+    );
 }
 
 /// Checks that each message was answered once. A second response is allowed only for a retransmission.
@@ -200,12 +229,23 @@ fn expect_one_answer_each(outcome: &Outcome) {
     let report = &outcome.report;
     let retransmitted: u64 = report.retransmissions.values().sum();
     let unsolicited = report.discards.get("transaction").copied().unwrap_or(0);
-    assert!(report.late_answers + unsolicited <= retransmitted, "{report}");
+    assert!(
+        report.late_answers + unsolicited <= retransmitted,
+        "{report}"
+    );
 }
 
 fn expect_no_lease_twice(outcomes: &[&Outcome]) {
-    let held: BTreeSet<_> = outcomes.iter().flat_map(|o| &o.held).map(|held| held.prefix).collect();
-    assert_eq!(held.len(), outcomes.iter().map(|o| o.held.len()).sum::<usize>(), "held twice");
+    let held: BTreeSet<_> = outcomes
+        .iter()
+        .flat_map(|o| &o.held)
+        .map(|held| held.prefix)
+        .collect();
+    assert_eq!(
+        held.len(),
+        outcomes.iter().map(|o| o.held.len()).sum::<usize>(),
+        "held twice"
+    );
 }
 
 /// `leasehold frontend drain|undrain NAME`.
@@ -217,7 +257,11 @@ fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
         .args(["frontend", action, frontend])
         .output()
         .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }
 
 #[test]
@@ -229,7 +273,11 @@ fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
     let progress = run.progress();
     wait_for_elapsed(&run, 6000);
     expect_fair("five frontends on one link", &shares(&cluster, &run));
-    assert!(progress.snapshot().renewals_answered > 300, "{:?}", progress.snapshot());
+    assert!(
+        progress.snapshot().renewals_answered > 300,
+        "{:?}",
+        progress.snapshot()
+    );
     let outcome = run.join().unwrap();
     expect_kept("five frontends on one link", &outcome, 300);
     expect_one_answer_each(&outcome);
@@ -274,37 +322,60 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
     wait_for_elapsed(&run, 3000);
     let before = shares(&cluster, &run);
     println!("four frontends: {before:?}");
-    assert!(before["fe-5"] == 0 && FIVE[..4].iter().all(|name| before[*name] > 0), "{before:?}");
+    assert!(
+        before["fe-5"] == 0 && FIVE[..4].iter().all(|name| before[*name] > 0),
+        "{before:?}"
+    );
     cluster.start("fe-5").unwrap();
     apply(&mut cluster, &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
     println!("rebalanced after {} ms", run.snapshot().elapsed_ms - 3000);
-    expect_fair("fifth frontend added", &shares_during(&cluster, &run, Duration::from_secs(3)));
+    expect_fair(
+        "fifth frontend added",
+        &shares_during(&cluster, &run, Duration::from_secs(3)),
+    );
     drain(&cluster, "drain", "fe-1");
     cluster
         .wait_until("fe-1 to have nothing left", TIMEOUT, |cluster| {
             let status = cluster.status().map_err(|e| e.to_string())?;
-            let is_partner =
-                status.relationships.iter().any(|r| r.primary == "fe-1" || r.secondary == "fe-1");
+            let is_partner = status
+                .relationships
+                .iter()
+                .any(|r| r.primary == "fe-1" || r.secondary == "fe-1");
             let known = cluster.frontends().map_err(|e| e.to_string())?;
-            let left = known.iter().find(|f| f.name == "fe-1" && f.current).ok_or("fe-1 is gone")?;
+            let left = known
+                .iter()
+                .find(|f| f.name == "fe-1" && f.current)
+                .ok_or("fe-1 is gone")?;
             let ranges = left.ranges_granted + left.ranges_closed;
             if !left.draining || is_partner || ranges > 0 {
-                return Err(format!("fe-1: {ranges} ranges, still a partner: {is_partner}"));
+                return Err(format!(
+                    "fe-1: {ranges} ranges, still a partner: {is_partner}"
+                ));
             }
             Ok(Some(()))
         })
         .unwrap();
     let drained = shares_during(&cluster, &run, Duration::from_secs(2));
     println!("fe-1 is drained: {drained:?}");
-    assert!(drained["fe-1"] == 0 && FIVE[1..].iter().all(|name| drained[*name] > 0), "{drained:?}");
+    assert!(
+        drained["fe-1"] == 0 && FIVE[1..].iter().all(|name| drained[*name] > 0),
+        "{drained:?}"
+    );
     drain(&cluster, "undrain", "fe-1");
     wait_spread(&mut cluster, &FIVE, 1);
-    expect_fair("fe-1 serves again", &shares_during(&cluster, &run, Duration::from_secs(3)));
+    expect_fair(
+        "fe-1 serves again",
+        &shares_during(&cluster, &run, Duration::from_secs(3)),
+    );
     run.finish_early();
     let outcome = run.join().unwrap();
     expect_kept("added, drained, serving again", &outcome, 300);
-    assert_eq!(outcome.report.leases_given, 300, "no client had to start over: {}", outcome.report);
+    assert_eq!(
+        outcome.report.leases_given, 300,
+        "no client had to start over: {}",
+        outcome.report
+    );
     expect_no_lease_twice(&[&outcome]);
     expect_all_committed(&mut cluster, &[&outcome]);
 }
@@ -327,8 +398,10 @@ fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
     let (mut cluster, _dir) = start(&frontends, &[], &network);
     cluster.wait_serving(&frontends).unwrap();
     let total = Duration::from_secs(9);
-    let runs: Vec<Run> =
-        link_ids.iter().map(|link| Run::start(renewing(&cluster, *link, 100, total)).unwrap()).collect();
+    let runs: Vec<Run> = link_ids
+        .iter()
+        .map(|link| Run::start(renewing(&cluster, *link, 100, total)).unwrap())
+        .collect();
     wait_for_elapsed(&runs[1], 4000);
     let before = shares(&cluster, &runs[1]);
     assert!(before["fe-2"] > 0 && before["standby"] == 0, "{before:?}");
@@ -341,11 +414,17 @@ fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
         let own = format!("fe-{link}");
         let responses = shares(&cluster, run);
         println!("link {link}: {responses:?}");
-        let from_others: u64 =
-            responses.iter().filter(|(name, _)| **name != own && *name != "standby").map(|(_, n)| n).sum();
+        let from_others: u64 = responses
+            .iter()
+            .filter(|(name, _)| **name != own && *name != "standby")
+            .map(|(_, n)| n)
+            .sum();
         assert_eq!(from_others, 0, "{responses:?}");
         if link == 2 {
-            assert_eq!(responses["fe-2"], killed_at["fe-2"], "a killed frontend sends no responses");
+            assert_eq!(
+                responses["fe-2"], killed_at["fe-2"],
+                "a killed frontend sends no responses"
+            );
             assert!(
                 responses["standby"] >= 200,
                 "a hundred clients, about five renewals each: {responses:?}"

@@ -16,8 +16,15 @@ const CLIENTS: u32 = 300;
 fn new_clients(lab: &Lab, seed: u64) -> Result<Run> {
     let node = lab.add_client(Place::Direct)?;
     lab.inside(node, || -> Result<Run> {
-        let target = Target::Direct { interface_index: nix::net::if_::if_nametoindex("eth0")? };
-        let behaviour = Behaviour { addresses: true, prefixes: true, rapid_commit: false, renew_after: None };
+        let target = Target::Direct {
+            interface_index: nix::net::if_::if_nametoindex("eth0")?,
+        };
+        let behaviour = Behaviour {
+            addresses: true,
+            prefixes: true,
+            rapid_commit: false,
+            renew_after: None,
+        };
         Ok(Run::start(Plan {
             avalanche: None,
             target,
@@ -40,11 +47,17 @@ fn new_clients(lab: &Lab, seed: u64) -> Result<Run> {
 fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
     let mut cluster = Deployment::start_with(lab, Setup::default())?;
     let before = new_clients(lab, 1)?.join()?.report;
-    ensure!(before.passed && before.clients_bound == u64::from(CLIENTS), "{before}");
+    ensure!(
+        before.passed && before.clients_bound == u64::from(CLIENTS),
+        "{before}"
+    );
     cluster.kill_node(Node::Store(site.0))?;
     cluster.kill_node(Node::Frontend(site.1))?;
     let report = new_clients(lab, 2)?.join()?.report;
-    ensure!(report.passed && report.clients_bound == u64::from(CLIENTS), "{report}");
+    ensure!(
+        report.passed && report.clients_bound == u64::from(CLIENTS),
+        "{report}"
+    );
     wait_until("the store to have all leases", TIMEOUT, || {
         Ok((cluster.active_leases()?.len() >= 4 * usize::try_from(CLIENTS)?).then_some(()))
     })?;
@@ -59,6 +72,7 @@ fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
 fn fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node() {
     let test = "fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node";
     for (site, other) in [((1, Side::A), Side::B), ((2, Side::B), Side::A)] {
-        in_lab(test, |lab| lose_site(lab, site, other)).unwrap_or_else(|error| panic!("{site:?}: {error:?}"));
+        in_lab(test, |lab| lose_site(lab, site, other))
+            .unwrap_or_else(|error| panic!("{site:?}: {error:?}"));
     }
 }

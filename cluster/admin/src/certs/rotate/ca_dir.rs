@@ -21,7 +21,8 @@ use crate::certs::bundle::{Bundle, Item};
 use crate::certs::ca::{read_key, self_signed};
 use crate::certs::error::CertsError;
 use crate::certs::files::{
-    CRL_FILE, ISSUED_DIR, KEY_FILE, NEXT_KEY_FILE, OLD_KEY_FILE, commit_key, file_error, lock, read, rename,
+    CRL_FILE, ISSUED_DIR, KEY_FILE, NEXT_KEY_FILE, OLD_KEY_FILE, commit_key, file_error, lock,
+    read, rename,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,12 +50,18 @@ impl CaDir {
     pub(super) fn open(dir: &Path) -> Result<Self, CertsError> {
         // A node's directory also has `ca.pem` and `crl.pem`. Do not mistake it for a CA that lost its key.
         if !dir.join(KEY_FILE).exists() && !dir.join(ISSUED_DIR).exists() {
-            return Err(CertsError::NoCa { dir: dir.to_owned() });
+            return Err(CertsError::NoCa {
+                dir: dir.to_owned(),
+            });
         }
         let guard = lock(dir)?;
-        let (cas, crls) = (Bundle::from_ca_dir(dir)?, Bundle::crls(&dir.join(CRL_FILE))?);
-        let is_second =
-            |name: &str| read_key(&dir.join(name)).map(|key| cas.find_by_key(&key) == cas.items.get(1));
+        let (cas, crls) = (
+            Bundle::from_ca_dir(dir)?,
+            Bundle::crls(&dir.join(CRL_FILE))?,
+        );
+        let is_second = |name: &str| {
+            read_key(&dir.join(name)).map(|key| cas.find_by_key(&key) == cas.items.get(1))
+        };
         let stage = match (cas.items.len(), dir.join(NEXT_KEY_FILE).exists()) {
             (1, false) => Stage::Idle,
             (1, true) => Stage::Started,
@@ -63,10 +70,19 @@ impl CaDir {
             _ => {
                 let detail = "it contains CAs that were not added by `leasehold certs rotate`; keep only the \
                     CA that matches ca.key";
-                return Err(CertsError::Content { path: cas.path, detail: detail.to_owned() });
+                return Err(CertsError::Content {
+                    path: cas.path,
+                    detail: detail.to_owned(),
+                });
             }
         };
-        Ok(Self { dir: dir.to_owned(), stage, cas, crls, _lock: guard })
+        Ok(Self {
+            dir: dir.to_owned(),
+            stage,
+            cas,
+            crls,
+            _lock: guard,
+        })
     }
 
     /// The new CA, or the only one.
@@ -82,7 +98,10 @@ impl CaDir {
             self.stage = Stage::Started;
         }
         if self.stage == Stage::Started {
-            let unusable = |detail| CertsError::Content { path: next.clone(), detail };
+            let unusable = |detail| CertsError::Content {
+                path: next.clone(),
+                detail,
+            };
             let old = self.newest().clone();
             let (certificate, crl) = self_signed(&old.cluster, read_key(&next)?)?;
             // Write the CRL first, because nodes cannot use a CA without one.
@@ -90,7 +109,10 @@ impl CaDir {
             crls.retain(|crl| crl.ca_subject == old.ca_subject);
             crls.push(Item::crl(&crl).map_err(unusable)?);
             self.crls.set(crls)?;
-            self.cas.set(vec![old, Item::certificate(&certificate).map_err(unusable)?])?;
+            self.cas.set(vec![
+                old,
+                Item::certificate(&certificate).map_err(unusable)?,
+            ])?;
             self.stage = Stage::BothTrusted;
         }
         Ok(())
@@ -117,7 +139,10 @@ impl CaDir {
                 "the revocation list of {} is missing; restore the file from a backup",
                 new.ca_subject
             );
-            return Err(CertsError::Content { path: self.crls.path.clone(), detail });
+            return Err(CertsError::Content {
+                path: self.crls.path.clone(),
+                detail,
+            });
         }
         self.cas.set(vec![new])?;
         self.crls.set(crls)?;

@@ -42,15 +42,27 @@ pub(super) struct Credential {
 }
 
 /// Returns the CA directory, those that `leasehold init` created for its site, and `named`.
-pub(in crate::certs) fn site_dirs(dir: &Path, named: &[PathBuf]) -> Result<BTreeSet<PathBuf>, CertsError> {
+pub(in crate::certs) fn site_dirs(
+    dir: &Path,
+    named: &[PathBuf],
+) -> Result<BTreeSet<PathBuf>, CertsError> {
     let canonical = |path: &Path| fs::canonicalize(path).map_err(file_error(path));
-    let mut dirs = named.iter().map(|path| canonical(path)).collect::<Result<BTreeSet<_>, _>>()?;
+    let mut dirs = named
+        .iter()
+        .map(|path| canonical(path))
+        .collect::<Result<BTreeSet<_>, _>>()?;
     let dir = canonical(dir)?;
     if let Some(site) = dir.parent() {
         let machines = site.join("machines");
-        let mut machines = if machines.is_dir() { entries(&machines)? } else { Vec::new() };
+        let mut machines = if machines.is_dir() {
+            entries(&machines)?
+        } else {
+            Vec::new()
+        };
         machines.push(site.to_owned());
-        let all = machines.iter().flat_map(|machine| ROLE_DIRS.map(|role| machine.join(role)));
+        let all = machines
+            .iter()
+            .flat_map(|machine| ROLE_DIRS.map(|role| machine.join(role)));
         for path in all.filter(|path| path.is_dir()) {
             dirs.insert(canonical(&path)?);
         }
@@ -61,7 +73,11 @@ pub(in crate::certs) fn site_dirs(dir: &Path, named: &[PathBuf]) -> Result<BTree
 
 fn entries(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let mut paths: Vec<PathBuf> = entries.map_err(file_error(dir))?.iter().map(fs::DirEntry::path).collect();
+    let mut paths: Vec<PathBuf> = entries
+        .map_err(file_error(dir))?
+        .iter()
+        .map(fs::DirEntry::path)
+        .collect();
     paths.sort();
     Ok(paths)
 }
@@ -69,15 +85,24 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, CertsError> {
 /// Finds `cert.pem` with `key.pem`, and every `NAME.pem` with a `NAME.key`.
 pub(super) fn find(ca: &CaDir, dir: &Path) -> Result<Vec<Credential>, CertsError> {
     let mut credentials = Vec::new();
-    for cert in entries(dir)?.into_iter().filter(|path| path.extension().is_some_and(|end| end == "pem")) {
+    for cert in entries(dir)?
+        .into_iter()
+        .filter(|path| path.extension().is_some_and(|end| end == "pem"))
+    {
         let is_init_layout = cert.ends_with("cert.pem") && dir.join("key.pem").exists();
-        let key = if is_init_layout { dir.join("key.pem") } else { cert.with_extension("key") };
+        let key = if is_init_layout {
+            dir.join("key.pem")
+        } else {
+            cert.with_extension("key")
+        };
         if cert.ends_with(CA_FILE) || !key.exists() {
             continue;
         }
         let certificate = first_certificate(&cert)?;
         // Other programs may keep their certificates here, too.
-        let Ok(facts) = certificate_info(&certificate) else { continue };
+        let Ok(facts) = certificate_info(&certificate) else {
+            continue;
+        };
         let status = match ca.cas.signer_of(&cert) {
             None => CertStatus::Foreign,
             Some(_) if is_revoked(&ca.dir, &cert)? => CertStatus::Revoked,
@@ -85,13 +110,20 @@ pub(super) fn find(ca: &CaDir, dir: &Path) -> Result<Vec<Credential>, CertsError
             Some(signer) if signer == ca.newest() && is_pair(&cert, &key)? => CertStatus::Done,
             Some(_) => CertStatus::Due,
         };
-        credentials.push(Credential { identity: facts.identity, cert, key, status });
+        credentials.push(Credential {
+            identity: facts.identity,
+            cert,
+            key,
+            status,
+        });
     }
     Ok(credentials)
 }
 
 fn is_pair(cert: &Path, key: &Path) -> Result<bool, CertsError> {
-    let Ok(key) = KeyPair::from_pem(&read(key)?) else { return Ok(false) };
+    let Ok(key) = KeyPair::from_pem(&read(key)?) else {
+        return Ok(false);
+    };
     with_parsed(cert, &first_certificate(cert)?, |parsed| {
         *parsed.public_key().subject_public_key.data == *key.public_key_raw()
     })
@@ -108,13 +140,20 @@ impl Credential {
         let old = first_certificate(&self.cert)?;
         // Keep the time, so that a revocation in the store still applies.
         let facts = certificate_info(&old)?;
-        let origin =
-            facts.renews.then(|| Origin::of_key(&key.subject_public_key_info(), facts.origin.unix_secs));
-        let certificate = ca.sign(&self.identity, &facts.hosts, validity, &key, origin.as_ref())?;
+        let origin = facts
+            .renews
+            .then(|| Origin::of_key(&key.subject_public_key_info(), facts.origin.unix_secs));
+        let certificate = ca.sign(
+            &self.identity,
+            &facts.hosts,
+            validity,
+            &key,
+            origin.as_ref(),
+        )?;
         // Stage both first, so that they mismatch only between the two renames.
         let new_key = StagedFile::replacing(&self.key, &key.serialize_pem());
-        let new_cert =
-            StagedFile::replacing(&self.cert, &certificate.pem()).map_err(file_error(&self.cert))?;
+        let new_cert = StagedFile::replacing(&self.cert, &certificate.pem())
+            .map_err(file_error(&self.cert))?;
         // The old certificate stays valid during the overlap, and revoking it requires a copy.
         let old_copy_error = ca.save_copy(&self.identity, &old, &read(&self.cert)?);
         let copy_error = ca.save_copy(&self.identity, certificate.der(), &certificate.pem());
@@ -130,8 +169,13 @@ pub(super) fn update_trust(ca: &CaDir, dir: &Path) -> Result<bool, CertsError> {
     let cluster = &ca.newest().cluster;
     let merge = |mut theirs: Bundle, ours: &Bundle| {
         let others = theirs.items.iter().filter(|item| item.cluster != *cluster);
-        let items =
-            ours.items.iter().filter(|item| item.cluster == *cluster).chain(others).cloned().collect();
+        let items = ours
+            .items
+            .iter()
+            .filter(|item| item.cluster == *cluster)
+            .chain(others)
+            .cloned()
+            .collect();
         theirs.set(items)
     };
     let (ca_file, crl_file) = (dir.join(CA_FILE), dir.join(CRL_FILE));

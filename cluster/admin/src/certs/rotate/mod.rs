@@ -144,21 +144,36 @@ impl Rotation {
             // Skip directories whose certificates are all from another CA.
             let trusts_us = credentials.is_empty() && ca_file.exists() && {
                 let theirs = Bundle::certificates(&ca_file)?.items;
-                theirs.iter().any(|item| ca.cas.items.iter().any(|ours| ours.has_same_key(item)))
+                theirs
+                    .iter()
+                    .any(|item| ca.cas.items.iter().any(|ours| ours.has_same_key(item)))
             };
-            if trusts_us || credentials.iter().any(|owner| owner.status != CertStatus::Foreign) {
+            if trusts_us
+                || credentials
+                    .iter()
+                    .any(|owner| owner.status != CertStatus::Foreign)
+            {
                 dirs.push(dir);
             }
             all.extend(credentials);
         }
-        Ok(Self { ca, dirs, credentials: all, messages: Vec::new() })
+        Ok(Self {
+            ca,
+            dirs,
+            credentials: all,
+            messages: Vec::new(),
+        })
     }
 
     fn trust(&mut self) -> Result<(), Failure> {
         self.ca.add_ca()?;
-        self.messages.push(format!("The new CA is {}.", self.ca.newest().ca_subject));
+        self.messages
+            .push(format!("The new CA is {}.", self.ca.newest().ca_subject));
         self.distribute_trust()?;
-        self.suggest_next("Copy ca.pem and crl.pem to every machine and administrator.", "reissue");
+        self.suggest_next(
+            "Copy ca.pem and crl.pem to every machine and administrator.",
+            "reissue",
+        );
         Ok(())
     }
 
@@ -191,10 +206,17 @@ impl Rotation {
                 }
                 CertStatus::Foreign => "was issued by another CA and was skipped",
             };
-            self.messages.push(format!("{}: {} {what}.", owner.cert.display(), owner.identity));
+            self.messages.push(format!(
+                "{}: {} {what}.",
+                owner.cert.display(),
+                owner.identity
+            ));
         }
         self.messages.extend(self.not_reissued()?);
-        self.suggest_next("Copy each new certificate and key to its node or user.", "finish");
+        self.suggest_next(
+            "Copy each new certificate and key to its node or user.",
+            "finish",
+        );
         Ok(())
     }
 
@@ -203,7 +225,10 @@ impl Rotation {
             Stage::Started => return Err(self.too_early("trust")),
             Stage::BothTrusted => return Err(self.too_early("reissue")),
             Stage::Switched => {
-                let due = self.credentials.iter().filter(|owner| owner.status == CertStatus::Due);
+                let due = self
+                    .credentials
+                    .iter()
+                    .filter(|owner| owner.status == CertStatus::Due);
                 let due = due.map(|owner| {
                     format!(
                         "{} has not been reissued; run `leasehold certs rotate reissue` again",
@@ -218,7 +243,10 @@ impl Rotation {
             }
             Stage::Idle => {
                 // An operator may be replacing the CA manually.
-                if let Some(owner) = self.credentials.iter().find(|owner| owner.status == CertStatus::Foreign)
+                if let Some(owner) = self
+                    .credentials
+                    .iter()
+                    .find(|owner| owner.status == CertStatus::Foreign)
                 {
                     let file = owner.cert.display();
                     let why = format!(
@@ -248,7 +276,8 @@ impl Rotation {
     fn distribute_trust(&mut self) -> Result<(), CertsError> {
         for dir in &self.dirs {
             if credentials::update_trust(&self.ca, dir)? {
-                self.messages.push(format!("{}: updated the trusted CAs.", dir.display()));
+                self.messages
+                    .push(format!("{}: updated the trusted CAs.", dir.display()));
             }
         }
         Ok(())
@@ -257,7 +286,12 @@ impl Rotation {
     /// Lists the identities with a valid certificate from the old CA but none from the new one.
     fn not_reissued(&self) -> Result<Vec<String>, CertsError> {
         let copies = valid_certs(&self.ca.dir, |_| true)?;
-        let of = |signer| copies.iter().filter(move |copy| copy.signer == signer).map(|copy| &copy.identity);
+        let of = |signer| {
+            copies
+                .iter()
+                .filter(move |copy| copy.signer == signer)
+                .map(|copy| &copy.identity)
+        };
         let (old, new): (BTreeSet<_>, BTreeSet<_>) = (of(0).collect(), of(1).collect());
         let messages = old.difference(&new).map(|owner| {
             let flags =
@@ -273,7 +307,12 @@ impl Rotation {
 
     /// The signer is not replaced automatically, because it would also renew certificates made with a stolen key.
     fn check_signer(&mut self) {
-        if Signer::load(&self.ca.dir.join(SIGNER_FILE), &[self.ca.newest().der.clone().into()]).is_err() {
+        if Signer::load(
+            &self.ca.dir.join(SIGNER_FILE),
+            &[self.ca.newest().der.clone().into()],
+        )
+        .is_err()
+        {
             self.messages.push(format!(
                 "The signer still belongs to the old CA. Replace it before `finish`, or afterwards if a key was \
                  stolen: leasehold certs signer --dir {}",
@@ -283,11 +322,17 @@ impl Rotation {
     }
 
     fn too_early(&self, first: &'static str) -> Failure {
-        CertsError::TooEarly { first, dir: self.ca.dir.clone() }.into()
+        CertsError::TooEarly {
+            first,
+            dir: self.ca.dir.clone(),
+        }
+        .into()
     }
 
     fn suggest_next(&mut self, task: &str, step: &str) {
-        self.messages
-            .push(format!("{task} Then run: leasehold certs rotate {step} --dir {}", self.ca.dir.display()));
+        self.messages.push(format!(
+            "{task} Then run: leasehold certs rotate {step} --dir {}",
+            self.ca.dir.display()
+        ));
     }
 }

@@ -36,10 +36,19 @@ pub(super) fn check(
     let (access, runtime, start) = (store.access()?, runtime()?, Instant::now());
     store.print_context();
     let mut found = loop {
-        let status = access.call(async |mut store| store.status(v1::StatusRequest::default()).await);
-        let nodes =
-            access.call(async |mut store| store.list_store_nodes(v1::ListStoreNodesRequest::default()).await);
-        let found = obstacles(&runtime.block_on(status)?, &runtime.block_on(nodes)?.nodes, new, requirement);
+        let status =
+            access.call(async |mut store| store.status(v1::StatusRequest::default()).await);
+        let nodes = access.call(async |mut store| {
+            store
+                .list_store_nodes(v1::ListStoreNodesRequest::default())
+                .await
+        });
+        let found = obstacles(
+            &runtime.block_on(status)?,
+            &runtime.block_on(nodes)?.nodes,
+            new,
+            requirement,
+        );
         if found.is_empty() || start.elapsed() > TIMEOUT {
             break found;
         }
@@ -59,20 +68,44 @@ fn obstacles(
     new: &str,
     requirement: Requirement,
 ) -> Vec<String> {
-    let partners = status.relationships.iter().flat_map(|r| [&r.primary, &r.secondary]);
-    let all: BTreeSet<(&str, &String)> = (nodes.iter().map(|node| (Role::Store.as_str(), &node.name)))
-        .chain(partners.filter(|name| !name.is_empty()).map(|name| (Role::Frontend.as_str(), name)))
-        .chain(status.processes.iter().map(|process| (process.role.as_str(), &process.name)))
-        .collect();
+    let partners = status
+        .relationships
+        .iter()
+        .flat_map(|r| [&r.primary, &r.secondary]);
+    let all: BTreeSet<(&str, &String)> =
+        (nodes.iter().map(|node| (Role::Store.as_str(), &node.name)))
+            .chain(
+                partners
+                    .filter(|name| !name.is_empty())
+                    .map(|name| (Role::Frontend.as_str(), name)),
+            )
+            .chain(
+                status
+                    .processes
+                    .iter()
+                    .map(|process| (process.role.as_str(), &process.name)),
+            )
+            .collect();
     let describe = |(role, name): (&str, &String)| {
-        let reported = status.processes.iter().find(|process| process.role == role && process.name == *name);
-        obstacle(reported.and_then(|process| process.info.as_ref()), new, requirement)
-            .map(|why| format!("{role} {name} {why}"))
+        let reported = status
+            .processes
+            .iter()
+            .find(|process| process.role == role && process.name == *name);
+        obstacle(
+            reported.and_then(|process| process.info.as_ref()),
+            new,
+            requirement,
+        )
+        .map(|why| format!("{role} {name} {why}"))
     };
     all.into_iter().filter_map(describe).collect()
 }
 
-fn obstacle(info: Option<&v1::ProcessInfo>, new: &str, requirement: Requirement) -> Option<&'static str> {
+fn obstacle(
+    info: Option<&v1::ProcessInfo>,
+    new: &str,
+    requirement: Requirement,
+) -> Option<&'static str> {
     let Some(info) = info else {
         return Some(
             "is down, so its certificates cannot be checked; start it or remove it from the cluster",
@@ -112,7 +145,10 @@ mod tests {
             }),
         };
         let status = v1::StatusAnswer {
-            relationships: vec![v1::RelationshipStatus { primary: "a".to_owned(), ..Default::default() }],
+            relationships: vec![v1::RelationshipStatus {
+                primary: "a".to_owned(),
+                ..Default::default()
+            }],
             processes: vec![
                 reported("store", "a", "new", &["old", "new"]),
                 reported("store", "b", "old", &["old", "new"]),
@@ -121,13 +157,26 @@ mod tests {
             ],
             ..Default::default()
         };
-        let nodes = ["a", "b"].map(|name| v1::StoreNodeInfo { name: name.to_owned(), ..Default::default() });
+        let nodes = ["a", "b"].map(|name| v1::StoreNodeInfo {
+            name: name.to_owned(),
+            ..Default::default()
+        });
         let found = |requirement| -> Vec<String> {
             let found = obstacles(&status, &nodes, "new", requirement);
-            found.iter().map(|why| why.split(' ').take(5).collect::<Vec<_>>().join(" ")).collect()
+            found
+                .iter()
+                .map(|why| why.split(' ').take(5).collect::<Vec<_>>().join(" "))
+                .collect()
         };
-        let always = ["frontend a is down, so", "frontend c does not trust", "frontend d does not report"];
+        let always = [
+            "frontend a is down, so",
+            "frontend c does not trust",
+            "frontend d does not report",
+        ];
         assert_eq!(found(Requirement::Trust), always);
-        assert_eq!(found(Requirement::Certificate), [&always[..], &["store b still uses a"]].concat());
+        assert_eq!(
+            found(Requirement::Certificate),
+            [&always[..], &["store b still uses a"]].concat()
+        );
     }
 }

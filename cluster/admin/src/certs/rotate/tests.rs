@@ -18,13 +18,18 @@ struct Cli {
 }
 
 fn step(dir: &Path, args: &str) -> Result<(), Failure> {
-    let args = ["rotate"].into_iter().chain(args.split(' ')).chain(["--dir", dir.to_str().unwrap()]);
+    let args = ["rotate"]
+        .into_iter()
+        .chain(args.split(' '))
+        .chain(["--dir", dir.to_str().unwrap()]);
     run(&Cli::try_parse_from(args).unwrap().step)
 }
 
 fn issue(dir: &Path, name: &str) -> TlsFiles {
     let ca = CertificateAuthority::open(dir).unwrap();
-    ca.issue(Role::Admin, name, Validity::days(9).unwrap(), dir).unwrap().files
+    ca.issue(Role::Admin, name, Validity::days(9).unwrap(), dir)
+        .unwrap()
+        .files
 }
 
 /// Creates a CA with one user certificate in its directory.
@@ -43,7 +48,11 @@ fn copy_files(files: &TlsFiles, tmp: &TempDir) -> TlsFiles {
         fs::copy(file, &copy).unwrap();
         copy
     };
-    TlsFiles { cert: copy(&files.cert), key: copy(&files.key), ..files.clone() }
+    TlsFiles {
+        cert: copy(&files.cert),
+        key: copy(&files.key),
+        ..files.clone()
+    }
 }
 
 fn load(files: &TlsFiles) -> Material {
@@ -53,13 +62,33 @@ fn load(files: &TlsFiles) -> Material {
 #[test]
 fn steps_require_order_and_cluster_or_force() {
     let (_tmp, dir, anna) = site();
-    assert!(step(&dir, "reissue --force").unwrap_err().message.contains("rotate trust"));
+    assert!(
+        step(&dir, "reissue --force")
+            .unwrap_err()
+            .message
+            .contains("rotate trust")
+    );
     step(&dir, "trust").unwrap();
-    assert!(step(&dir, "finish --force").unwrap_err().message.contains("rotate reissue"));
+    assert!(
+        step(&dir, "finish --force")
+            .unwrap_err()
+            .message
+            .contains("rotate reissue")
+    );
     let before = fs::read(&anna.cert).unwrap();
-    assert!(step(&dir, "reissue --store [::1]:1").unwrap_err().message.contains("Nothing was changed"));
+    assert!(
+        step(&dir, "reissue --store [::1]:1")
+            .unwrap_err()
+            .message
+            .contains("Nothing was changed")
+    );
     assert_eq!(fs::read(&anna.cert).unwrap(), before);
-    assert!(step(&dir.join("none"), "trust").unwrap_err().message.contains("certs init"));
+    assert!(
+        step(&dir.join("none"), "trust")
+            .unwrap_err()
+            .message
+            .contains("certs init")
+    );
 }
 
 #[test]
@@ -72,7 +101,12 @@ fn interrupted_steps_resume() {
     // Interrupted after writing the key and the CRL, but before the certificate.
     fs::write(&anna.ca, old_ca).unwrap();
     assert_eq!(load(&anna).rejection_reason(), None);
-    assert!(step(&dir, "reissue --force").unwrap_err().message.contains("rotate trust"));
+    assert!(
+        step(&dir, "reissue --force")
+            .unwrap_err()
+            .message
+            .contains("rotate trust")
+    );
     step(&dir, "trust").unwrap();
     assert_eq!(load(&anna).trusted(), both);
 
@@ -82,13 +116,21 @@ fn interrupted_steps_resume() {
     // Interrupted between replacing a user's key and certificate.
     for (stale, file) in [(&old.cert, &anna.cert), (&old.key, &anna.key)] {
         fs::copy(stale, file).unwrap();
-        assert!(step(&dir, "finish").unwrap_err().message.contains("has not been reissued"));
+        assert!(
+            step(&dir, "finish")
+                .unwrap_err()
+                .message
+                .contains("has not been reissued")
+        );
         step(&dir, "reissue").unwrap();
         assert_eq!(load(&anna).ca(), Some(both[1].as_str()));
     }
 
     // Interrupted after removing the old CA certificate, but before its CRL and key.
-    let (lists, key) = (fs::read(dir.join("crl.pem")).unwrap(), fs::read(dir.join("old.key")).unwrap());
+    let (lists, key) = (
+        fs::read(dir.join("crl.pem")).unwrap(),
+        fs::read(dir.join("old.key")).unwrap(),
+    );
     step(&dir, "finish --force").unwrap();
     fs::write(dir.join("crl.pem"), lists).unwrap();
     fs::write(dir.join("old.key"), key).unwrap();
@@ -104,8 +146,11 @@ fn revocation_holds_under_both_cas() {
     let (bob, carl, dora) = (issue(&dir, "bob"), issue(&dir, "carl"), issue(&dir, "dora"));
     let [old_anna, old_carl, old_dora] = [&anna, &carl, &dora].map(|files| copy_files(files, &tmp));
     let ca = || CertificateAuthority::open(&dir).unwrap();
-    let is_locked_out =
-        |files: &TlsFiles| load(files).rejection_reason().is_some_and(|why| why.contains("revoked"));
+    let is_locked_out = |files: &TlsFiles| {
+        load(files)
+            .rejection_reason()
+            .is_some_and(|why| why.contains("revoked"))
+    };
     step(&dir, "trust").unwrap();
     ca().revoke(&bob.cert).unwrap();
     assert_eq!(load(&anna).trusted().len(), 2, "the new CA's CRL is kept");
@@ -114,7 +159,8 @@ fn revocation_holds_under_both_cas() {
 
     ca().revoke(&anna.cert).unwrap();
     assert!(is_locked_out(&anna) && is_locked_out(&old_anna));
-    ca().renew(&old_carl.cert, &[], Validity::days(20).unwrap()).unwrap();
+    ca().renew(&old_carl.cert, &[], Validity::days(20).unwrap())
+        .unwrap();
     ca().revoke(&old_carl.cert).unwrap();
     assert!(is_locked_out(&old_carl) && !is_locked_out(&carl));
     assert_eq!(ca().revoke_all(Role::Admin, "dora").unwrap().1.len(), 2);
@@ -128,16 +174,36 @@ fn revocation_holds_under_both_cas() {
 #[test]
 fn certificate_in_other_dir_blocks_finish_until_reissued() {
     let (tmp, dir, _) = site();
-    let (home, ca) = (tmp.path().join("home"), CertificateAuthority::open(&dir).unwrap());
-    let bob = ca.issue(Role::Viewer, "bob", Validity::days(9).unwrap(), &home).unwrap().files;
+    let (home, ca) = (
+        tmp.path().join("home"),
+        CertificateAuthority::open(&dir).unwrap(),
+    );
+    let bob = ca
+        .issue(Role::Viewer, "bob", Validity::days(9).unwrap(), &home)
+        .unwrap()
+        .files;
     let other = CertificateAuthority::create(&tmp.path().join("other"), "paris").unwrap();
-    let bob = TlsFiles { ca: home.join("ca.pem"), crl: None, ..bob };
-    fs::write(&bob.ca, [fs::read(ca.ca_file()).unwrap(), fs::read(other.ca_file()).unwrap()].concat())
-        .unwrap();
+    let bob = TlsFiles {
+        ca: home.join("ca.pem"),
+        crl: None,
+        ..bob
+    };
+    fs::write(
+        &bob.ca,
+        [
+            fs::read(ca.ca_file()).unwrap(),
+            fs::read(other.ca_file()).unwrap(),
+        ]
+        .concat(),
+    )
+    .unwrap();
     step(&dir, "trust").unwrap();
     step(&dir, "reissue --force").unwrap();
     let refused = step(&dir, "finish").unwrap_err();
-    assert!(refused.kind == ExitKind::NeedsAttention && refused.message.contains("viewer/bob"), "{refused}");
+    assert!(
+        refused.kind == ExitKind::NeedsAttention && refused.message.contains("viewer/bob"),
+        "{refused}"
+    );
     step(&dir, &format!("reissue {}", home.display())).unwrap();
     step(&dir, &format!("finish --force {}", home.display())).unwrap();
     let bob = load(&bob);
@@ -152,7 +218,10 @@ fn ca_with_lost_key_can_be_replaced() {
     step(&dir, "trust").unwrap();
     step(&dir, "reissue --force").unwrap();
     let refused = CertificateAuthority::open(&dir).unwrap().revoke(&old.cert);
-    assert!(matches!(refused, Err(CertsError::NoKey { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(CertsError::NoKey { .. })),
+        "{refused:?}"
+    );
     step(&dir, "finish --force").unwrap();
     assert_eq!(load(&anna).ca(), load(&issue(&dir, "bob")).ca());
 }
@@ -161,10 +230,19 @@ fn ca_with_lost_key_can_be_replaced() {
 fn manually_combined_cas_are_left_alone() {
     let (tmp, dir, anna) = site();
     let other = CertificateAuthority::create(&tmp.path().join("new"), "berlin").unwrap();
-    let both = [fs::read(&anna.ca).unwrap(), fs::read(other.ca_file()).unwrap()].concat();
+    let both = [
+        fs::read(&anna.ca).unwrap(),
+        fs::read(other.ca_file()).unwrap(),
+    ]
+    .concat();
     fs::write(&anna.ca, &both).unwrap();
     for args in ["trust", "reissue --force", "finish --force"] {
-        assert!(step(&dir, args).unwrap_err().message.contains("were not added by"));
+        assert!(
+            step(&dir, args)
+                .unwrap_err()
+                .message
+                .contains("were not added by")
+        );
     }
     assert_eq!(fs::read(&anna.ca).unwrap(), both);
 }

@@ -107,8 +107,13 @@ pub(super) async fn run(
     let (frontend, done, sessions) = match action {
         FrontendAction::Drain { frontend } | FrontendAction::Undrain { frontend } => {
             let on = matches!(action, FrontendAction::Drain { .. });
-            let request = v1::DrainFrontendRequest { frontend: frontend.clone(), on };
-            let response = access.call(async |mut store| store.drain_frontend(request.clone()).await).await?;
+            let request = v1::DrainFrontendRequest {
+                frontend: frontend.clone(),
+                on,
+            };
+            let response = access
+                .call(async |mut store| store.drain_frontend(request.clone()).await)
+                .await?;
             if !response.warnings.is_empty() {
                 output::eprint(response.warnings.join("\n"));
             }
@@ -120,29 +125,56 @@ pub(super) async fn run(
             };
             (frontend, done, Vec::new())
         }
-        FrontendAction::Add { frontend, relationship } => (
+        FrontendAction::Add {
             frontend,
-            membership::add(access, frontend, relationship, &mut output::eprint).await?.1,
+            relationship,
+        } => (
+            frontend,
+            membership::add(access, frontend, relationship, &mut output::eprint)
+                .await?
+                .1,
             Vec::new(),
         ),
-        FrontendAction::Retire { frontend, yes } => {
-            (frontend, retire::retire(access, frontend, *yes).await?, Vec::new())
-        }
+        FrontendAction::Retire { frontend, yes } => (
+            frontend,
+            retire::retire(access, frontend, *yes).await?,
+            Vec::new(),
+        ),
         FrontendAction::Remove { frontend, .. } => {
-            let request = v1::RemoveFrontendRequest { frontend: frontend.clone() };
-            let response =
-                access.call(async |mut store| store.remove_frontend(request.clone()).await).await?;
+            let request = v1::RemoveFrontendRequest {
+                frontend: frontend.clone(),
+            };
+            let response = access
+                .call(async |mut store| store.remove_frontend(request.clone()).await)
+                .await?;
             (frontend, "removed", response.epochs)
         }
-        FrontendAction::DeclareDown { frontend, .. } | FrontendAction::WithdrawDown { frontend } => {
+        FrontendAction::DeclareDown { frontend, .. }
+        | FrontendAction::WithdrawDown { frontend } => {
             let withdraw = matches!(action, FrontendAction::WithdrawDown { .. });
-            let request = v1::DeclareFrontendDownRequest { frontend: frontend.clone(), withdraw };
-            let response =
-                access.call(async |mut store| store.declare_frontend_down(request.clone()).await).await?;
-            (frontend, if withdraw { "not down after all" } else { "declared down" }, response.epochs)
+            let request = v1::DeclareFrontendDownRequest {
+                frontend: frontend.clone(),
+                withdraw,
+            };
+            let response = access
+                .call(async |mut store| store.declare_frontend_down(request.clone()).await)
+                .await?;
+            (
+                frontend,
+                if withdraw {
+                    "not down after all"
+                } else {
+                    "declared down"
+                },
+                response.epochs,
+            )
         }
     };
-    let view = ActionView { frontend: frontend.clone(), done: done.to_owned(), sessions };
+    let view = ActionView {
+        frontend: frontend.clone(),
+        done: done.to_owned(),
+        sessions,
+    };
     global.render(&view, message)
 }
 
@@ -150,23 +182,37 @@ fn message(view: &ActionView) -> String {
     let sessions: Vec<String> = view.sessions.iter().map(ToString::to_string).collect();
     match sessions[..] {
         [] => format!("{}: {}", view.frontend, done_label(&view.done)),
-        _ => format!("{}: {} (sessions {})", view.frontend, done_label(&view.done), sessions.join(", ")),
+        _ => format!(
+            "{}: {} (sessions {})",
+            view.frontend,
+            done_label(&view.done),
+            sessions.join(", ")
+        ),
     }
 }
 
 fn confirm_down(global: &GlobalOptions, action: &FrontendAction) -> Result<(), Failure> {
     let (frontend, effect) = match action {
-        FrontendAction::DeclareDown { frontend, i_made_sure: false } => {
-            (frontend, "reopen its ranges once any unreported leases have expired")
-        }
-        FrontendAction::Remove { frontend, i_made_sure: false } => {
-            (frontend, "delete its sessions once they have fully expired")
-        }
+        FrontendAction::DeclareDown {
+            frontend,
+            i_made_sure: false,
+        } => (
+            frontend,
+            "reopen its ranges once any unreported leases have expired",
+        ),
+        FrontendAction::Remove {
+            frontend,
+            i_made_sure: false,
+        } => (frontend, "delete its sessions once they have fully expired"),
         _ => return Ok(()),
     };
     let risk = format!(
         "If `{frontend}` is still running and is only disconnected from the store, an address may be \
          assigned twice. Make sure that the frontend is stopped or cannot reach any client"
     );
-    confirm::safety_override(&global.store, &format!("declare `{frontend}` down and {effect}"), &risk)
+    confirm::safety_override(
+        &global.store,
+        &format!("declare `{frontend}` down and {effect}"),
+        &risk,
+    )
 }

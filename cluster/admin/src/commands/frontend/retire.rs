@@ -8,7 +8,11 @@ use leasehold_common::output;
 use crate::confirm;
 
 /// Drains and removes a frontend, and returns the value for the `done` field.
-pub(super) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Result<&'static str, Failure> {
+pub(super) async fn retire(
+    access: &StoreAccess,
+    name: &str,
+    yes: bool,
+) -> Result<&'static str, Failure> {
     if !check_retirement(access, name).await? {
         return Ok("was retired already");
     }
@@ -18,17 +22,26 @@ pub(super) async fn retire(access: &StoreAccess, name: &str, yes: bool) -> Resul
     );
     confirm::plan(&plan, yes)?;
     set_draining(access, name, true).await?;
-    let result = remove_when_drained(access, name).await.map_err(|failure| Failure {
-        message: format!("{failure}\n{name} is still drained; run this command again or undrain it"),
-        ..failure
-    });
+    let result = remove_when_drained(access, name)
+        .await
+        .map_err(|failure| Failure {
+            message: format!(
+                "{failure}\n{name} is still drained; run this command again or undrain it"
+            ),
+            ..failure
+        });
     result.map(|()| "retired")
 }
 
 async fn remove_when_drained(access: &StoreAccess, name: &str) -> Result<(), Failure> {
     let poller = Poller::start();
-    while let Some(reason) =
-        remove_if_drained(access, name, poller.election_timeout_elapsed(), &mut output::eprint).await?
+    while let Some(reason) = remove_if_drained(
+        access,
+        name,
+        poller.election_timeout_elapsed(),
+        &mut output::eprint,
+    )
+    .await?
     {
         poller.wait(&reason).await?;
     }

@@ -25,7 +25,9 @@ pub(super) async fn add(
         refuse_lease_loss,
         ..Default::default()
     };
-    let response = access.call(async |mut store| store.put_hosts(request()).await).await?;
+    let response = access
+        .call(async |mut store| store.put_hosts(request()).await)
+        .await?;
     changes.record(std::slice::from_ref(&host.name), response);
     if changes.accepted() > 0 {
         for warning in host_warnings(access, &host).await {
@@ -59,7 +61,10 @@ pub(super) async fn remove(
         let response = access
             .call(async |mut store| {
                 store
-                    .remove_hosts(v1::RemoveHostsRequest { names: names.to_vec(), ..Default::default() })
+                    .remove_hosts(v1::RemoveHostsRequest {
+                        names: names.to_vec(),
+                        ..Default::default()
+                    })
                     .await
             })
             .await?;

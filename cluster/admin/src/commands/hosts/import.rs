@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use leasehold_client::StoreAccess;
-use leasehold_client::hosts::{ImportOptions, ImportReport, SyncOptions, file_error, import, read_file};
+use leasehold_client::hosts::{
+    ImportOptions, ImportReport, SyncOptions, file_error, import, read_file,
+};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output::{self, PRINTED_MAX};
 
@@ -18,10 +20,19 @@ pub(super) async fn run(
     sync: Option<SyncOptions>,
 ) -> Result<String, Failure> {
     let read = read_file(file);
-    let file = if file == Path::new("-") { Path::new("<stdin>") } else { file };
+    let file = if file == Path::new("-") {
+        Path::new("<stdin>")
+    } else {
+        file
+    };
     let (text, is_guessed) = read.map_err(|why| file_error(Some(file), &why))?;
-    let options =
-        ImportOptions { file: Some(file), dry_run, copied_max: usize::MAX, refuse_lease_loss, sync };
+    let options = ImportOptions {
+        file: Some(file),
+        dry_run,
+        copied_max: usize::MAX,
+        refuse_lease_loss,
+        sync,
+    };
     let mut report = import(access, &text, is_guessed, &options).await?;
     for warning in &report.warnings {
         output::eprint(format_args!("{}:{warning}", file.display()));
@@ -29,10 +40,16 @@ pub(super) async fn run(
     if !dry_run {
         report.totals.fetch_waits(access).await;
     }
-    let (text, refused) = (global.render(&report, ImportReport::text)?, report.totals.refused_count);
+    let (text, refused) = (
+        global.render(&report, ImportReport::text)?,
+        report.totals.refused_count,
+    );
     if refused == 0 {
         return Ok(text);
     }
     output::print(text)?;
-    Err(Failure::new(ExitKind::Configuration, output::rejected_rows(refused, PRINTED_MAX)))
+    Err(Failure::new(
+        ExitKind::Configuration,
+        output::rejected_rows(refused, PRINTED_MAX),
+    ))
 }

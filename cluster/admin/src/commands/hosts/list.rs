@@ -55,10 +55,18 @@ pub(crate) struct HostRow(pub(crate) HostReservation);
 impl Serialize for HostRow {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The prefix for the default hardware type is implied here.
-        let link_layers = Vec::from_iter(self.0.macs.iter().map(|mac| mac.strip_prefix("1/").unwrap_or(mac)));
+        let link_layers = Vec::from_iter(
+            self.0
+                .macs
+                .iter()
+                .map(|mac| mac.strip_prefix("1/").unwrap_or(mac)),
+        );
         let resource = json!(self.0);
         let mut map = serializer.serialize_map(None)?;
-        for key in titles().into_iter().chain(["resolved", "source", "inventory", "state"]) {
+        for key in titles()
+            .into_iter()
+            .chain(["resolved", "source", "inventory", "state"])
+        {
             if key == "link_layer" {
                 map.serialize_entry("link_layers", &link_layers)?;
                 map.serialize_entry(key, &link_layers.first())?;
@@ -78,17 +86,27 @@ pub(super) async fn list(
 ) -> Result<String, Failure> {
     let stale = global.stale;
     let notation = notation(access, stale).await?;
-    let limit = if filter.limit == 0 { usize::MAX } else { filter.limit };
+    let limit = if filter.limit == 0 {
+        usize::MAX
+    } else {
+        filter.limit
+    };
     let mut waits = waits::all(access, stale).await?;
     waits.retain(|wait| {
         filter.name.as_ref().is_none_or(|name| wait.host == *name)
-            && filter
-                .address
-                .is_none_or(|at| wait.prefix.iter().flat_map(convert::prefix).any(|p| p.overlaps(at)))
+            && filter.address.is_none_or(|at| {
+                wait.prefix
+                    .iter()
+                    .flat_map(convert::prefix)
+                    .any(|p| p.overlaps(at))
+            })
     });
     let chunks: Vec<Vec<String>> = if filter.waiting {
         let names: BTreeSet<String> = waits.iter().map(|wait| wait.host.clone()).collect();
-        Vec::from_iter(names).chunks(HOSTS_PER_COMMAND).map(<[_]>::to_vec).collect()
+        Vec::from_iter(names)
+            .chunks(HOSTS_PER_COMMAND)
+            .map(<[_]>::to_vec)
+            .collect()
     } else {
         vec![filter.name.as_slice().to_vec()]
     };
@@ -118,7 +136,13 @@ pub(super) async fn list(
         let listed = BTreeSet::from_iter(hosts.iter().flat_map(|HostRow(host)| &host.name));
         waits.retain(|wait| listed.contains(&wait.host));
     }
-    global.render(&ListView { hosts, waits: waits.into_iter().map(WaitView::new).collect() }, format_table)
+    global.render(
+        &ListView {
+            hosts,
+            waits: waits.into_iter().map(WaitView::new).collect(),
+        },
+        format_table,
+    )
 }
 
 fn format_table(view: &ListView) -> String {
@@ -127,14 +151,28 @@ fn format_table(view: &ListView) -> String {
 }
 
 pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
-    let mut rows = table(["host", "source", "link", "identifier", "reserved", "settings", "state"]);
+    let mut rows = table([
+        "host",
+        "source",
+        "link",
+        "identifier",
+        "reserved",
+        "settings",
+        "state",
+    ]);
     let pairs = |pairs: &[(&str, Option<String>)]| {
-        let known = pairs.iter().filter_map(|(key, value)| Some(format!("{key}={}", value.as_ref()?)));
+        let known = pairs
+            .iter()
+            .filter_map(|(key, value)| Some(format!("{key}={}", value.as_ref()?)));
         Vec::from_iter(known)
     };
     for HostRow(host) in hosts {
-        let cell =
-            |key, text: &Option<String>| (key, text.as_deref().map(|text| host_cell(key, &text.into())));
+        let cell = |key, text: &Option<String>| {
+            (
+                key,
+                text.as_deref().map(|text| host_cell(key, &text.into())),
+            )
+        };
         let identifiers = pairs(&[
             cell("duid", &host.duid),
             ("link_layer", non_empty(&host.macs.join(" "))),
@@ -150,7 +188,10 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
         let mut settings = pairs(&[
             cell("identify_by", &host.identify_by),
             cell("hostname", &host.hostname),
-            ("description", host.description.as_ref().map(|text| format!("{text:?}"))),
+            (
+                "description",
+                host.description.as_ref().map(|text| format!("{text:?}")),
+            ),
             cell("preferred_lifetime", &host.preferred_lifetime),
             cell("valid_lifetime", &host.valid_lifetime),
             ("classes", non_empty(&host.classes.join(" "))),
@@ -162,7 +203,10 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
         let names = [&host.name, &host.source, &host.link].map(|text| or_dash(text.as_ref()));
         let lists = [identifiers, reserved, settings].map(|parts| dash_if_empty(&parts.join(" ")));
         rows.add_row(
-            names.into_iter().chain(lists).chain([or_dash(host.state.as_ref().map(label).as_ref())]),
+            names
+                .into_iter()
+                .chain(lists)
+                .chain([or_dash(host.state.as_ref().map(label).as_ref())]),
         );
     }
     text(&rows)
@@ -181,7 +225,15 @@ pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, 
         }
         written.is_ok()
     };
-    for_each(access, v1::ListHostsRequest { stale, ..Default::default() }, visit).await?;
+    for_each(
+        access,
+        v1::ListHostsRequest {
+            stale,
+            ..Default::default()
+        },
+        visit,
+    )
+    .await?;
     written
         .and_then(|()| Ok(out.flush()?))
         .map_err(|error| Failure::other(format!("cannot write CSV: {error}")))?;

@@ -150,7 +150,10 @@ struct NewHost {
 
 impl NewHost {
     fn host(&self, notation: &mut HostNotation) -> Result<v1::Host, String> {
-        let mut host = v1::Host { name: self.name.clone(), ..Default::default() };
+        let mut host = v1::Host {
+            name: self.name.clone(),
+            ..Default::default()
+        };
         for (key, texts) in [
             ("link", self.link.as_slice()),
             ("duid", self.duid.as_slice()),
@@ -169,7 +172,9 @@ impl NewHost {
             ("classes", &self.class),
             ("options", self.options.as_slice()),
         ] {
-            texts.iter().try_for_each(|text| notation.set(&mut host, key, text))?;
+            texts
+                .iter()
+                .try_for_each(|text| notation.set(&mut host, key, text))?;
         }
         Ok(host)
     }
@@ -188,13 +193,39 @@ pub(super) async fn run(
         Some(HostsAction::List(filter)) => list::list(global, access, filter).await,
         Some(HostsAction::Export) => list::export(access, global.stale).await,
         Some(HostsAction::Add(new)) => {
-            let host = new.host(&mut notation(access, false).await?).map_err(Failure::usage)?;
-            change::add(global, access, host, new.replace, new.lease_loss.is_refused(&global.store)?).await
+            let host = new
+                .host(&mut notation(access, false).await?)
+                .map_err(Failure::usage)?;
+            change::add(
+                global,
+                access,
+                host,
+                new.replace,
+                new.lease_loss.is_refused(&global.store)?,
+            )
+            .await
         }
         Some(HostsAction::Remove { names }) => change::remove(global, access, names).await,
-        Some(HostsAction::Import { file, dry_run, sync, adopt, lease_loss }) => {
-            let sync = sync.clone().map(|source| SyncOptions { source, adopt: *adopt });
-            import::run(global, access, file, *dry_run, lease_loss.is_refused(&global.store)?, sync).await
+        Some(HostsAction::Import {
+            file,
+            dry_run,
+            sync,
+            adopt,
+            lease_loss,
+        }) => {
+            let sync = sync.clone().map(|source| SyncOptions {
+                source,
+                adopt: *adopt,
+            });
+            import::run(
+                global,
+                access,
+                file,
+                *dry_run,
+                lease_loss.is_refused(&global.store)?,
+                sync,
+            )
+            .await
         }
     }
 }

@@ -55,9 +55,16 @@ pub(super) async fn show(
     address: Option<Ipv6Addr>,
 ) -> Result<String, Failure> {
     let address = address.unwrap_or(Ipv6Addr::UNSPECIFIED);
-    let request = v1::FindLeaseRequest { stale: global.stale, address: address.octets().to_vec() };
-    let response = access.call(async |mut store| store.find_lease(request.clone()).await).await?;
-    global.render(&LeaseRow::new(&response), |lease| view::format_details(lease, global.wide))
+    let request = v1::FindLeaseRequest {
+        stale: global.stale,
+        address: address.octets().to_vec(),
+    };
+    let response = access
+        .call(async |mut store| store.find_lease(request.clone()).await)
+        .await?;
+    global.render(&LeaseRow::new(&response), |lease| {
+        view::format_details(lease, global.wide)
+    })
 }
 
 pub(super) async fn run_reserve(
@@ -66,8 +73,13 @@ pub(super) async fn run_reserve(
     address: Ipv6Addr,
     name: Option<String>,
 ) -> Result<String, Failure> {
-    let request = v1::FindLeaseRequest { stale: false, address: address.octets().to_vec() };
-    let lease = access.call(async |mut store| store.find_lease(request.clone()).await).await?;
+    let request = v1::FindLeaseRequest {
+        stale: false,
+        address: address.octets().to_vec(),
+    };
+    let lease = access
+        .call(async |mut store| store.find_lease(request.clone()).await)
+        .await?;
     let (name, response) = reserve(access, lease, name).await?;
     super::hosts::change::report(global, access, name, response).await
 }
@@ -86,7 +98,14 @@ pub(super) async fn free(
         );
         confirm::safety_override(&global.store, &effect, &risk)?;
     }
-    let request = v1::FreeLeaseRequest { address: address.octets().to_vec(), prefix_length };
-    let response = access.call(async |mut store| store.free_lease(request.clone()).await).await?;
-    global.render(&LeaseRow::new(&response), |lease| view::format_details(lease, global.wide))
+    let request = v1::FreeLeaseRequest {
+        address: address.octets().to_vec(),
+        prefix_length,
+    };
+    let response = access
+        .call(async |mut store| store.free_lease(request.clone()).await)
+        .await?;
+    global.render(&LeaseRow::new(&response), |lease| {
+        view::format_details(lease, global.wide)
+    })
 }

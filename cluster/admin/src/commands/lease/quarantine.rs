@@ -48,8 +48,12 @@ pub(crate) async fn run(
 ) -> Result<String, Failure> {
     let info = match *action {
         QuarantineAction::End { address } => end(access, address).await?,
-        QuarantineAction::Quarantine { address, for_ms } => quarantine(access, address, for_ms).await?,
+        QuarantineAction::Quarantine { address, for_ms } => {
+            quarantine(access, address, for_ms).await?
+        }
         QuarantineAction::Unquarantine { address } => unquarantine(access, address).await?,
     };
-    global.render(&view::LeaseRow::new(&info), |lease| view::format_details(lease, global.wide))
+    global.render(&view::LeaseRow::new(&info), |lease| {
+        view::format_details(lease, global.wide)
+    })
 }

@@ -37,7 +37,10 @@ impl LeaseRow {
     pub(crate) fn new(info: &v1::LeaseInfo) -> Self {
         let (lease, now) = (info.lease.clone().unwrap_or_default(), info.cluster_time_ms);
         let from_now = |at_ms| finite_time(at_ms).map(|at| difference(at, now));
-        let relay_chain = lease.relay.map(|relay| hex(&relay.relay_chain)).filter(|chain| !chain.is_empty());
+        let relay_chain = lease
+            .relay
+            .map(|relay| hex(&relay.relay_chain))
+            .filter(|chain| !chain.is_empty());
         let record = Record {
             cluster_time_ms: now,
             valid_until_ms: finite_time(lease.valid_until_ms),
@@ -55,7 +58,10 @@ impl LeaseRow {
                 None
             },
         };
-        Self { resource: info.into(), record }
+        Self {
+            resource: info.into(),
+            record,
+        }
     }
 
     /// The state as RFC 8156 writes it.
@@ -93,8 +99,9 @@ impl Serialize for LeaseRow {
 }
 
 pub(crate) fn format_table(leases: &[LeaseRow]) -> String {
-    let mut rows =
-        table(["lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend", "name", "mac"]);
+    let mut rows = table([
+        "lease", "state", "valid", "link", "pool", "ia", "iaid", "duid", "frontend", "name", "mac",
+    ]);
     for row in leases {
         let lease = &row.resource;
         rows.add_row([
@@ -115,12 +122,18 @@ pub(crate) fn format_table(leases: &[LeaseRow]) -> String {
 }
 
 pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
-    let LeaseRow { resource: lease, record } = row;
+    let LeaseRow {
+        resource: lease,
+        record,
+    } = row;
     let mut fields = Table::new();
     fields.load_preset(presets::NOTHING);
     let now = record.cluster_time_ms;
     let secs = |secs: Option<u32>| {
-        secs.map_or_else(|| "infinite".to_owned(), |secs| format_millis(u64::from(secs) * 1000))
+        secs.map_or_else(
+            || "infinite".to_owned(),
+            |secs| format_millis(u64::from(secs) * 1000),
+        )
     };
     let changed_by = match (&lease.frontend, record.epoch) {
         (Some(frontend), _) => frontend.clone(),
@@ -129,7 +142,14 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
     };
     let mut rows = vec![
         ("lease", lease.address.clone()),
-        ("state", format!("{}, changed {}", row.state(), ago(now, record.state_since_ms))),
+        (
+            "state",
+            format!(
+                "{}, changed {}",
+                row.state(),
+                ago(now, record.state_since_ms)
+            ),
+        ),
         ("valid", valid(row)),
         (
             "lifetimes",
@@ -139,7 +159,10 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
                 secs(lease.valid_lifetime_secs)
             ),
         ),
-        ("client", format!("duid {}, ia_{} {}", lease.duid, lease.ia, lease.iaid)),
+        (
+            "client",
+            format!("duid {}, ia_{} {}", lease.duid, lease.ia, lease.iaid),
+        ),
         ("last contact", ago(now, record.client_last_contact_ms)),
         ("link", lease.link.clone()),
         ("pool", origin(lease)),
@@ -147,16 +170,35 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
     ];
     if lease.in_quarantine {
         let left = remaining(record.quarantine_for_ms);
-        rows.insert(2, ("quarantine", format!("{left} (cannot end before the old lease expires)")));
+        rows.insert(
+            2,
+            (
+                "quarantine",
+                format!("{left} (cannot end before the old lease expires)"),
+            ),
+        );
     }
     if let Some(reason) = lease.unconfirmed {
-        rows.insert(2, ("unconfirmed", format!("{reason} (restored; another client may be using it)")));
+        rows.insert(
+            2,
+            (
+                "unconfirmed",
+                format!("{reason} (restored; another client may be using it)"),
+            ),
+        );
     }
     if let Some(peer) = lease.peer_address {
         rows.push(("peer-address", peer.to_string()));
     }
     let known = [
-        ("reserved for", if lease.fixed { &None } else { &lease.reserved_for }),
+        (
+            "reserved for",
+            if lease.fixed {
+                &None
+            } else {
+                &lease.reserved_for
+            },
+        ),
         ("name", &lease.fqdn),
         ("mac", &lease.mac),
         ("relay", &lease.relay),
@@ -164,7 +206,11 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
         ("remote-id", &lease.remote_id),
         ("subscriber-id", &lease.subscriber_id),
     ];
-    rows.extend(known.into_iter().filter_map(|(label, value)| Some((label, value.clone()?))));
+    rows.extend(
+        known
+            .into_iter()
+            .filter_map(|(label, value)| Some((label, value.clone()?))),
+    );
     if wide {
         rows.extend([
             (
@@ -188,7 +234,11 @@ pub(crate) fn format_details(row: &LeaseRow, wide: bool) -> String {
 /// The remaining validity of an active or expired lease.
 pub(crate) fn valid(row: &LeaseRow) -> String {
     let is_assigned = ["active", "expired"].contains(&row.resource.state.as_str());
-    if is_assigned { remaining(row.record.valid_for_ms) } else { "-".to_owned() }
+    if is_assigned {
+        remaining(row.record.valid_for_ms)
+    } else {
+        "-".to_owned()
+    }
 }
 
 /// `for 1h 3m`, `forever`, `until 5m ago`.

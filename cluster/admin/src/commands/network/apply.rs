@@ -49,8 +49,15 @@ pub(super) async fn apply(
     options: &ApplyOptions,
     note: String,
 ) -> Result<String, Failure> {
-    let plan =
-        Plan::new(access, file, source, options.expected_version, options.only.as_deref(), note).await?;
+    let plan = Plan::new(
+        access,
+        file,
+        source,
+        options.expected_version,
+        options.only.as_deref(),
+        note,
+    )
+    .await?;
     if !options.dry_run {
         for change in view::changes(&plan.change) {
             output::eprint(change);
@@ -96,7 +103,9 @@ pub(super) async fn apply(
         confirm::require_yes(&question, terminal)?;
         confirmed_version = Some(plan.based_on);
     }
-    let applied = plan.apply(access, confirmed_version, refuse_lease_loss).await?;
+    let applied = plan
+        .apply(access, confirmed_version, refuse_lease_loss)
+        .await?;
     for warning in &applied.late_warnings {
         output::eprint(warning);
     }

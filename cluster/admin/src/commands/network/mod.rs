@@ -94,7 +94,11 @@ impl DiffSource {
         Ok(match text.parse() {
             Ok(version) if version > 0 => Self::Version(version),
             _ if text == "current" => Self::Version(0),
-            _ => Self::File(Box::new(NetworkConfig::check(text.as_ref()).map_err(config_error)?.config)),
+            _ => Self::File(Box::new(
+                NetworkConfig::check(text.as_ref())
+                    .map_err(config_error)?
+                    .config,
+            )),
         })
     }
 
@@ -116,17 +120,40 @@ pub(super) async fn run(
         NetworkAction::Apply { file, how } => {
             // Read before any call, so that errors in the file are reported even if no store node can be reached.
             let file = NetworkConfig::check(file).map_err(config_error)?;
-            apply(global, access, &file, source_files(&file), how, how.note.clone().unwrap_or_default()).await
+            apply(
+                global,
+                access,
+                &file,
+                source_files(&file),
+                how,
+                how.note.clone().unwrap_or_default(),
+            )
+            .await
         }
         NetworkAction::Rollback { version, how } => {
             let file = as_file(&fetch_version(access, *version, false).await?)?;
-            let note = how.note.clone().unwrap_or_else(|| format!("rollback to version {version}"));
-            apply(global, access, &file, stored_source(access, *version, false).await?, how, note).await
+            let note = how
+                .note
+                .clone()
+                .unwrap_or_else(|| format!("rollback to version {version}"));
+            apply(
+                global,
+                access,
+                &file,
+                stored_source(access, *version, false).await?,
+                how,
+                note,
+            )
+            .await
         }
-        NetworkAction::Show { version, source: true } => {
-            source::show(global, access, version.unwrap_or(0)).await
-        }
-        NetworkAction::Show { version, source: false } => {
+        NetworkAction::Show {
+            version,
+            source: true,
+        } => source::show(global, access, version.unwrap_or(0)).await,
+        NetworkAction::Show {
+            version,
+            source: false,
+        } => {
             let stored = fetch_version(access, version.unwrap_or(0), stale).await?;
             let network = require_valid(Network::from_wire(&stored))?;
             let file = network_toml(&network).map_err(Failure::other)?;
@@ -134,15 +161,26 @@ pub(super) async fn run(
         }
         NetworkAction::History => {
             let request = v1::ListNetworkVersionsRequest { stale };
-            let response = access.call(async |mut store| store.list_network_versions(request).await).await?;
+            let response = access
+                .call(async |mut store| store.list_network_versions(request).await)
+                .await?;
             global.render_list(&response.versions, view::version, view::versions)
         }
-        NetworkAction::Diff { from, to, exit_code, details } => {
+        NetworkAction::Diff {
+            from,
+            to,
+            exit_code,
+            details,
+        } => {
             // Files first, as above.
             let sides = [DiffSource::read(from)?, DiffSource::read(to)?];
-            let are_files = sides.each_ref().map(|side| matches!(side, DiffSource::File(_)));
-            let (mut old, mut new) =
-                (sides[0].network(access, stale).await?, sides[1].network(access, stale).await?);
+            let are_files = sides
+                .each_ref()
+                .map(|side| matches!(side, DiffSource::File(_)));
+            let (mut old, mut new) = (
+                sides[0].network(access, stale).await?,
+                sides[1].network(access, stale).await?,
+            );
             match &sides {
                 [_, DiffSource::File(file)] => new = file.to_wire_after(Some(&old)),
                 [DiffSource::File(file), _] => old = file.to_wire_after(Some(&new)),
@@ -156,20 +194,32 @@ pub(super) async fn run(
             for note in notes.iter() {
                 output::eprint(note);
             }
-            let (before, after) = (resolve_against(&new, old.clone()), resolve_against(&old, new));
+            let (before, after) = (
+                resolve_against(&new, old.clone()),
+                resolve_against(&old, new),
+            );
             let diff = compare(&require_valid(before)?, &require_valid(after)?);
             if are_files == [true, false] && to == "current" && !diff.is_empty() {
                 output::eprint(
                     "note: the file is the old side; to see what it would change, use `diff current FILE`",
                 );
             }
-            let lines: Vec<String> = diff.iter().map(|difference| difference.text.clone()).collect();
+            let lines: Vec<String> = diff
+                .iter()
+                .map(|difference| difference.text.clone())
+                .collect();
             let table = view::differences(&lines, usize::MAX);
-            let text =
-                if *details { global.render(&diff, |_| table) } else { global.render(&lines, |_| table) }?;
+            let text = if *details {
+                global.render(&diff, |_| table)
+            } else {
+                global.render(&lines, |_| table)
+            }?;
             if *exit_code && !diff.is_empty() {
                 output::print(text)?;
-                return Err(Failure::new(ExitKind::NeedsAttention, "the configurations differ"));
+                return Err(Failure::new(
+                    ExitKind::NeedsAttention,
+                    "the configurations differ",
+                ));
             }
             Ok(text)
         }

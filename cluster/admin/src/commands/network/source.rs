@@ -15,11 +15,18 @@ pub(super) async fn show(
     version: u64,
 ) -> Result<String, Failure> {
     let source = fetch_source(access, version, global.stale).await?;
-    let files: Vec<_> =
-        source.files.iter().map(|file| json!({ "name": file.name, "text": file.text })).collect();
-    let titled = |file: &v1::SourceFile| format!("# ==> {} <==\n{}", sanitize(&file.name), file.text);
-    global.render(&json!({ "version": source.version, "files": files }), |_| match &source.files[..] {
-        [only] => only.text.clone(),
-        files => files.iter().map(titled).collect::<Vec<_>>().join("\n"),
-    })
+    let files: Vec<_> = source
+        .files
+        .iter()
+        .map(|file| json!({ "name": file.name, "text": file.text }))
+        .collect();
+    let titled =
+        |file: &v1::SourceFile| format!("# ==> {} <==\n{}", sanitize(&file.name), file.text);
+    global.render(
+        &json!({ "version": source.version, "files": files }),
+        |_| match &source.files[..] {
+            [only] => only.text.clone(),
+            files => files.iter().map(titled).collect::<Vec<_>>().join("\n"),
+        },
+    )
 }

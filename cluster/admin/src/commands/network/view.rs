@@ -24,8 +24,13 @@ pub(super) fn version(info: &v1::NetworkVersionInfo) -> JsonRecord {
 
 /// Formats a time as `2026-12-22T13:30:00Z`; `None` if it is unknown.
 pub(super) fn format_utc(unix_ms: u64) -> Option<String> {
-    let secs = i64::try_from(unix_ms / 1000).ok().filter(|secs| *secs > 0)?;
-    OffsetDateTime::from_unix_timestamp(secs).ok()?.format(&Rfc3339).ok()
+    let secs = i64::try_from(unix_ms / 1000)
+        .ok()
+        .filter(|secs| *secs > 0)?;
+    OffsetDateTime::from_unix_timestamp(secs)
+        .ok()?
+        .format(&Rfc3339)
+        .ok()
 }
 
 pub(super) fn applied(view: &AppliedView) -> String {
@@ -60,7 +65,10 @@ pub(super) fn changes(view: &AppliedView) -> impl Iterator<Item = String> {
         _ => None,
     };
     let left_out = (!view.left_out.is_empty()).then(|| {
-        format!("Changes skipped because of --only:\n{}", differences(&view.left_out, DIFFERENCES_MAX))
+        format!(
+            "Changes skipped because of --only:\n{}",
+            differences(&view.left_out, DIFFERENCES_MAX)
+        )
     });
     lines.into_iter().chain(effects(view)).chain(left_out)
 }

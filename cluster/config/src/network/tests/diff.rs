@@ -11,7 +11,10 @@ fn diff_after(replaced: &[(&str, &str)]) -> Vec<String> {
         text = text.replacen(old, new, 1);
     }
     let old = read(EVERYTHING).network;
-    differences(&old, &resolve_against(old.to_wire(), read(&text).to_wire()).unwrap())
+    differences(
+        &old,
+        &resolve_against(old.to_wire(), read(&text).to_wire()).unwrap(),
+    )
 }
 
 #[test]
@@ -35,9 +38,15 @@ fn changes_are_listed_per_item_and_option() {
             ("sol_max_rt = 3600\n", ""),
             ("up = true }", "up = false }"),
             ("32 = \"tftp\"", "32 = \"http\""),
-            ("aftr_name = \"pool.example.net\"", "aftr_name = \"other.example.net\""),
+            (
+                "aftr_name = \"pool.example.net\"",
+                "aftr_name = \"other.example.net\""
+            ),
             (shards, "frontends = [\"fe-a\", \"fe-d\", \"fe-c\"]"),
-            ("vendor_class = [\"9:Phone\"", "vendor_class = [\"9:Printer\""),
+            (
+                "vendor_class = [\"9:Phone\"",
+                "vendor_class = [\"9:Printer\""
+            ),
             ("[\"lan-na\", \"lan-pd\"]", "[\"lan-pd\", \"lan-na\"]"),
         ]),
         [
@@ -56,13 +65,22 @@ fn changes_are_listed_per_item_and_option() {
 fn additions_removals_and_reordering_are_listed() {
     assert_eq!(
         diff_after(&[
-            ("[[host]]\nname = \"printer\"", "[[host]]\nname = \"scanner\""),
+            (
+                "[[host]]\nname = \"printer\"",
+                "[[host]]\nname = \"scanner\""
+            ),
             (
                 "[[option]]\nname = \"acs_url\"",
                 "[[option]]\nname = \"acs_url\"\nenterprise = 9\ncode = 1\ntype = \"u8\"\n[[option]]\nname = \"acs_url\"",
             ),
-            ("[[link.select]]\ninterface_id = \"wan\"\nremote_id = \"9:x\"\n", ""),
-            ("[link.limits]\nleases_per_client = \"unlimited\"\n", "[link.limits]\n"),
+            (
+                "[[link.select]]\ninterface_id = \"wan\"\nremote_id = \"9:x\"\n",
+                ""
+            ),
+            (
+                "[link.limits]\nleases_per_client = \"unlimited\"\n",
+                "[link.limits]\n"
+            ),
         ]),
         [
             "option definition 9.acs_url: new",
@@ -76,9 +94,15 @@ fn additions_removals_and_reordering_are_listed() {
     let last = "[[class]]\nname = \"last\"\narchitecture = 6\n";
     let minimal = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"]\n[[pool]]\nname = \"p\"\nlink = \"lan\"\n\
                      addresses = \"2001:db8:1::/64\"\n[auto]\nfrontends = [\"fe-a\"]\n";
-    let networks = [format!("{first}{last}{minimal}"), format!("{last}{first}{minimal}")];
+    let networks = [
+        format!("{first}{last}{minimal}"),
+        format!("{last}{first}{minimal}"),
+    ];
     let [old, new] = networks.map(|text| read(&text).network);
-    assert_eq!(differences(&old, &new), ["class: order changed (the first match takes precedence)"]);
+    assert_eq!(
+        differences(&old, &new),
+        ["class: order changed (the first match takes precedence)"]
+    );
 }
 
 #[test]
@@ -87,7 +111,9 @@ fn omitted_inherited_settings_are_not_changes() {
                     range_size = 64\n[[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\npools = [\"p\"]\n\
                     server_duid = \"00:03:00:01:0a\"\n";
     let old = read(text).network;
-    let shorter = text.replace("range_size = 64\n", "").replace("server_duid = \"00:03:00:01:0a\"\n", "");
+    let shorter = text
+        .replace("range_size = 64\n", "")
+        .replace("server_duid = \"00:03:00:01:0a\"\n", "");
     let new = resolve_against(old.to_wire(), read(&shorter).to_wire()).unwrap();
     assert_eq!(differences(&old, &new), Vec::<String>::new());
 }
@@ -96,7 +122,10 @@ fn omitted_inherited_settings_are_not_changes() {
 fn pool_rename_is_listed_with_other_changes() {
     assert_eq!(
         diff_after(&[("name = \"wan-na\"", "name = \"uplink\"\nrenew_only = true")]),
-        ["pool wan-na: renamed to uplink", "pool uplink: renew only false → true"]
+        [
+            "pool wan-na: renamed to uplink",
+            "pool uplink: renew only false → true"
+        ]
     );
 }
 
@@ -104,15 +133,30 @@ fn pool_rename_is_listed_with_other_changes() {
 fn replaced_pool_is_listed_with_addresses() {
     let old = read(EVERYTHING).network;
     let mut new = old.to_wire().clone();
-    let pool = new.pools.iter_mut().find(|pool| pool.name == "wan-na").unwrap();
+    let pool = new
+        .pools
+        .iter_mut()
+        .find(|pool| pool.name == "wan-na")
+        .unwrap();
     pool.name = "uplink".into();
     pool.last[15] ^= 1;
-    for name in new.relationships.iter_mut().flat_map(|r| &mut r.pools).filter(|name| *name == "wan-na") {
+    for name in new
+        .relationships
+        .iter_mut()
+        .flat_map(|r| &mut r.pools)
+        .filter(|name| *name == "wan-na")
+    {
         *name = "uplink".into();
     }
     let lines = differences(&old, &resolve_against(old.to_wire(), new).unwrap());
-    for prefix in ["pool wan-na: removed (2001:db8:", "pool uplink: new (2001:db8:"] {
-        assert!(lines.iter().any(|line| line.starts_with(prefix)), "{lines:?}");
+    for prefix in [
+        "pool wan-na: removed (2001:db8:",
+        "pool uplink: new (2001:db8:",
+    ] {
+        assert!(
+            lines.iter().any(|line| line.starts_with(prefix)),
+            "{lines:?}"
+        );
     }
 }
 

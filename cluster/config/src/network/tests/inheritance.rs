@@ -17,17 +17,42 @@ fn with(link: &str) -> String {
 #[test]
 fn false_and_empty_values_unset_an_option_unless_its_type_allows_them() {
     for (short, long) in [
-        ("dns_servers = [], ntp_servers = false, boot_file_url = ''", "unset = ['59', '56', 'dns_servers']"),
-        ("raw.251 = false, vendor_options = {}", "unset = ['251', 'vendor_options']"),
-        ("vendor_options.9 = false, vendor_class.9 = []", "unset = ['17.9', '16.9']"),
-        ("vendor_options.9.offset = false", "unset = ['vendor_options.9.2']"),
-        ("vendor_options.9 = { 1 = '', 3 = false }", "unset = ['17.9.3'], vendor_options.9.1 = '0x'"),
-        ("flag = false, dhcp4o6_servers = []", "raw = { 250 = '0x00', 88 = '0x' }"),
+        (
+            "dns_servers = [], ntp_servers = false, boot_file_url = ''",
+            "unset = ['59', '56', 'dns_servers']",
+        ),
+        (
+            "raw.251 = false, vendor_options = {}",
+            "unset = ['251', 'vendor_options']",
+        ),
+        (
+            "vendor_options.9 = false, vendor_class.9 = []",
+            "unset = ['17.9', '16.9']",
+        ),
+        (
+            "vendor_options.9.offset = false",
+            "unset = ['vendor_options.9.2']",
+        ),
+        (
+            "vendor_options.9 = { 1 = '', 3 = false }",
+            "unset = ['17.9.3'], vendor_options.9.1 = '0x'",
+        ),
+        (
+            "flag = false, dhcp4o6_servers = []",
+            "raw = { 250 = '0x00', 88 = '0x' }",
+        ),
     ] {
         let network = read(&with(short)).network;
-        assert_eq!(network.links[0].options.unset.is_empty(), !long.contains("unset"));
+        assert_eq!(
+            network.links[0].options.unset.is_empty(),
+            !long.contains("unset")
+        );
         assert_eq!(network, read(&with(long)).network, "{short}");
-        assert_eq!(network, read(&network_toml(&network).unwrap()).network, "{short}");
+        assert_eq!(
+            network,
+            read(&network_toml(&network).unwrap()).network,
+            "{short}"
+        );
     }
 }
 
@@ -42,7 +67,11 @@ fn only_configurable_options_can_be_unset() {
         ("unset = ['17.9.x']", "unknown sub-option"),
         ("unset = ['17.9.65536']", "exceeds the maximum"),
     ] {
-        assert!(errors(&with(link)).contains(expected), "{}", errors(&with(link)));
+        assert!(
+            errors(&with(link)).contains(expected),
+            "{}",
+            errors(&with(link))
+        );
     }
     assert!(errors(&format!("options.dns_servers = []\n{MINIMAL}")).contains("is empty"));
     read(&with("flag = true").replace("flag", "unset"));
@@ -51,21 +80,38 @@ fn only_configurable_options_can_be_unset() {
 #[test]
 fn warns_where_merging_changes_vendor_options() {
     let own = "vendor_options.9.1 = 'a'";
-    let client = |kind| format!("[[{kind}]]\nname = 'c'\nduid = '00030001020000000001'\noptions.{own}\n");
+    let client =
+        |kind| format!("[[{kind}]]\nname = 'c'\nduid = '00030001020000000001'\noptions.{own}\n");
     let pool = with("").replace("[auto]", &format!("options.{own}\n[auto]"));
-    for text in [with(own), pool, with("") + &client("class"), with("") + &client("host")] {
-        assert!(warnings(&text).contains("sub-option 2 of enterprise 9"), "{text}");
+    for text in [
+        with(own),
+        pool,
+        with("") + &client("class"),
+        with("") + &client("host"),
+    ] {
+        assert!(
+            warnings(&text).contains("sub-option 2 of enterprise 9"),
+            "{text}"
+        );
         for merge in [true, false] {
-            assert_eq!(warnings(&format!("server.merge_vendor_options = {merge}\n{text}")), "");
+            assert_eq!(
+                warnings(&format!("server.merge_vendor_options = {merge}\n{text}")),
+                ""
+            );
         }
     }
-    for link in
-        ["vendor_options.9.offset = 1", "vendor_options.8.1 = 'a'", &format!("{own}, unset = ['17.9']")]
-    {
+    for link in [
+        "vendor_options.9.offset = 1",
+        "vendor_options.8.1 = 'a'",
+        &format!("{own}, unset = ['17.9']"),
+    ] {
         assert_eq!(warnings(&with(link)), "");
     }
     let stored = read(&(with("") + &client("host"))).network.hosts;
-    assert_eq!(read(&with("")).network.host_warnings(stored.iter()).len(), 1);
+    assert_eq!(
+        read(&with("")).network.host_warnings(stored.iter()).len(),
+        1
+    );
 }
 
 #[test]
@@ -73,10 +119,23 @@ fn merging_unset_and_signed_types_need_upgraded_frontends() {
     for (text, level) in [
         ("server.merge_vendor_options = false", FrontendLevel::FIRST),
         ("server.merge_vendor_options = true", FrontendLevel::THIRD),
-        ("option = [{ name = 'a', code = 250, type = 'u8, i8*' }]", FrontendLevel::THIRD),
-        ("class = [{ name = 'c', options.unset = ['23'] }]", FrontendLevel::THIRD),
-        ("host = [{ name = 'h', interface_id = 'a', options.unset = ['23'] }]", FrontendLevel::THIRD),
+        (
+            "option = [{ name = 'a', code = 250, type = 'u8, i8*' }]",
+            FrontendLevel::THIRD,
+        ),
+        (
+            "class = [{ name = 'c', options.unset = ['23'] }]",
+            FrontendLevel::THIRD,
+        ),
+        (
+            "host = [{ name = 'h', interface_id = 'a', options.unset = ['23'] }]",
+            FrontendLevel::THIRD,
+        ),
     ] {
-        assert_eq!(read(&format!("{text}\n{MINIMAL}")).network.frontend_level(), level, "{text}");
+        assert_eq!(
+            read(&format!("{text}\n{MINIMAL}")).network.frontend_level(),
+            level,
+            "{text}"
+        );
     }
 }

@@ -31,21 +31,33 @@ const MINIMAL: &str = "[[link]]\nname = \"lan\"\nprefixes = [\"2001:db8:1::/64\"
                      addresses = \"2001:db8:1::/64\"\n[auto]\nfrontends = [\"fe-a\"]\n";
 
 fn read(text: &str) -> NetworkConfig {
-    NetworkConfig::from_text(Path::new("n.toml"), text).unwrap_or_else(|errors| panic!("{errors}\n{text}"))
+    NetworkConfig::from_text(Path::new("n.toml"), text)
+        .unwrap_or_else(|errors| panic!("{errors}\n{text}"))
 }
 
 fn errors(text: &str) -> String {
-    NetworkConfig::from_text(Path::new("n.toml"), text).expect_err(text).to_string()
+    NetworkConfig::from_text(Path::new("n.toml"), text)
+        .expect_err(text)
+        .to_string()
 }
 
 fn warnings(text: &str) -> String {
-    let checked =
-        NetworkConfig::check_text("n.toml", text).unwrap_or_else(|errors| panic!("{errors}\n{text}"));
-    checked.warnings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    let checked = NetworkConfig::check_text("n.toml", text)
+        .unwrap_or_else(|errors| panic!("{errors}\n{text}"));
+    checked
+        .warnings
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 fn options_of(text: &str) -> Vec<v1::DhcpOption> {
-    read(&format!("{text}\n{MINIMAL}")).to_wire().options.unwrap().options
+    read(&format!("{text}\n{MINIMAL}"))
+        .to_wire()
+        .options
+        .unwrap()
+        .options
 }
 
 #[test]
@@ -53,7 +65,11 @@ fn full_network_round_trips() {
     let config = read(EVERYTHING);
     let written = network_toml(&config.network).unwrap();
     let again = read(&written);
-    assert_eq!(again.network.to_wire(), config.network.to_wire(), "{written}");
+    assert_eq!(
+        again.network.to_wire(),
+        config.network.to_wire(),
+        "{written}"
+    );
     assert_eq!(network_toml(&again.network).unwrap(), written);
     let json: serde_json::Value = serde_json::to_value(network_view(&config.network)).unwrap();
     assert_eq!(json["options"]["site"]["gateway"], "2001:db8::1");
@@ -62,7 +78,12 @@ fn full_network_round_trips() {
 #[test]
 fn a_link_with_a_single_address_reads_back() {
     let config = read(&MINIMAL.replacen("/64\"]", "/64\", \"3000::1/128\"]", 1));
-    assert_eq!(read(&network_toml(&config.network).unwrap()).network.to_wire(), config.network.to_wire());
+    assert_eq!(
+        read(&network_toml(&config.network).unwrap())
+            .network
+            .to_wire(),
+        config.network.to_wire()
+    );
 }
 
 #[test]
@@ -71,7 +92,10 @@ fn everything_file_overrides_defaults() {
     let link = &wire.links[0];
     let default = v1::Link::default();
     assert!(
-        link.reconfigure && link.require_reconfigure_accept && link.register_addresses && link.rapid_commit
+        link.reconfigure
+            && link.require_reconfigure_accept
+            && link.register_addresses
+            && link.rapid_commit
     );
     assert_ne!(
         (&link.options, &link.limits, &link.lifetimes),
@@ -81,12 +105,30 @@ fn everything_file_overrides_defaults() {
     assert_eq!(link.limits.unwrap().leases_per_client, Some(0), "unlimited");
     assert_eq!(wire.limits.unwrap().leases_per_remote_id, Some(0));
     assert_eq!(wire.classes[0].tests.len(), 10, "every client field");
-    assert_eq!(wire.relationships[0].server_duid[..8], [0, 1, 0, 1, 0x29, 0xb9, 0x27, 0]);
-    assert_eq!(wire.relationships[0].server_duid[8..], [0x52, 0x54, 0, 0x12, 0x34, 0x56]);
-    assert_eq!((wire.relationships[0].preference, wire.auto.unwrap().preference), (255, 7));
+    assert_eq!(
+        wire.relationships[0].server_duid[..8],
+        [0, 1, 0, 1, 0x29, 0xb9, 0x27, 0]
+    );
+    assert_eq!(
+        wire.relationships[0].server_duid[8..],
+        [0x52, 0x54, 0, 0x12, 0x34, 0x56]
+    );
+    assert_eq!(
+        (
+            wire.relationships[0].preference,
+            wire.auto.unwrap().preference
+        ),
+        (255, 7)
+    );
     assert_eq!(wire.pools[0].lifetimes.unwrap().valid_max_secs, 6 * 3600);
     assert_eq!(wire.pools[0].affinity_secs, Some(0));
-    assert_eq!(wire.pools[1].exclude, Some(v1::PrefixExclude { length_bits: 64, subnet: 255 }));
+    assert_eq!(
+        wire.pools[1].exclude,
+        Some(v1::PrefixExclude {
+            length_bits: 64,
+            subnet: 255
+        })
+    );
     assert_eq!(wire.pools[1].valid_lifetime_secs, 200 * 60, "the link's");
     assert_eq!(wire.pools[2].valid_lifetime_secs, 4 * 3600, "the network's");
 }
@@ -97,12 +139,24 @@ fn op_05_sv_202_options_are_sorted_by_code_and_keep_force_flag() {
         "[options]\nforce = [\"vendor_options.9\", \"250\"]\ndomain_search = [\"a\"]\ndns_servers = [\"::1\"]\n\
          raw = { 250 = \"0x01\" }\nvendor_options = { 10 = { 1 = \"a\" }, 9 = { 1 = \"b\" } }\n",
     );
-    let enterprise =
-        |option: &v1::DhcpOption| if option.code == 17 { option.data.get(3).copied() } else { None };
-    let short: Vec<_> =
-        options.iter().map(|option| (option.code, enterprise(option), option.forced)).collect();
-    let expected =
-        [(17, Some(9), true), (17, Some(10), false), (23, None, false), (24, None, false), (250, None, true)];
+    let enterprise = |option: &v1::DhcpOption| {
+        if option.code == 17 {
+            option.data.get(3).copied()
+        } else {
+            None
+        }
+    };
+    let short: Vec<_> = options
+        .iter()
+        .map(|option| (option.code, enterprise(option), option.forced))
+        .collect();
+    let expected = [
+        (17, Some(9), true),
+        (17, Some(10), false),
+        (23, None, false),
+        (24, None, false),
+        (250, None, true),
+    ];
     assert_eq!(short, expected);
 }
 
@@ -111,12 +165,19 @@ fn op_02_sv_106_server_duids_of_every_type() {
     let duid = |text: &str| {
         let relationship =
             format!("[[relationship]]\nname = \"r\"\nprimary = \"fe-a\"\nserver_duid = {text}\n");
-        read(&format!("{relationship}{MINIMAL}")).to_wire().relationships[0].server_duid.clone()
+        read(&format!("{relationship}{MINIMAL}"))
+            .to_wire()
+            .relationships[0]
+            .server_duid
+            .clone()
     };
     assert_eq!(duid("\"uuid\""), Vec::<u8>::new(), "the store generates it");
     assert_eq!(duid("\"00:03:00:01:0a\""), [0, 3, 0, 1, 10]);
     assert_eq!(duid("\"0x000300010a\""), [0, 3, 0, 1, 10]);
-    assert_eq!(duid("{ type = \"ll\", link_layer = \"6/0a:0b\" }"), [0, 3, 0, 6, 10, 11]);
+    assert_eq!(
+        duid("{ type = \"ll\", link_layer = \"6/0a:0b\" }"),
+        [0, 3, 0, 6, 10, 11]
+    );
     assert_eq!(
         duid("{ type = \"llt\", link_layer = \"0a:0b\", time = 258 }"),
         [0, 1, 0, 1, 0, 0, 1, 2, 10, 11]
@@ -126,7 +187,10 @@ fn op_02_sv_106_server_duids_of_every_type() {
         [0, 2, 0, 0, 0, 9, 12, 192]
     );
     let uuid = duid("{ type = \"uuid\", uuid = \"00010203-0405-0607-0809-0a0b0c0d0e0f\" }");
-    assert_eq!(uuid, [0, 4, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]);
+    assert_eq!(
+        uuid,
+        [0, 4, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15]
+    );
 }
 
 #[test]
@@ -145,14 +209,20 @@ n.toml:7: options.raw.23: option 23: item 1: is truncated
 n.toml:8: options.raw.1: option 1: cannot be configured: identifiers: see `server_duid`
 n.toml:9: options.raw.x: `x` is not an option code"
     );
-    let text = format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{MINIMAL}");
+    let text =
+        format!("[options]\nforce = [\"aftr_name\"]\nvendor_class = {{ 9 = [\"a\"] }}\n{MINIMAL}");
     assert_eq!(
         errors(&text),
         "n.toml:2: options.force: cannot force `aftr_name` because it is not set in this table"
     );
-    let text =
-        format!("[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{MINIMAL}", "00".repeat(16));
-    assert_eq!(errors(&text), "n.toml:3: options.raw.23: `dns_servers` may appear only once");
+    let text = format!(
+        "[options]\ndns_servers = [\"::1\"]\nraw = {{ 23 = \"0x{}\" }}\n{MINIMAL}",
+        "00".repeat(16)
+    );
+    assert_eq!(
+        errors(&text),
+        "n.toml:3: options.raw.23: `dns_servers` may appear only once"
+    );
 }
 
 #[test]
@@ -169,20 +239,30 @@ n.toml:6: options.dns_servers: item 2: `dns` is not an IPv6 address
 n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535
 n.toml:18: options.raw.250: item 2: value: item 2: must be from 0 to 255"
     );
-    let text = text.replace("-1", "70000").replace("name = \"a\"\n[options.raw]", "[options.raw]");
+    let text = text
+        .replace("-1", "70000")
+        .replace("name = \"a\"\n[options.raw]", "[options.raw]");
     let message = errors(&text);
     assert!(
-        message.contains("n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535"),
+        message.contains(
+            "n.toml:12: options.encrypted_dns: item 2: priority: must be from 0 to 65535"
+        ),
         "{message}"
     );
     let message = errors(&text.replace("70000", "2"));
-    assert!(message.contains("n.toml:11: options.encrypted_dns: item 2: name is missing"), "{message}");
+    assert!(
+        message.contains("n.toml:11: options.encrypted_dns: item 2: name is missing"),
+        "{message}"
+    );
     let text = format!(
         "[options.map_t]\ndefault_mapping = \"::/0\"\n[[options.map_t.rules]]\nflags = 0\nea_length = 0\nprefix = \"::/0\"\n\
          prefix4 = \"0.0.0.0/0\"\n[options.map_t.rules.options.ports]\noffset = 6\npsid_length = 4\npsid = 3\n{MINIMAL}"
     );
     let at = "n.toml:11: options.map_t: rules: item 1: options: ports: psid: has bits set after the first 4";
-    assert_eq!(errors(&text), format!("{at} (RFC 7598 §4.5); write 0x3000 for PSID 3"));
+    assert_eq!(
+        errors(&text),
+        format!("{at} (RFC 7598 §4.5); write 0x3000 for PSID 3")
+    );
     read(&text.replace("psid = 3", "psid = 0x3000"));
 }
 
@@ -214,7 +294,9 @@ fn option_validation_errors_point_at_the_instance() {
 
 #[test]
 fn misspelt_option_gets_suggestion() {
-    let message = errors(&format!("[options]\ndns_server = [\"2001:db8::53\"]\n{MINIMAL}"));
+    let message = errors(&format!(
+        "[options]\ndns_server = [\"2001:db8::53\"]\n{MINIMAL}"
+    ));
     assert!(
         message.starts_with("n.toml:2: options.dns_server: ")
             && message.contains("did you mean `dns_servers`?"),
@@ -286,7 +368,8 @@ n.toml:14: pool[1].allocator: invalid value `random`: expected `hashed` or `in-o
 n.toml:19: relationship[1].preference: must be from 0 to 255, not 256
 n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected llt, ll, en or uuid"
     );
-    let two = "[[relationship]]\nname = \"a\"\nprimary = \"fe-a\"\nserver_duid = \"00:03:00:01:0a\"\n";
+    let two =
+        "[[relationship]]\nname = \"a\"\nprimary = \"fe-a\"\nserver_duid = \"00:03:00:01:0a\"\n";
     let text = format!("{two}{}{MINIMAL}", two.replace("\"a\"", "\"b\""));
     assert_eq!(
         errors(&text),
@@ -297,12 +380,20 @@ n.toml:20: relationship[1].server_duid.type: invalid DUID type `xy`: expected ll
 /// Compares the defaults of these keys with the table in the document's section.
 fn assert_defaults_documented<T>(section: &str, keys: &[Key<T>]) {
     let start = format!("{section}\n");
-    let section = DOCUMENT.split("\n## ").find(|part| part.starts_with(&start)).expect(section);
-    let rows = section.lines().map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
+    let section = DOCUMENT
+        .split("\n## ")
+        .find(|part| part.starts_with(&start))
+        .expect(section);
+    let rows = section
+        .lines()
+        .map(|line| line.split('|').map(str::trim).collect::<Vec<_>>());
     let rows: Vec<Vec<&str>> = rows.filter(|row| row.len() > 3).collect();
     for key in keys {
         let quoted = format!("`{}`", key.name);
-        let row = rows.iter().find(|row| row[1].split(", ").any(|name| name == quoted)).expect(&quoted);
+        let row = rows
+            .iter()
+            .find(|row| row[1].split(", ").any(|name| name == quoted))
+            .expect(&quoted);
         let default = match key.default {
             KeyDefault::Nothing => keys::text(key.notation, None),
             KeyDefault::Filled(value) | KeyDefault::Implicit(value) => {
@@ -314,7 +405,9 @@ fn assert_defaults_documented<T>(section: &str, keys: &[Key<T>]) {
         if let Some(default) = default
             && !row[2].is_empty()
         {
-            let default = default.as_str().map_or_else(|| default.to_string(), str::to_owned);
+            let default = default
+                .as_str()
+                .map_or_else(|| default.to_string(), str::to_owned);
             let mut documented = row[1].split(", ").zip(row[2].split(", "));
             assert!(
                 documented.any(|documented| documented == (quoted.as_str(), default.as_str())),

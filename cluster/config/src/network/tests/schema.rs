@@ -39,23 +39,38 @@ const TABLES: [(&str, &str); 25] = [
         "relationship.server_duid",
         "[[relationship]]\n[relationship.server_duid]\ntype = \"en\"\nenterprise = 1\nidentifier = \"a\"",
     ),
-    ("relationship.server_duid", "[[relationship]]\n[relationship.server_duid]\ntype = \"uuid\""),
+    (
+        "relationship.server_duid",
+        "[[relationship]]\n[relationship.server_duid]\ntype = \"uuid\"",
+    ),
     ("auto", "[auto]"),
 ];
 
 /// The keys that a table of the file may have, taken from the reader's own error message.
 fn known_keys(table: &str) -> BTreeSet<String> {
     let message = errors(&format!("{table}\nno_such_key = 1\n"));
-    let line = message.lines().find(|line| line.contains("no_such_key: unknown key")).expect(&message);
+    let line = message
+        .lines()
+        .find(|line| line.contains("no_such_key: unknown key"))
+        .expect(&message);
     let (_, known) = line.split_once("valid keys:").expect("a list");
-    known.split('`').skip(1).step_by(2).map(str::to_owned).collect()
+    known
+        .split('`')
+        .skip(1)
+        .step_by(2)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// All keys of the schema, each with the path of its table and its own schema.
 fn keys_of<'s>(schema: &'s Value, path: &str, found: &mut Vec<(String, &'s str, &'s Value)>) {
     for (key, value) in schema["properties"].as_object().into_iter().flatten() {
         found.push((path.to_owned(), key, value));
-        let inside = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
+        let inside = if path.is_empty() {
+            key.clone()
+        } else {
+            format!("{path}.{key}")
+        };
         let forms = value["anyOf"].as_array().into_iter().flatten();
         for form in forms.chain([value, &value["items"]]) {
             keys_of(form, &inside, found);
@@ -68,11 +83,16 @@ fn the_schema_has_the_keys_that_the_reader_knows() {
     let schema = schema();
     let mut found = Vec::new();
     keys_of(&schema, "", &mut found);
-    let in_schema: BTreeSet<(String, String)> =
-        found.into_iter().map(|(path, key, _)| (path, key.to_owned())).collect();
+    let in_schema: BTreeSet<(String, String)> = found
+        .into_iter()
+        .map(|(path, key, _)| (path, key.to_owned()))
+        .collect();
     assert!(in_schema.len() > 100, "{in_schema:?}");
     let known_in = |(path, text): &(&str, &str)| {
-        known_keys(text).into_iter().map(|key| ((*path).to_owned(), key)).collect::<Vec<_>>()
+        known_keys(text)
+            .into_iter()
+            .map(|key| ((*path).to_owned(), key))
+            .collect::<Vec<_>>()
     };
     let known: BTreeSet<_> = TABLES.iter().flat_map(known_in).collect();
     assert_eq!(in_schema, known);
@@ -86,8 +106,8 @@ fn every_key_is_documented_and_used_in_everything_file() {
     keys_of(&schema["$defs"]["options"], "options", &mut found);
     for (path, key, value) in found {
         let description = value["description"].as_str();
-        let is_documented =
-            description.is_some_and(|description| !description.contains("](") && !description.contains('|'));
+        let is_documented = description
+            .is_some_and(|description| !description.contains("](") && !description.contains('|'));
         assert!(
             is_documented,
             "docs/reference/network-file.md does not explain `{key}` of `{path}` in a table: {description:?}"
@@ -95,8 +115,16 @@ fn every_key_is_documented_and_used_in_everything_file() {
         let is_used = [EVERYTHING, COMPACT]
             .iter()
             .any(|text| text.contains(&format!("{key} =")) || text.contains(&format!("[{key}")));
-        let only_elsewhere =
-            ["include", "identifier", "uuid", "raw", "select", "limits", "lifetimes", "options"];
+        let only_elsewhere = [
+            "include",
+            "identifier",
+            "uuid",
+            "raw",
+            "select",
+            "limits",
+            "lifetimes",
+            "options",
+        ];
         assert!(
             is_used || path == "options" || only_elsewhere.contains(&key),
             "everything.toml lacks `{key}`"
@@ -113,7 +141,9 @@ fn schema_accepts_valid_files_and_rejects_mistakes() {
     let validate = |text: &str| {
         let document: toml::Table = text.parse().unwrap();
         let document = json!(document);
-        schemas.validate(&document, compiled).map_err(|error| format!("{error:#}"))
+        schemas
+            .validate(&document, compiled)
+            .map_err(|error| format!("{error:#}"))
     };
     let spelled_out = network_toml(&read(EVERYTHING).network).unwrap();
     for text in [EVERYTHING, COMPACT, MINIMAL, &spelled_out] {
@@ -127,9 +157,15 @@ fn schema_accepts_valid_files_and_rejects_mistakes() {
         ("preference = 255", "preference = 256"),
         ("name = \"printer\"\n", ""),
         ("t1 = 0.333", "t1 = 1.5"),
-        ("leases_per_remote_id = \"unlimited\"", "leases_per_remote_id = \"none\""),
+        (
+            "leases_per_remote_id = \"unlimited\"",
+            "leases_per_remote_id = \"none\"",
+        ),
     ] {
         assert!(EVERYTHING.contains(right));
-        assert!(validate(&EVERYTHING.replacen(right, mistake, 1)).is_err(), "{mistake}");
+        assert!(
+            validate(&EVERYTHING.replacen(right, mistake, 1)).is_err(),
+            "{mistake}"
+        );
     }
 }

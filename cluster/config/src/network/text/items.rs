@@ -1,7 +1,9 @@
 //! The serialized forms of classes, hosts, links, pools and relationships.
 
 use leasehold_model::network::Link;
-use leasehold_model::network::keys::{AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP};
+use leasehold_model::network::keys::{
+    AUTO, CLASS, LIFETIMES, LIMITS, LINK, Notation, POOL, RELATIONSHIP,
+};
 use leasehold_model::options::{Dictionary, format_bytes};
 use leasehold_model::pool::Pool;
 use leasehold_proto::types::IaKind;
@@ -51,28 +53,43 @@ impl ClassText {
 
 fn test(wire: &v1::ClientTest) -> Option<(String, toml::Value)> {
     if wire.field() == v1::ClientField::Architecture {
-        let number = |bytes: &Vec<u8>| bytes.iter().fold(0, |number, byte| (number << 8) | i64::from(*byte));
+        let number = |bytes: &Vec<u8>| {
+            bytes
+                .iter()
+                .fold(0, |number, byte| (number << 8) | i64::from(*byte))
+        };
         let numbers: Vec<i64> = wire.values.iter().map(number).collect();
         return Some(("architecture".to_owned(), numbers.into()));
     }
     let test = TESTS.iter().find(|test| test.field == wire.field())?;
-    let values: Vec<String> = wire.values.iter().map(|value| (test.write)(value)).collect();
+    let values: Vec<String> = wire
+        .values
+        .iter()
+        .map(|value| (test.write)(value))
+        .collect();
     Some((test.key.to_owned(), values.into()))
 }
 
 /// The host's non-empty fields.
 pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
-    let mut keys = vec![("name", wire.name.as_str().into()), ("link", wire.link.as_str().into())];
-    keys.extend(
-        TESTS
-            .iter()
-            .filter_map(|test| Some((test.key, (test.write)(identifier_mut(&mut wire, test.key)?).into()))),
-    );
+    let mut keys = vec![
+        ("name", wire.name.as_str().into()),
+        ("link", wire.link.as_str().into()),
+    ];
+    keys.extend(TESTS.iter().filter_map(|test| {
+        Some((
+            test.key,
+            (test.write)(identifier_mut(&mut wire, test.key)?).into(),
+        ))
+    }));
     if let Some((_, value)) = keys.iter_mut().find(|(key, _)| *key == "link_layer")
         && !wire.other_link_layers.is_empty()
     {
         let all = std::iter::once(&wire.link_layer).chain(&wire.other_link_layers);
-        *value = all.map(|address| link_layer_text(address)).collect::<Vec<_>>().into();
+        *value = all
+            .map(|address| link_layer_text(address))
+            .collect::<Vec<_>>()
+            .into();
     }
     keys.extend(wire.iaid.map(|iaid| ("iaid", iaid.into())));
     for (key, is_address) in [("addresses", true), ("prefixes", false)] {
@@ -82,12 +99,16 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
             .chain(&wire.suffixes)
             .flat_map(convert::prefix)
             .filter(|fixed| fixed.is_address() == is_address);
-        keys.push((key, toml::Value::Array(fixed.map(|fixed| fixed.to_string().into()).collect())));
+        keys.push((
+            key,
+            toml::Value::Array(fixed.map(|fixed| fixed.to_string().into()).collect()),
+        ));
     }
     keys.push(("hostname", wire.hostname.into()));
-    for (key, secs) in
-        [("preferred_lifetime", wire.preferred_lifetime_secs), ("valid_lifetime", wire.valid_lifetime_secs)]
-    {
+    for (key, secs) in [
+        ("preferred_lifetime", wire.preferred_lifetime_secs),
+        ("valid_lifetime", wire.valid_lifetime_secs),
+    ] {
         if secs != 0
             && let Some(value) = text(Notation::Lifetime, Some(secs.into()))
         {
@@ -97,7 +118,10 @@ pub(crate) fn host(dictionary: &Dictionary, mut wire: v1::Host) -> KeyValues {
     keys.push(("identify_by", wire.identify_by.into()));
     keys.push(("description", wire.description.into()));
     keys.push(("classes", wire.classes.into()));
-    keys.push(("options", OptionsText::new(dictionary, wire.options.as_ref()).0.into()));
+    keys.push((
+        "options",
+        OptionsText::new(dictionary, wire.options.as_ref()).0.into(),
+    ));
     keys.retain(|(_, value)| match value {
         toml::Value::Array(items) => !items.is_empty(),
         toml::Value::Table(table) => !table.is_empty(),
@@ -143,9 +167,16 @@ impl LinkText {
         // The first selector is written in its short form if it has only an Interface-Id.
         let is_short = |selector: &v1::LinkSelector| {
             let interface_id = selector.interface_id.clone();
-            *selector == v1::LinkSelector { interface_id, ..v1::LinkSelector::default() }
+            *selector
+                == v1::LinkSelector {
+                    interface_id,
+                    ..v1::LinkSelector::default()
+                }
         };
-        let short = selectors.first().is_some_and(is_short).then(|| selectors.remove(0));
+        let short = selectors
+            .first()
+            .is_some_and(is_short)
+            .then(|| selectors.remove(0));
         Self {
             name: wire.name,
             // Include the length even for /128, because the parser requires it.
@@ -204,7 +235,11 @@ impl PoolText {
     pub(super) fn new(dictionary: &Dictionary, pool: &Pool, mut wire: v1::Pool) -> Self {
         let geometry = &pool.geometry;
         let last = geometry.prefix_at(geometry.last_slot()).bits();
-        let bounds = addresses_text(geometry.first_bits(), last, u32::from(geometry.length_bits()));
+        let bounds = addresses_text(
+            geometry.first_bits(),
+            last,
+            u32::from(geometry.length_bits()),
+        );
         let (addresses, prefixes, delegated_length) = match pool.kind {
             IaKind::Na => (Some(bounds), None, None),
             IaKind::Pd => (None, Some(bounds), Some(geometry.length_bits())),
@@ -230,7 +265,11 @@ impl PoolText {
 fn sort_position(key: &str) -> Option<usize> {
     let bounded = key.trim_end_matches("_min").trim_end_matches("_max");
     let position = POOL.iter().position(|key| key.name == bounded);
-    if key == "range_size" { Some(POOL.len()) } else { position }
+    if key == "range_size" {
+        Some(POOL.len())
+    } else {
+        position
+    }
 }
 
 #[derive(Serialize)]
@@ -269,6 +308,9 @@ pub(super) struct AutoText {
 
 impl AutoText {
     pub(super) fn new(mut wire: v1::Auto) -> Self {
-        Self { values: KeyValues::new(AUTO, &mut wire), frontends: wire.frontends }
+        Self {
+            values: KeyValues::new(AUTO, &mut wire),
+            frontends: wire.frontends,
+        }
     }
 }

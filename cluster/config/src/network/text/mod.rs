@@ -32,8 +32,15 @@ pub fn network_toml(network: &Network) -> Result<String, toml::ser::Error> {
 /// The structured form, including the store-assigned version and server DUIDs.
 #[must_use]
 pub fn network_view(network: &Network) -> impl Serialize + use<> {
-    let duids = network.relationships.iter().map(|r| (r.name.clone(), r.server_duid.to_string()));
-    StoredNetworkText { version: network.version, server_duids: duids.collect(), file: text(network) }
+    let duids = network
+        .relationships
+        .iter()
+        .map(|r| (r.name.clone(), r.server_duid.to_string()));
+    StoredNetworkText {
+        version: network.version,
+        server_duids: duids.collect(),
+        file: text(network),
+    }
 }
 
 #[derive(Serialize)]
@@ -107,11 +114,27 @@ fn text(network: &Network) -> NetworkText {
         zone: wire.zones,
         option: wire.definitions,
         options: OptionsText::new(&dictionary, wire.options.as_ref()),
-        class: wire.classes.into_iter().map(|class| ClassText::new(&dictionary, class)).collect(),
-        host: wire.hosts.into_iter().map(|wire| host(&dictionary, wire)).collect(),
-        link: links.map(|(link, wire)| LinkText::new(&dictionary, link, wire)).collect(),
-        pool: pools.map(|(pool, wire)| PoolText::new(&dictionary, pool, wire)).collect(),
-        relationship: wire.relationships.into_iter().map(RelationshipText::new).collect(),
+        class: wire
+            .classes
+            .into_iter()
+            .map(|class| ClassText::new(&dictionary, class))
+            .collect(),
+        host: wire
+            .hosts
+            .into_iter()
+            .map(|wire| host(&dictionary, wire))
+            .collect(),
+        link: links
+            .map(|(link, wire)| LinkText::new(&dictionary, link, wire))
+            .collect(),
+        pool: pools
+            .map(|(pool, wire)| PoolText::new(&dictionary, pool, wire))
+            .collect(),
+        relationship: wire
+            .relationships
+            .into_iter()
+            .map(RelationshipText::new)
+            .collect(),
         auto: wire.auto.map(AutoText::new),
     }
 }

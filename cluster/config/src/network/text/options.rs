@@ -11,7 +11,10 @@ impl OptionsText {
     pub(super) fn new(dictionary: &Dictionary, wire: Option<&v1::DhcpOptions>) -> Self {
         let options = wire.map(|wire| wire.options.as_slice()).unwrap_or_default();
         let instance = |option: &v1::DhcpOption| {
-            Some(Instance { code: u16::try_from(option.code).ok()?, data: option.data.clone() })
+            Some(Instance {
+                code: u16::try_from(option.code).ok()?,
+                data: option.data.clone(),
+            })
         };
         let instances: Vec<Instance> = options.iter().filter_map(instance).collect();
         let DecodedOptions { named, raw } = dictionary.decode(&instances);
@@ -19,11 +22,21 @@ impl OptionsText {
         if !raw.is_empty() {
             table.insert("raw".to_owned(), toml::Value::Table(table_of(raw)));
         }
-        let computed = wire.map(|wire| wire.computed.as_slice()).unwrap_or_default();
+        let computed = wire
+            .map(|wire| wire.computed.as_slice())
+            .unwrap_or_default();
         for option in computed {
             let path = option.path.unwrap_or_default();
-            let keys = if option.raw { format!("raw.{}", path.code) } else { dictionary.path_text(&path) };
-            insert_at(&mut table, &format!("{keys}.expression"), &option.expression);
+            let keys = if option.raw {
+                format!("raw.{}", path.code)
+            } else {
+                dictionary.path_text(&path)
+            };
+            insert_at(
+                &mut table,
+                &format!("{keys}.expression"),
+                &option.expression,
+            );
         }
         let mut forced: Vec<String> = options
             .iter()
@@ -40,8 +53,11 @@ impl OptionsText {
         if !forced.is_empty() {
             table.insert("force".to_owned(), forced.into());
         }
-        let unset: Vec<String> =
-            wire.iter().flat_map(|wire| &wire.unset).map(|path| dictionary.path_text(path)).collect();
+        let unset: Vec<String> = wire
+            .iter()
+            .flat_map(|wire| &wire.unset)
+            .map(|path| dictionary.path_text(path))
+            .collect();
         if !unset.is_empty() {
             table.insert("unset".to_owned(), unset.into());
         }
@@ -58,7 +74,9 @@ fn insert_at(table: &mut toml::Table, keys: &str, text: &str) {
     match keys.split_once('.') {
         None => drop(table.insert(keys.to_owned(), text.into())),
         Some((first, rest)) => {
-            if let toml::Value::Table(inner) = table.entry(first).or_insert(toml::Table::new().into()) {
+            if let toml::Value::Table(inner) =
+                table.entry(first).or_insert(toml::Table::new().into())
+            {
                 insert_at(inner, rest, text);
             }
         }
@@ -66,7 +84,10 @@ fn insert_at(table: &mut toml::Table, keys: &str, text: &str) {
 }
 
 fn table_of(entries: Vec<(String, Value)>) -> toml::Table {
-    entries.into_iter().map(|(name, value)| (name, toml_value(value))).collect()
+    entries
+        .into_iter()
+        .map(|(name, value)| (name, toml_value(value)))
+        .collect()
 }
 
 fn toml_value(value: Value) -> toml::Value {

@@ -41,7 +41,11 @@ impl Budget {
         false
     }
 
-    pub(super) fn spend_class(&mut self, statement: &Statement, bytes: impl FnOnce() -> usize) -> bool {
+    pub(super) fn spend_class(
+        &mut self,
+        statement: &Statement,
+        bytes: impl FnOnce() -> usize,
+    ) -> bool {
         self.classes += 1;
         self.spend(statement, bytes)
     }

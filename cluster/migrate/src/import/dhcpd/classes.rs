@@ -27,26 +27,49 @@ struct Members {
 impl Members {
     /// `compared` is the `match` expression and the subclass values to compare it with.
     fn new(condition: Option<&String>, compared: Option<(&String, &[Vec<u8>])>) -> Self {
-        let (mut tests, mut duids) = (Vec::from_iter(condition.map(|test| format!("({test})"))), Vec::new());
+        let (mut tests, mut duids) = (
+            Vec::from_iter(condition.map(|test| format!("({test})"))),
+            Vec::new(),
+        );
         match compared {
-            Some((value, keys)) if value == CLIENT_ID => duids.extend(keys.iter().map(|duid| hex(duid))),
+            Some((value, keys)) if value == CLIENT_ID => {
+                duids.extend(keys.iter().map(|duid| hex(duid)))
+            }
             Some((value, keys)) if !keys.is_empty() => {
-                let comparisons: Vec<_> =
-                    keys.iter().map(|bytes| format!("{value} == {}", expression::literal(bytes))).collect();
+                let comparisons: Vec<_> = keys
+                    .iter()
+                    .map(|bytes| format!("{value} == {}", expression::literal(bytes)))
+                    .collect();
                 tests.push(format!("({})", comparisons.join(" or ")));
             }
             _ => {}
         }
-        let test =
-            if let [only] = &tests[..] { only[1..only.len() - 1].to_owned() } else { tests.join(" and ") };
-        Self { test: Some(test).filter(|test| !test.is_empty()), duids }
+        let test = if let [only] = &tests[..] {
+            only[1..only.len() - 1].to_owned()
+        } else {
+            tests.join(" and ")
+        };
+        Self {
+            test: Some(test).filter(|test| !test.is_empty()),
+            duids,
+        }
     }
 
     /// Combines the criteria into one test. `None` if the class has no members.
     fn to_test(&self) -> Option<String> {
-        let duids: Vec<_> = self.duids.iter().map(|duid| format!("duid == 0x{duid}")).collect();
-        let parts = self.test.iter().cloned().chain(Some(duids.join(" or ")).filter(|test| !test.is_empty()));
-        parts.map(|part| format!("({part})")).reduce(|all, part| format!("{all} and {part}"))
+        let duids: Vec<_> = self
+            .duids
+            .iter()
+            .map(|duid| format!("duid == 0x{duid}"))
+            .collect();
+        let parts = self
+            .test
+            .iter()
+            .cloned()
+            .chain(Some(duids.join(" or ")).filter(|test| !test.is_empty()));
+        parts
+            .map(|part| format!("({part})"))
+            .reduce(|all, part| format!("{all} and {part}"))
     }
 }
 
@@ -75,7 +98,13 @@ impl<'s> Conversion<'s> {
         for statement in root
             .children()
             .iter()
-            .flat_map(|outer| if outer.is("group") { outer.children() } else { std::slice::from_ref(outer) })
+            .flat_map(|outer| {
+                if outer.is("group") {
+                    outer.children()
+                } else {
+                    std::slice::from_ref(outer)
+                }
+            })
             .filter(|statement| statement.is("subclass"))
         {
             if let [_, class, value] = &statement.tokens[..] {
@@ -85,7 +114,11 @@ impl<'s> Conversion<'s> {
                     .extend(value.bytes().map(|value| (value, statement)));
             }
         }
-        for class in root.children().iter().filter(|statement| statement.is("class")) {
+        for class in root
+            .children()
+            .iter()
+            .filter(|statement| statement.is("class"))
+        {
             let dhcpd_name = class.joined(1);
             if self.class_by_name.contains_key(&dhcpd_name) {
                 class.mark_skipped(
@@ -102,18 +135,30 @@ impl<'s> Conversion<'s> {
             }
             let subclasses = subclasses.remove(&dhcpd_name).unwrap_or_default();
             let (mut condition, mut value, mut is_complete) = (None, None, true);
-            for statement in class.children().iter().filter(|inner| inner.is("match") || inner.is("spawn")) {
+            for statement in class
+                .children()
+                .iter()
+                .filter(|inner| inner.is("match") || inner.is("spawn"))
+            {
                 let is_test = statement.words().get(1).is_some_and(|word| word == "if");
                 let tokens = statement
                     .tokens
                     .get(1 + usize::from(is_test || statement.is("spawn"))..)
                     .unwrap_or_default();
-                let translate = if is_test { expression::test } else { expression::value };
+                let translate = if is_test {
+                    expression::test
+                } else {
+                    expression::value
+                };
                 let text = translate(tokens, &self.definitions).map_or_else(
-                    |reason| statement.refuse(format!("{reason}; as a result, the class has no members")),
+                    |reason| {
+                        statement.refuse(format!("{reason}; as a result, the class has no members"))
+                    },
                     Some,
                 );
-                if !self.budget.spend(statement, || condition.iter().chain(&text).map(String::len).sum()) {
+                if !self.budget.spend(statement, || {
+                    condition.iter().chain(&text).map(String::len).sum()
+                }) {
                     return;
                 }
                 is_complete &= text.is_some();
@@ -125,14 +170,15 @@ impl<'s> Conversion<'s> {
                             "subclasses are not spawned; every client that has this value is a member \
                                  of the class",
                         );
-                        condition =
-                            Some(condition.map_or(format!("{value} != ''"), |test| {
-                                format!("({test}) and {value} != ''")
-                            }));
+                        condition = Some(condition.map_or(format!("{value} != ''"), |test| {
+                            format!("({test}) and {value} != ''")
+                        }));
                     }
                     text if is_test => {
                         condition = text.map(|test| {
-                            condition.iter().fold(test, |test, other| format!("({test}) and {other}"))
+                            condition
+                                .iter()
+                                .fold(test, |test, other| format!("({test}) and {other}"))
                         })
                     }
                     text => value = text,
@@ -140,20 +186,28 @@ impl<'s> Conversion<'s> {
             }
             let is_complete = is_complete && (value.is_none() || !subclasses.is_empty());
             let members = |keys: &[Vec<u8>]| match is_complete {
-                true => Members::new(condition.as_ref(), value.as_ref().map(|value| (value, keys))),
+                true => Members::new(
+                    condition.as_ref(),
+                    value.as_ref().map(|value| (value, keys)),
+                ),
                 false => Members::default(),
             };
             if value.is_some() {
                 for (keys, subclass) in &subclasses {
-                    if !self
-                        .budget
-                        .spend(subclass, || condition.iter().chain(&value).map(|text| 4 * text.len()).sum())
-                    {
+                    if !self.budget.spend(subclass, || {
+                        condition
+                            .iter()
+                            .chain(&value)
+                            .map(|text| 4 * text.len())
+                            .sum()
+                    }) {
                         return;
                     }
                     subclass.mark_converted();
                     if !subclass.children().is_empty() {
-                        let name = self.class_names.allocate(&format!("{name}-{}", subclass.joined(2)));
+                        let name = self
+                            .class_names
+                            .allocate(&format!("{name}-{}", subclass.joined(2)));
                         self.class(&name, subclass, members(std::slice::from_ref(keys)), global);
                     }
                 }
@@ -187,7 +241,8 @@ impl<'s> Conversion<'s> {
         let mut table = self.origins.table("[[class]]", block);
         table.comments = block.comments.take();
         table.set("name", name);
-        self.class_lifetimes.extend(scope.write_own_lifetimes(parent, &mut table));
+        self.class_lifetimes
+            .extend(scope.write_own_lifetimes(parent, &mut table));
         if let Some(value) = scope.preference {
             table.set("preference", value);
         }
@@ -228,14 +283,19 @@ impl<'s> Conversion<'s> {
                 tokens => expression::test(tokens, &self.definitions),
             };
             // A test that requires a DHCPv4 option never matches, so it does not affect later branches.
-            let is_negated = words.iter().any(|word| ["not", "or", "!"].contains(&word.as_str()));
-            let is_v4 =
-                |pair: &[String]| ["option", "exists"].contains(&pair[0].as_str()) && is_dhcpv4(&pair[1]);
+            let is_negated = words
+                .iter()
+                .any(|word| ["not", "or", "!"].contains(&word.as_str()));
+            let is_v4 = |pair: &[String]| {
+                ["option", "exists"].contains(&pair[0].as_str()) && is_dhcpv4(&pair[1])
+            };
             if !is_negated && words.windows(2).any(is_v4) {
                 branch.mark_unneeded("tests a DHCPv4 option, so it never matches");
                 continue;
             }
-            let before = preconditions.take().map(|tests| self.abbreviate(tests, branch));
+            let before = preconditions
+                .take()
+                .map(|tests| self.abbreviate(tests, branch));
             let (Some(mut before), Some(own)) = (
                 before.or_else(|| branch.refuse("an earlier branch was not converted")),
                 own.map_or_else(|reason| branch.refuse(reason), Some),
@@ -246,7 +306,9 @@ impl<'s> Conversion<'s> {
                 .concat()
                 .join(" and ")
                 .replace(" and (member('ALL'))", "");
-            let name = self.class_names.allocate(&format!("if-line-{}", branch.line));
+            let name = self
+                .class_names
+                .allocate(&format!("if-line-{}", branch.line));
             branch.mark_changed(format!(
                 "converted to class {name}, whose options override link and pool options"
             ));
@@ -270,7 +332,9 @@ impl<'s> Conversion<'s> {
             return tests;
         }
         self.budget.spend_class(statement, || test.len());
-        let name = self.class_names.allocate(&format!("reaches-line-{}", statement.line));
+        let name = self
+            .class_names
+            .allocate(&format!("reaches-line-{}", statement.line));
         self.abbreviations.push(test_class(&name, test));
         vec![format!("member('{name}')")]
     }
@@ -278,31 +342,53 @@ impl<'s> Conversion<'s> {
     /// Returns a pool's `classes`, or `None` if no client is permitted or the permit list cannot be converted.
     pub(super) fn guard(&mut self, pool: &Statement) -> Option<Vec<String>> {
         let (mut allowed, mut denied) = (Vec::new(), Vec::new());
-        for statement in pool.children().iter().filter(|inner| inner.is("allow") || inner.is("deny")) {
+        for statement in pool
+            .children()
+            .iter()
+            .filter(|inner| inner.is("allow") || inner.is("deny"))
+        {
             let words = statement.words();
-            let class = || self.class_by_name.get(&statement.tokens.last().map(Token::unquoted)?);
+            let class = || {
+                self.class_by_name
+                    .get(&statement.tokens.last().map(Token::unquoted)?)
+            };
             let test = match words[1..].join(" ").replace('-', " ").trim_end() {
                 "members of" => class().map(|name| format!("member('{name}')")),
                 "known clients" | "known" => Some("known".to_owned()),
                 "unknown clients" | "unknown" => Some("unknown".to_owned()),
                 "all clients" | "unauthenticated clients" => Some("member('ALL')".to_owned()),
-                "dynamic bootp clients" | "authenticated clients" => Some("not member('ALL')".to_owned()),
+                "dynamic bootp clients" | "authenticated clients" => {
+                    Some("not member('ALL')".to_owned())
+                }
                 _ => None,
             };
-            let test = test
-                .or_else(|| statement.refuse("refers to an undeclared class or an unsupported client type"));
+            let test = test.or_else(|| {
+                statement.refuse("refers to an undeclared class or an unsupported client type")
+            });
             statement.mark_converted();
-            if statement.is("allow") { &mut allowed } else { &mut denied }.push(test?);
+            if statement.is("allow") {
+                &mut allowed
+            } else {
+                &mut denied
+            }
+            .push(test?);
         }
         let name = |test: &String| {
-            Some(test.strip_prefix("member('")?.strip_suffix("')")?.to_owned()).filter(|name| name != "ALL")
+            Some(
+                test.strip_prefix("member('")?
+                    .strip_suffix("')")?
+                    .to_owned(),
+            )
+            .filter(|name| name != "ALL")
         };
         if let Some(names) = allowed.iter().map(name).collect::<Option<Vec<_>>>()
             && denied.is_empty()
         {
             return Some(names);
         }
-        let lists = [("", allowed), ("not ", denied)].into_iter().filter(|(_, tests)| !tests.is_empty());
+        let lists = [("", allowed), ("not ", denied)]
+            .into_iter()
+            .filter(|(_, tests)| !tests.is_empty());
         let test = lists
             .map(|(not, tests)| format!("{not}({})", tests.join(" or ")))
             .collect::<Vec<_>>()

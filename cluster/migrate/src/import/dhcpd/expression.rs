@@ -40,14 +40,27 @@ fn parse_all<'t>(
     definitions: &'t Definitions,
     read: fn(&mut Parser<'t>) -> Result<String, String>,
 ) -> Result<String, String> {
-    let mut parser = Parser { rest, definitions, level: String::new(), depth: 0 };
+    let mut parser = Parser {
+        rest,
+        definitions,
+        level: String::new(),
+        depth: 0,
+    };
     let text = read(&mut parser)?;
-    if parser.rest.is_empty() { Ok(text) } else { Err(parser.unexpected()) }
+    if parser.rest.is_empty() {
+        Ok(text)
+    } else {
+        Err(parser.unexpected())
+    }
 }
 
 pub(super) fn literal(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if text.bytes().all(|byte| (b' '..=b'~').contains(&byte) && byte != b'\'') => {
+        Ok(text)
+            if text
+                .bytes()
+                .all(|byte| (b' '..=b'~').contains(&byte) && byte != b'\'') =>
+        {
             format!("'{text}'")
         }
         _ => format!("0x{}", hex(bytes)),
@@ -56,23 +69,36 @@ pub(super) fn literal(bytes: &[u8]) -> String {
 
 impl Parser<'_> {
     fn unexpected(&self) -> String {
-        self.rest.first().map_or("unexpected end of expression".to_owned(), |token| {
-            format!("`{token}` is not supported in expressions")
-        })
+        self.rest
+            .first()
+            .map_or("unexpected end of expression".to_owned(), |token| {
+                format!("`{token}` is not supported in expressions")
+            })
     }
 
     fn eat(&mut self, word: &str) -> bool {
-        let is_next = self.rest.first().is_some_and(|token| token.word().eq_ignore_ascii_case(word));
+        let is_next = self
+            .rest
+            .first()
+            .is_some_and(|token| token.word().eq_ignore_ascii_case(word));
         self.rest = &self.rest[is_next.into()..];
         is_next
     }
 
     fn expect(&mut self, word: &str) -> Result<(), String> {
-        if self.eat(word) { Ok(()) } else { Err(self.unexpected()) }
+        if self.eat(word) {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     fn next<T>(&mut self, read: impl FnOnce(&Token) -> Option<T>) -> Result<T, String> {
-        let found = self.rest.first().and_then(read).ok_or_else(|| self.unexpected())?;
+        let found = self
+            .rest
+            .first()
+            .and_then(read)
+            .ok_or_else(|| self.unexpected())?;
         self.rest = &self.rest[1..];
         Ok(found)
     }
@@ -87,15 +113,23 @@ impl Parser<'_> {
 
     fn nested(&mut self, read: fn(&mut Self) -> Result<String, String>) -> Result<String, String> {
         self.depth += 1;
-        let text = if self.depth > DEPTH_MAX { None } else { Some(read(self)?) };
+        let text = if self.depth > DEPTH_MAX {
+            None
+        } else {
+            Some(read(self)?)
+        };
         self.depth -= 1;
-        text.filter(|text| text.len() <= VALUE_LEN_MAX).ok_or_else(|| TOO_LARGE.to_owned())
+        text.filter(|text| text.len() <= VALUE_LEN_MAX)
+            .ok_or_else(|| TOO_LARGE.to_owned())
     }
 
     fn test(&mut self) -> Result<String, String> {
         let (mut text, mut operator) = (self.comparison()?, None);
         while let Some(next) = ["and", "or"].into_iter().find(|word| self.eat(word)) {
-            if operator.replace(next).is_some_and(|operator| operator != next) {
+            if operator
+                .replace(next)
+                .is_some_and(|operator| operator != next)
+            {
                 return Err(
                     "the expression mixes `and` with `or`, which have equal precedence in dhcpd; add \
                      parentheses"
@@ -130,8 +164,9 @@ impl Parser<'_> {
         // A parenthesis can open either a test or the left operand of a comparison.
         let checkpoint = (self.rest, self.depth);
         if self.eat("(") {
-            let test =
-                self.nested(Self::test).and_then(|test| self.expect(")").map(|()| format!("({test})")));
+            let test = self
+                .nested(Self::test)
+                .and_then(|test| self.expect(")").map(|()| format!("({test})")));
             if test.is_ok() {
                 return test;
             }
@@ -151,18 +186,31 @@ impl Parser<'_> {
         if !self.eat("~") {
             return Ok(format!("{left} {} {}", self.equality()?, self.value()?));
         }
-        let flags = if self.eat("~") { "(?si)" } else { self.expect("=").map(|()| "(?s)")? };
+        let flags = if self.eat("~") {
+            "(?si)"
+        } else {
+            self.expect("=").map(|()| "(?s)")?
+        };
         let pattern = self.next(|token| {
             let is_quoted = token.word().is_empty();
-            if is_quoted { Some(token.unquoted().replace('\'', "\\x27")) } else { None }
+            if is_quoted {
+                Some(token.unquoted().replace('\'', "\\x27"))
+            } else {
+                None
+            }
         })?;
         // dhcpd stops matching at the first NUL byte.
         Ok(format!("match('{flags}[^\\x00]*(?:{pattern}).*', {left})"))
     }
 
     fn option(&mut self) -> Result<String, String> {
-        let option = self.definitions.by_name(&self.next(|token| Some(token.unquoted()))?)?;
-        let vendor = option.enterprise.map(|number| format!("vendor[{number}].")).unwrap_or_default();
+        let option = self
+            .definitions
+            .by_name(&self.next(|token| Some(token.unquoted()))?)?;
+        let vendor = option
+            .enterprise
+            .map(|number| format!("vendor[{number}]."))
+            .unwrap_or_default();
         Ok(format!("{}{vendor}option[{}]", self.level, option.code))
     }
 
@@ -175,15 +223,27 @@ impl Parser<'_> {
             }
             values.push(self.nested(Self::value)?);
         }
-        Ok(values.into_iter().rev().reduce(|rest, first| join(first, rest)).unwrap_or_default())
+        Ok(values
+            .into_iter()
+            .rev()
+            .reduce(|rest, first| join(first, rest))
+            .unwrap_or_default())
     }
 
     fn value(&mut self) -> Result<String, String> {
         if self.eat("option") {
             return Ok(format!("{}.hex", self.option()?));
         }
-        let functions =
-            ["(", "substring", "suffix", "lcase", "ucase", "concat", "pick-first-value", "v6relay"];
+        let functions = [
+            "(",
+            "substring",
+            "suffix",
+            "lcase",
+            "ucase",
+            "concat",
+            "pick-first-value",
+            "v6relay",
+        ];
         let Some(function) = functions.into_iter().find(|name| self.eat(name)) else {
             return self.next(Token::bytes).map(|bytes| literal(&bytes));
         };

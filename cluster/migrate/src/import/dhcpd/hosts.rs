@@ -16,14 +16,20 @@ impl<'s> Conversion<'s> {
     /// In dhcpd a host applies on all links, wherever it is declared. `link` only determines where its prefixes
     /// belong.
     pub(super) fn host(&mut self, block: &'s Statement, parent: &Scope<'s>, link: Option<&str>) {
-        let statements =
-            |key: &'static str| block.children().iter().filter(move |statement| statement.is(key));
-        let mut identifiers =
-            statements("host-identifier").chain(statements("hardware")).filter_map(|statement| {
+        let statements = |key: &'static str| {
+            block
+                .children()
+                .iter()
+                .filter(move |statement| statement.is(key))
+        };
+        let mut identifiers = statements("host-identifier")
+            .chain(statements("hardware"))
+            .filter_map(|statement| {
                 statement.mark_converted();
                 Some((
                     statement,
-                    self.identifier(statement).map_or_else(|reason| statement.refuse(reason), Some)?,
+                    self.identifier(statement)
+                        .map_or_else(|reason| statement.refuse(reason), Some)?,
                 ))
             });
         let Some((identifier, (key, value))) = identifiers.next() else {
@@ -39,13 +45,18 @@ impl<'s> Conversion<'s> {
             let all = statements(key)
                 .inspect(|statement| statement.mark_converted())
                 .map(|statement| statement.joined(1));
-            all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>()).collect::<Vec<_>>()
+            all.flat_map(|all| all.split(',').map(str::to_owned).collect::<Vec<_>>())
+                .collect::<Vec<_>>()
         };
         let (addresses, prefixes) = (fixed("fixed-address6"), fixed("fixed-prefix6"));
         let mut table = self.origins.table("[[host]]", block);
         table.set("name", self.host_names.allocate(&block.joined(1)));
         if addresses.is_empty() && !prefixes.is_empty() {
-            let only = if self.links.len() == 1 { self.links.keys().next() } else { None };
+            let only = if self.links.len() == 1 {
+                self.links.keys().next()
+            } else {
+                None
+            };
             if let Some(link) = link.or(only.map(String::as_str)) {
                 table.set("link", link);
             }
@@ -59,7 +70,12 @@ impl<'s> Conversion<'s> {
         let inherited_size = || {
             let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
             subnet.map_or(0, |(subnet, _)| {
-                subnet.size() + parent.outside(subnet).iter().map(|outer| outer.size()).sum::<usize>()
+                subnet.size()
+                    + parent
+                        .outside(subnet)
+                        .iter()
+                        .map(|outer| outer.size())
+                        .sum::<usize>()
             })
         };
         if !self.budget.spend(block, inherited_size) {
@@ -74,9 +90,13 @@ impl<'s> Conversion<'s> {
         };
         table.set("classes", Vec::from_iter(class));
         let subnet = subnet.and_then(|subnet| self.subnets.get(&subnet));
-        let parent =
-            &subnet.map_or_else(|| parent.clone(), |(subnet, _)| subnet.overlay(parent, &self.definitions));
-        let inherited = subnet.map_or(&self.global, |(subnet, _)| subnet).lifetimes();
+        let parent = &subnet.map_or_else(
+            || parent.clone(),
+            |(subnet, _)| subnet.overlay(parent, &self.definitions),
+        );
+        let inherited = subnet
+            .map_or(&self.global, |(subnet, _)| subnet)
+            .lifetimes();
         let link = subnet.map(|(_, link)| link.as_str()).or(link);
         let mut pool_lifetimes = link
             .and_then(|link| self.links.get(link))
@@ -85,7 +105,10 @@ impl<'s> Conversion<'s> {
         let has_all_fixed = !addresses.is_empty() && !prefixes.is_empty();
         table.set(key, value.as_str());
         // dhcpd gives such a reservation to any client that matches.
-        if identifier.words().get(1).is_some_and(|word| word == "v6relopt")
+        if identifier
+            .words()
+            .get(1)
+            .is_some_and(|word| word == "v6relopt")
             && key.ends_with("_id")
             && has_fixed
         {
@@ -100,7 +123,10 @@ impl<'s> Conversion<'s> {
         let has_own = scope.valid.or(scope.preferred).is_some() || parent.lifetimes() != inherited;
         // Without explicit lifetimes, the host would use those of its link's first pool.
         if has_own || has_fixed && pool_lifetimes.clone().any(|other| *other != inherited) {
-            scope.valid = scope.valid.or(parent.valid).or(Some((parent.lifetimes()[1], block)));
+            scope.valid = scope
+                .valid
+                .or(parent.valid)
+                .or(Some((parent.lifetimes()[1], block)));
             if !has_own && !self.class_lifetimes.is_empty() {
                 block.mark_changed(
                     "fixed leases use the subnet's lifetimes, even if a class sets different ones",
@@ -108,9 +134,9 @@ impl<'s> Conversion<'s> {
             }
         }
         let own = scope.write_own_lifetimes(parent, &mut table);
-        if own
-            .is_some_and(|own| has_own && !has_all_fixed && pool_lifetimes.any(|lifetimes| *lifetimes != own))
-        {
+        if own.is_some_and(|own| {
+            has_own && !has_all_fixed && pool_lifetimes.any(|lifetimes| *lifetimes != own)
+        }) {
             block.mark_changed(
                 "the lifetimes apply only to fixed leases; for pool leases, add the host to a class that \
                  sets them",
@@ -127,22 +153,37 @@ impl<'s> Conversion<'s> {
 
     /// dhcpd needs a host for each interface of a machine. Those that differ only in the hardware address are merged.
     fn add_interface(&mut self, block: &Statement, table: Table, address: String) {
-        let settings =
-            ["link", "addresses", "prefixes", "hostname", "preferred_lifetime", "valid_lifetime", "options"];
-        let at =
-            *self.machines.entry(settings.map(|key| table.cell(key)).join("\n")).or_insert(self.tables.len());
-        let Some(machine) = self.tables.get_mut(at) else { return self.tables.push(table) };
+        let settings = [
+            "link",
+            "addresses",
+            "prefixes",
+            "hostname",
+            "preferred_lifetime",
+            "valid_lifetime",
+            "options",
+        ];
+        let at = *self
+            .machines
+            .entry(settings.map(|key| table.cell(key)).join("\n"))
+            .or_insert(self.tables.len());
+        let Some(machine) = self.tables.get_mut(at) else {
+            return self.tables.push(table);
+        };
         let mut addresses = match machine.remove("link_layer") {
             Some(toml::Value::Array(addresses)) => addresses,
             only => Vec::from_iter(only),
         };
         let address = address.into();
-        if self.budget.spend(block, || size_of_val(&addresses[..])) && !addresses.contains(&address) {
+        if self.budget.spend(block, || size_of_val(&addresses[..])) && !addresses.contains(&address)
+        {
             addresses.push(address);
         }
         machine.set("link_layer", addresses);
         machine.comments.extend(table.comments);
-        block.mark_changed(format!("merged into host {}, which has the same addresses", machine.name()));
+        block.mark_changed(format!(
+            "merged into host {}, which has the same addresses",
+            machine.name()
+        ));
     }
 
     /// Finds the subnet that a host inherits from: the one containing its address or prefix, else the one it is
@@ -153,8 +194,9 @@ impl<'s> Conversion<'s> {
         prefix: Option<&String>,
         declared: &Scope<'_>,
     ) -> Option<Prefix> {
-        let address =
-            address.and_then(|text| text.parse::<Ipv6Addr>().ok()).map(|ip| Prefix::address(ip.to_bits()));
+        let address = address
+            .and_then(|text| text.parse::<Ipv6Addr>().ok())
+            .map(|ip| Prefix::address(ip.to_bits()));
         let containing = address.and_then(|address| {
             self.subnets
                 .range(..=address)
@@ -162,20 +204,31 @@ impl<'s> Conversion<'s> {
                 .map(|(subnet, _)| *subnet)
                 .filter(|subnet| subnet.contains(address))
         });
-        let delegating = prefix.and_then(|text| values::prefix(text)).and_then(|prefix| {
-            let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
-            (prefix.bits() <= *last).then_some(*subnet)
-        });
-        let only = if self.subnets.len() == 1 { self.subnets.keys().next().copied() } else { None };
+        let delegating = prefix
+            .and_then(|text| values::prefix(text))
+            .and_then(|prefix| {
+                let (_, (last, subnet)) = self.delegated.range(..=prefix.bits()).next_back()?;
+                (prefix.bits() <= *last).then_some(*subnet)
+            });
+        let only = if self.subnets.len() == 1 {
+            self.subnets.keys().next().copied()
+        } else {
+            None
+        };
         containing.or(delegating).or(declared.subnet).or(only)
     }
 
     /// Returns the class that carries the subnet's options that are not set on its link. It is placed after dhcpd's
     /// classes, which take precedence over subnets.
     fn class_of_subnet(&mut self, subnet: Prefix) -> Option<String> {
-        let (scope, _) = self.subnets.get(&subnet).filter(|(scope, _)| scope.has_options())?;
+        let (scope, _) = self
+            .subnets
+            .get(&subnet)
+            .filter(|(scope, _)| scope.has_options())?;
         let (name, _) = self.subnet_classes.entry(subnet).or_insert_with(|| {
-            let name = self.class_names.allocate(&format!("hosts-of-{subnet}").replace("::", ""));
+            let name = self
+                .class_names
+                .allocate(&format!("hosts-of-{subnet}").replace("::", ""));
             let mut table = Table::new("[[class]]");
             table.set("name", name.as_str());
             scope.clone().write_options(&self.definitions, &mut table);
@@ -192,7 +245,11 @@ impl<'s> Conversion<'s> {
             ["hardware", "ethernet", _] => {
                 return Ok((
                     "link_layer",
-                    colon_hex(&statement.tokens[2].bytes().ok_or("invalid hardware address")?),
+                    colon_hex(
+                        &statement.tokens[2]
+                            .bytes()
+                            .ok_or("invalid hardware address")?,
+                    ),
                 ));
             }
             [_, "option", name, _, ..] => (name, 3, false),

@@ -29,7 +29,11 @@ impl Range {
             None => (&text[..], None),
         };
         let end = |end: &str| {
-            Prefix::containing(end.parse::<Ipv6Addr>().ok()?.to_bits(), length.unwrap_or(128).into()).ok()
+            Prefix::containing(
+                end.parse::<Ipv6Addr>().ok()?.to_bits(),
+                length.unwrap_or(128).into(),
+            )
+            .ok()
         };
         let ends: Vec<Prefix> = ends.split_whitespace().map(end).collect::<Option<_>>()?;
         let (first, last, length) = match (&ends[..], length, statement.is("range6")) {
@@ -38,17 +42,25 @@ impl Range {
             ([first, last], Some(length), false) => (first, last, length),
             _ => return None,
         };
-        (first <= last).then(|| Self { span: (first.bits(), last.last_bits()), length })
+        (first <= last).then(|| Self {
+            span: (first.bits(), last.last_bits()),
+            length,
+        })
     }
 }
 
 /// The fewest prefixes that cover a span.
 pub(super) fn prefixes((first, last): Span) -> impl Iterator<Item = Prefix> {
     let largest = move |from: u128| {
-        let fitting = last.checked_sub(from)?.checked_add(1).map_or(128, u128::ilog2);
+        let fitting = last
+            .checked_sub(from)?
+            .checked_add(1)
+            .map_or(128, u128::ilog2);
         Prefix::containing(from, 128 - fitting.min(from.trailing_zeros())).ok()
     };
-    std::iter::successors(largest(first), move |prefix| largest(prefix.last_bits().checked_add(1)?))
+    std::iter::successors(largest(first), move |prefix| {
+        largest(prefix.last_bits().checked_add(1)?)
+    })
 }
 
 #[derive(Default)]
@@ -69,20 +81,26 @@ impl Layout {
         let (mut layout, mut ranges) = (Self::default(), Vec::new());
         layout.collect(root, (None, false), &mut ranges);
         for (statement, place) in ranges {
-            let Some(range) = Range::parse(statement) else { continue };
+            let Some(range) = Range::parse(statement) else {
+                continue;
+            };
             let holes = layout.holes(range.span, place);
             let parts = values::without(range.span, range.length, &holes);
             let mut blocks = parts.iter().copied().flat_map(prefixes);
-            let is_affordable = budget
-                .spend(statement, || holes.len() * ITEM_BYTES + parts.len() * TABLE_BYTES)
-                && blocks
-                    .all(|block| !layout.delegated.insert(block) || budget.spend(statement, || TABLE_BYTES));
+            let is_affordable = budget.spend(statement, || {
+                holes.len() * ITEM_BYTES + parts.len() * TABLE_BYTES
+            }) && blocks.all(|block| {
+                !layout.delegated.insert(block) || budget.spend(statement, || TABLE_BYTES)
+            });
             if !is_affordable {
                 break;
             } else if parts.is_empty() {
-                statement.mark_skipped("every prefix in the range is on-link, so none can be delegated");
+                statement
+                    .mark_skipped("every prefix in the range is on-link, so none can be delegated");
             } else if parts != [range.span] {
-                statement.mark_changed("prefixes that contain a subnet or its addresses are not delegated");
+                statement.mark_changed(
+                    "prefixes that contain a subnet or its addresses are not delegated",
+                );
             }
             layout.parts.insert(statement, parts);
         }
@@ -103,11 +121,14 @@ impl Layout {
             place.0 = values::prefix(&statement.joined(1));
             self.subnets.extend(place.0);
         } else if statement.is("range6") {
-            self.addresses.extend(Range::parse(statement).map(|range| range.span));
+            self.addresses
+                .extend(Range::parse(statement).map(|range| range.span));
         } else if statement.is("fixed-address6") {
             let list = statement.joined(1);
             self.addresses.extend(
-                list.split(',').flat_map(str::parse::<Ipv6Addr>).map(|ip| (ip.to_bits(), ip.to_bits())),
+                list.split(',')
+                    .flat_map(str::parse::<Ipv6Addr>)
+                    .map(|ip| (ip.to_bits(), ip.to_bits())),
             );
         } else if statement.is("prefix6") && (place.0.is_some() || place.1) {
             ranges.push((statement, place));
@@ -120,10 +141,16 @@ impl Layout {
     /// What must stay on-link in a `prefix6` range, sorted.
     fn holes(&self, (first, last): Span, (own, is_shared): Place) -> Vec<Span> {
         let before = self.addresses.range(..(first, 0)).next_back();
-        let mut holes: Vec<Span> =
-            before.into_iter().chain(self.addresses.range((first, 0)..=(last, u128::MAX))).copied().collect();
-        let subnets =
-            self.subnets.range(..=Prefix::address(last)).rev().take_while(|subnet| subnet.bits() >= first);
+        let mut holes: Vec<Span> = before
+            .into_iter()
+            .chain(self.addresses.range((first, 0)..=(last, u128::MAX)))
+            .copied()
+            .collect();
+        let subnets = self
+            .subnets
+            .range(..=Prefix::address(last))
+            .rev()
+            .take_while(|subnet| subnet.bits() >= first);
         for subnet in subnets.filter(|subnet| subnet.last_bits() <= last) {
             if Some(*subnet) != own {
                 holes.push((subnet.bits(), subnet.last_bits()));
@@ -138,30 +165,48 @@ impl Layout {
 
     /// The spans for which a range needs a pool.
     pub(super) fn parts(&self, statement: &Statement, range: &Range) -> Vec<Span> {
-        self.parts.get(&std::ptr::from_ref(statement)).cloned().unwrap_or_else(|| vec![range.span])
+        self.parts
+            .get(&std::ptr::from_ref(statement))
+            .cloned()
+            .unwrap_or_else(|| vec![range.span])
     }
 
     /// The parts of a subnet that belong to its link.
-    pub(super) fn on_link(&self, statement: &Statement, subnet: Prefix, budget: &mut Budget) -> Vec<Prefix> {
+    pub(super) fn on_link(
+        &self,
+        statement: &Statement,
+        subnet: Prefix,
+        budget: &mut Budget,
+    ) -> Vec<Prefix> {
         if values::is_link_local(subnet) {
             statement.mark_changed(values::LINK_LOCAL);
             return Vec::new();
         }
-        let inside = (Excluded(subnet), Included(Prefix::address(subnet.last_bits())));
+        let inside = (
+            Excluded(subnet),
+            Included(Prefix::address(subnet.last_bits())),
+        );
         let (nested, delegated) = (self.subnets.range(inside), self.delegated.range(inside));
         let others = nested.clone().chain(delegated.clone()).copied();
         if !budget.spend(statement, || others.clone().count() * TABLE_BYTES) {
             return Vec::new();
         }
-        let is_delegated =
-            self.delegated.range(..=subnet).next_back().is_some_and(|outer| outer.contains(subnet));
+        let is_delegated = self
+            .delegated
+            .range(..=subnet)
+            .next_back()
+            .is_some_and(|outer| outer.contains(subnet));
         if is_delegated || delegated.count() > 0 {
             statement.mark_changed(values::DELEGATED);
         }
         if nested.count() > 0 {
             statement.mark_changed("the subnets inside this one are excluded from its prefix");
         }
-        let parts = if is_delegated { Vec::new() } else { values::subtract(subnet, &others.collect()) };
+        let parts = if is_delegated {
+            Vec::new()
+        } else {
+            values::subtract(subnet, &others.collect())
+        };
         budget.spend(statement, || parts.len() * ITEM_BYTES);
         parts
     }

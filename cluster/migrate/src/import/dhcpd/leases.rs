@@ -31,7 +31,10 @@ pub(in crate::import) fn read(file: &Path, text: &str, set: &mut LeaseSet) -> Re
             Ok(Some(statement)) => statement,
             Ok(None) => return Ok(()),
             Err(reason) => {
-                set.add(reader.line, Err(format!("{reason}; the rest of the file was skipped")));
+                set.add(
+                    reader.line,
+                    Err(format!("{reason}; the rest of the file was skipped")),
+                );
                 return Ok(());
             }
         };
@@ -79,18 +82,36 @@ fn lease(ia: &Statement, entry: &Statement, is_big_endian: bool) -> Option<Lease
     let field = |key| entry.children().iter().find(|statement| statement.is(key));
     let secs = |key| {
         let text = field(key)?.joined(1);
-        text.parse().or_else(|_| text.parse().map(i32::cast_unsigned)).ok()
+        text.parse()
+            .or_else(|_| text.parse().map(i32::cast_unsigned))
+            .ok()
     };
     let (prefix, kind) = match entry.is("iaaddr") {
-        true => (Prefix::address(entry.joined(1).parse::<std::net::Ipv6Addr>().ok()?.to_bits()), IaKind::Na),
+        true => (
+            Prefix::address(
+                entry
+                    .joined(1)
+                    .parse::<std::net::Ipv6Addr>()
+                    .ok()?
+                    .to_bits(),
+            ),
+            IaKind::Na,
+        ),
         false => (entry.joined(1).parse().ok()?, IaKind::Pd),
     };
-    let ends_unix = match field("ends")?.tokens.iter().skip(1).map(Token::word).collect::<Vec<_>>()[..] {
+    let ends_unix = match field("ends")?
+        .tokens
+        .iter()
+        .skip(1)
+        .map(Token::word)
+        .collect::<Vec<_>>()[..]
+    {
         ["never"] => i64::MAX,
         ["epoch", secs] => secs.parse().ok()?,
-        [_, day, time] => {
-            format!("{}T{time}Z", day.replace('/', "-")).parse::<jiff::Timestamp>().ok()?.as_second()
-        }
+        [_, day, time] => format!("{}T{time}Z", day.replace('/', "-"))
+            .parse::<jiff::Timestamp>()
+            .ok()?
+            .as_second(),
         _ => return None,
     };
     let state = match field("binding")?.joined(2).as_str() {
@@ -104,7 +125,11 @@ fn lease(ia: &Statement, entry: &Statement, is_big_endian: bool) -> Option<Lease
         kind,
         duid: duid.to_vec(),
         hardware_address: Vec::new(),
-        iaid: if is_big_endian { u32::from_be_bytes(*iaid) } else { u32::from_le_bytes(*iaid) },
+        iaid: if is_big_endian {
+            u32::from_be_bytes(*iaid)
+        } else {
+            u32::from_le_bytes(*iaid)
+        },
         preferred_secs: secs("preferred-life")?,
         valid_secs: secs("max-life")?,
         ends_unix,

@@ -17,8 +17,8 @@ use crate::import::values;
 /// The subnets in a block and in its groups.
 fn subnets_in(block: &Statement) -> Vec<(&Statement, Prefix)> {
     if block.is("subnet6") {
-        let prefix =
-            values::prefix(&block.joined(1)).or_else(|| block.refuse("missing or invalid IPv6 prefix"));
+        let prefix = values::prefix(&block.joined(1))
+            .or_else(|| block.refuse("missing or invalid IPv6 prefix"));
         return prefix.map(|prefix| (block, prefix)).into_iter().collect();
     }
     block
@@ -43,21 +43,34 @@ impl<'s> Conversion<'s> {
         link: Option<&str>,
         merged: Option<&Statement>,
     ) {
-        let subnet = if block.is("subnet6") { values::prefix(&block.joined(1)) } else { None };
+        let subnet = if block.is("subnet6") {
+            values::prefix(&block.joined(1))
+        } else {
+            None
+        };
         let scope = &scope.in_subnet(subnet);
-        self.subnets
-            .extend(subnet.zip(link).map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))));
+        self.subnets.extend(
+            subnet
+                .zip(link)
+                .map(|(prefix, link)| (prefix, (scope.clone(), link.to_owned()))),
+        );
         // dhcpd tries a link's pools in order, then the ranges outside any pool.
-        let (ranges, others): (Vec<_>, Vec<_>) =
-            block.children().iter().partition(|inner| inner.is("range6") || inner.is("prefix6"));
+        let (ranges, others): (Vec<_>, Vec<_>) = block
+            .children()
+            .iter()
+            .partition(|inner| inner.is("range6") || inner.is("prefix6"));
         for inner in others.into_iter().filter(|inner| inner.block.is_some()) {
             if !self.budget.spend(inner, || scope.size()) {
                 return;
             }
             match (inner.words().first().map_or("", String::as_str), link) {
-                ("host", _) => self.declared_hosts.push((inner, scope.clone(), link.map(str::to_owned))),
+                ("host", _) => {
+                    self.declared_hosts
+                        .push((inner, scope.clone(), link.map(str::to_owned)))
+                }
                 ("shared-network" | "subnet6", None) => self.link(inner, scope),
-                ("subnet6", Some(_)) if inner.verdict().is_some_and(|verdict| verdict.is_omitted()) => {}
+                ("subnet6", Some(_))
+                    if inner.verdict().is_some_and(|verdict| verdict.is_omitted()) => {}
                 ("subnet6", _) if merged.is_some_and(|merged| std::ptr::eq(merged, inner)) => {}
                 ("group", _) | ("subnet6", Some(_)) => {
                     inner.mark_converted();
@@ -71,17 +84,23 @@ impl<'s> Conversion<'s> {
                     self.declarations(inner, &scope, link, None);
                 }
                 ("pool6", Some(link)) => {
-                    let Some(classes) =
-                        self.guard(inner).or_else(|| inner.refuse("unsupported `allow` or `deny` statement"))
+                    let Some(classes) = self
+                        .guard(inner)
+                        .or_else(|| inner.refuse("unsupported `allow` or `deny` statement"))
                     else {
                         continue;
                     };
                     inner.mark_converted();
                     let scope = scope.child(inner, &self.definitions);
-                    for range in
-                        inner.children().iter().filter(|range| range.is("range6") || range.is("prefix6"))
+                    for range in inner
+                        .children()
+                        .iter()
+                        .filter(|range| range.is("range6") || range.is("prefix6"))
                     {
-                        range.comments.borrow_mut().splice(..0, inner.comments.take());
+                        range
+                            .comments
+                            .borrow_mut()
+                            .splice(..0, inner.comments.take());
                         self.pool(range, &scope, link, &classes);
                     }
                 }
@@ -108,7 +127,11 @@ impl<'s> Conversion<'s> {
         let name = self.link_names.allocate(&block.joined(1).replace("::", ""));
         let mut scope = parent.child(block, &self.definitions);
         // A shared network's only subnet is merged into the link.
-        let is_merged = subnets.len() == 1 && block.children().iter().any(|inner| std::ptr::eq(inner, first));
+        let is_merged = subnets.len() == 1
+            && block
+                .children()
+                .iter()
+                .any(|inner| std::ptr::eq(inner, first));
         if is_merged {
             first.mark_converted();
             scope = scope.child(first, &self.definitions);
@@ -129,25 +152,45 @@ impl<'s> Conversion<'s> {
         scope.write_options(&self.definitions, &mut table);
         let table_index = self.tables.len();
         self.tables.push(table);
-        self.tables.extend(self.updates.link_table(block, &subnets, &scope.naming, &self.definitions));
+        self.tables.extend(self.updates.link_table(
+            block,
+            &subnets,
+            &scope.naming,
+            &self.definitions,
+        ));
         // Fixed leases use these lifetimes if the link has no pool of their kind.
         if !scope.has_same_times(&self.global) {
             let mut table = Table::new("[link.lifetimes]");
             scope.write_times(["preferred", "valid"], &mut table);
             self.tables.push(table);
         }
-        self.links.insert(name.clone(), Link { scope: scope.clone(), lifetimes: [scope.lifetimes()].into() });
+        self.links.insert(
+            name.clone(),
+            Link {
+                scope: scope.clone(),
+                lifetimes: [scope.lifetimes()].into(),
+            },
+        );
         for block in std::iter::once(block).chain(is_merged.then_some(first)) {
             let conditions = self.conditions(block, Some(&format!("link('{name}')")), &scope);
             self.condition_classes.extend(conditions);
             self.declarations(block, &scope, Some(&name), is_merged.then_some(first));
         }
-        self.tables[table_index].comments.extend(block.take_comments());
+        self.tables[table_index]
+            .comments
+            .extend(block.take_comments());
     }
 
-    fn pool(&mut self, statement: &'s Statement, scope: &Scope<'s>, link: &str, classes: &[String]) {
+    fn pool(
+        &mut self,
+        statement: &'s Statement,
+        scope: &Scope<'s>,
+        link: &str,
+        classes: &[String],
+    ) {
         if statement.words().iter().any(|word| word == "temporary") {
-            return statement.mark_skipped("temporary addresses (IA_TA) are obsolete and not supported");
+            return statement
+                .mark_skipped("temporary addresses (IA_TA) are obsolete and not supported");
         }
         let Some(range) = Range::parse(statement) else {
             return statement.mark_skipped(
@@ -155,9 +198,15 @@ impl<'s> Conversion<'s> {
             );
         };
         statement.mark_converted();
-        let key = if statement.is("range6") { "addresses" } else { "prefixes" };
+        let key = if statement.is("range6") {
+            "addresses"
+        } else {
+            "prefixes"
+        };
         for span @ (first, last) in self.layout.parts(statement, &range) {
-            if !self.budget.spend(statement, || TABLE_BYTES + scope.size() + ITEM_BYTES * classes.len()) {
+            if !self.budget.spend(statement, || {
+                TABLE_BYTES + scope.size() + ITEM_BYTES * classes.len()
+            }) {
                 return;
             }
             let name = self.pool_names.allocate(&format!("{link}-{key}"));
@@ -166,7 +215,11 @@ impl<'s> Conversion<'s> {
             table.set("name", name.as_str());
             table.set("link", link);
             let is_written_as_prefix = statement.is("range6") && statement.joined(1).contains('/');
-            let whole = if is_written_as_prefix { layout::prefixes(span).next() } else { None };
+            let whole = if is_written_as_prefix {
+                layout::prefixes(span).next()
+            } else {
+                None
+            };
             let ends = || {
                 format!(
                     "{}-{}",
@@ -177,7 +230,8 @@ impl<'s> Conversion<'s> {
             table.set(key, whole.map_or_else(ends, cidr));
             if statement.is("prefix6") {
                 table.set("delegated_length", range.length);
-                self.delegated.extend(scope.subnet.map(|subnet| (first, (last, subnet))));
+                self.delegated
+                    .extend(scope.subnet.map(|subnet| (first, (last, subnet))));
             }
             if let Some(link) = self.links.get_mut(link) {
                 if !scope.has_same_times(&link.scope) {

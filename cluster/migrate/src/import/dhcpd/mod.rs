@@ -45,12 +45,19 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         ..Conversion::default()
     };
     let (zones, keys) = conversion.updates.zones_and_keys(&root);
-    let names = conversion.updates.table("[names]", &global.naming, &conversion.definitions);
+    let names = conversion
+        .updates
+        .table("[names]", &global.naming, &conversion.definitions);
     conversion.layout = Layout::new(&root, &mut conversion.budget);
     conversion.classes(&root, &global);
     conversion.condition_classes = conversion.conditions(&root, None, &global);
     conversion.declarations(&root, &global, None, None);
-    conversion.link_lifetimes = conversion.links.values().flat_map(|link| &link.lifetimes).copied().collect();
+    conversion.link_lifetimes = conversion
+        .links
+        .values()
+        .flat_map(|link| &link.lifetimes)
+        .copied()
+        .collect();
     for (host, scope, link) in std::mem::take(&mut conversion.declared_hosts) {
         conversion.host(host, &scope, link.as_deref());
     }
@@ -72,8 +79,14 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         ..
     } = conversion;
     if !class_lifetimes.is_empty() {
-        let all = [class_lifetimes, Vec::from_iter(link_lifetimes), vec![global.lifetimes()]].concat();
-        let [preferred, valid] = [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
+        let all = [
+            class_lifetimes,
+            Vec::from_iter(link_lifetimes),
+            vec![global.lifetimes()],
+        ]
+        .concat();
+        let [preferred, valid] =
+            [0, 1].map(|at| all.iter().map(|both| both[at]).collect::<Vec<_>>());
         write_bounds(&preferred, &valid, &mut lifetimes);
     }
     head.extend(
@@ -85,9 +98,16 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             .chain(condition_classes.into_iter().rev()),
     );
     head.extend(subnet_classes.into_values().map(|(_, class)| class));
-    head.extend(guards.into_iter().map(|(test, name)| classes::test_class(&name, test)));
-    let configured_duid =
-        root.children().iter().rfind(|statement| statement.is("server-duid")).and_then(server_duid);
+    head.extend(
+        guards
+            .into_iter()
+            .map(|(test, name)| classes::test_class(&name, test)),
+    );
+    let configured_duid = root
+        .children()
+        .iter()
+        .rfind(|statement| statement.is("server-duid"))
+        .and_then(server_duid);
     let duid = settings
         .server_duid
         .as_ref()
@@ -95,7 +115,10 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         .or(global.server_id)
         .or(configured_duid);
     if duid.is_none() {
-        report.notes.push(finish::missing_duid_note("dhcpd", "/var/lib/dhcp/dhcpd6.leases"));
+        report.notes.push(finish::missing_duid_note(
+            "dhcpd",
+            "/var/lib/dhcp/dhcpd6.leases",
+        ));
     }
     report.notes.push(
         "in each frontend's node file, set `link = \"*\"` for the interfaces, to select links by address as dhcpd does".to_owned(),
@@ -108,18 +131,40 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         );
     }
     head.append(&mut tables);
-    if head.iter().filter(|table| table.options.contains_key("vendor_options")).count() > 1 {
+    if head
+        .iter()
+        .filter(|table| table.options.contains_key("vendor_options"))
+        .count()
+        > 1
+    {
         head.insert(0, Table::new("[server]"));
         head[0].set("merge_vendor_options", true);
     }
-    head.push(finish::relationship("dhcpd", settings, pools, global.preference, duid.as_deref()));
+    head.push(finish::relationship(
+        "dhcpd",
+        settings,
+        pools,
+        global.preference,
+        duid.as_deref(),
+    ));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
         .map(|rest| format!("# Other comments from the dhcpd configuration:\n#\n{rest}"))
         .unwrap_or_default();
-    let (text, hosts) = finish::render(settings, [&leasequery(&root), &rest], head, &origins, &mut report);
+    let (text, hosts) = finish::render(
+        settings,
+        [&leasequery(&root), &rest],
+        head,
+        &origins,
+        &mut report,
+    );
     verdicts::collect(&root, updates.style.is_some(), &mut report.entries);
-    Ok(Imported { text, hosts, keys, report })
+    Ok(Imported {
+        text,
+        hosts,
+        keys,
+        report,
+    })
 }
 
 /// Leasequery is a setting of the node files, so it is converted to a comment with the lines for them.
@@ -146,18 +191,27 @@ fn leasequery(root: &Statement) -> String {
 
 /// Returns the DUID (RFC 9915 §11) if the statement specifies all of it.
 fn server_duid(statement: &Statement) -> Option<Vec<u8>> {
-    let (words, last) = (statement.words(), statement.tokens.last().and_then(Token::bytes));
+    let (words, last) = (
+        statement.words(),
+        statement.tokens.last().and_then(Token::bytes),
+    );
     let number = |word: &str| word.parse().ok().map(u32::to_be_bytes);
     let head = match words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
         ["llt", "ethernet", time, _] => number(time).map(|time| [[0, 1, 0, 1], time].concat()),
-        ["en", enterprise, _] => number(enterprise).map(|enterprise| [&[0, 2][..], &enterprise].concat()),
+        ["en", enterprise, _] => {
+            number(enterprise).map(|enterprise| [&[0, 2][..], &enterprise].concat())
+        }
         ["ll", "ethernet", _] => Some(vec![0, 3, 0, 1]),
-        [kind, _] => kind.parse::<u16>().ok().map(|kind| kind.to_be_bytes().into()),
+        [kind, _] => kind
+            .parse::<u16>()
+            .ok()
+            .map(|kind| kind.to_be_bytes().into()),
         _ => None,
     };
     statement.mark_converted();
     let duid = head.zip(last).map(|(head, rest)| [head, rest].concat());
     duid.or_else(|| {
-        statement.refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid")
+        statement
+            .refuse("dhcpd generated part of the DUID; pass the complete DUID with --server-duid")
     })
 }

@@ -38,11 +38,25 @@ pub(super) struct Naming<'s>([Option<&'s Statement>; PARAMETERS.len()]);
 impl<'s> Naming<'s> {
     pub(super) fn child(&self, block: &'s Statement) -> Self {
         let mut own = Self::default().0;
-        for statement in block.children().iter().filter(|statement| statement.size() <= SIZE_MAX) {
-            let is_second = ["option", "allow", "deny", "ignore"].iter().any(|word| statement.is(word));
-            let key = statement.tokens.get(usize::from(is_second)).map_or("", Token::word);
-            if let Some(at) = PARAMETERS.iter().position(|known| known.eq_ignore_ascii_case(key)) {
-                own[at].replace(statement).inspect(|earlier| earlier.mark_unneeded("overridden below"));
+        for statement in block
+            .children()
+            .iter()
+            .filter(|statement| statement.size() <= SIZE_MAX)
+        {
+            let is_second = ["option", "allow", "deny", "ignore"]
+                .iter()
+                .any(|word| statement.is(word));
+            let key = statement
+                .tokens
+                .get(usize::from(is_second))
+                .map_or("", Token::word);
+            if let Some(at) = PARAMETERS
+                .iter()
+                .position(|known| known.eq_ignore_ascii_case(key))
+            {
+                own[at]
+                    .replace(statement)
+                    .inspect(|earlier| earlier.mark_unneeded("overridden below"));
             }
         }
         Self(std::array::from_fn(|at| own[at].or(self.0[at])))
@@ -55,7 +69,12 @@ impl<'s> Naming<'s> {
 
     fn flag(&self, key: &str) -> Option<bool> {
         let statement = self.get(key)?;
-        match statement.words().iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        match statement
+            .words()
+            .iter()
+            .map(String::as_str)
+            .collect::<Vec<_>>()[..]
+        {
             ["allow", _] | [_, "on" | "true"] => Some(true),
             ["deny" | "ignore", _] | [_, "off" | "false"] => Some(false),
             _ => statement.refuse("expected `on` or `off`"),
@@ -101,13 +120,18 @@ pub(super) struct Updates<'s> {
 
 impl<'s> Updates<'s> {
     pub(super) fn new(global: &Naming<'s>) -> Self {
-        let style =
-            global.get("ddns-update-style").and_then(|style| match style.words()[1..].concat().as_str() {
+        let style = global.get("ddns-update-style").and_then(|style| {
+            match style.words()[1..].concat().as_str() {
                 "interim" | "standard" => Some(style),
                 "none" => None,
                 _ => style.refuse("expected `standard`, `interim` or `none`"),
-            });
-        Self { style, global: global.clone(), zones: BTreeSet::new() }
+            }
+        });
+        Self {
+            style,
+            global: global.clone(),
+            zones: BTreeSet::new(),
+        }
     }
 
     /// Zones and keys are global, wherever they are declared.
@@ -120,7 +144,10 @@ impl<'s> Updates<'s> {
             found
         });
         let field = |block: &Statement, key| {
-            let statement = block.children().iter().rfind(|statement| statement.is(key))?;
+            let statement = block
+                .children()
+                .iter()
+                .rfind(|statement| statement.is(key))?;
             statement.mark_converted();
             Some(statement.joined(1))
         };
@@ -128,10 +155,21 @@ impl<'s> Updates<'s> {
             ["do-forward-updates", "do-reverse-updates"].map(|key| self.global.flag(key));
         for zone in zones {
             let (name, key) = (dns::normalise(&zone.joined(1)), field(zone, "key"));
-            let lists = ["primary", "primary6", "secondary", "secondary6"].map(|key| field(zone, key));
-            let servers =
-                lists.iter().flatten().flat_map(|list| list.split(',')).map(dns::normalise).collect();
-            if Some(false) == if is_within(&name, "ip6.arpa") { reverse } else { forward } {
+            let lists =
+                ["primary", "primary6", "secondary", "secondary6"].map(|key| field(zone, key));
+            let servers = lists
+                .iter()
+                .flatten()
+                .flat_map(|list| list.split(','))
+                .map(dns::normalise)
+                .collect();
+            if Some(false)
+                == if is_within(&name, "ip6.arpa") {
+                    reverse
+                } else {
+                    forward
+                }
+            {
                 zone.mark_unneeded("updates in this direction are disabled");
             } else if let Some(mut table) = dns::zone(zone, &name, servers, key.as_deref()) {
                 table.comments = zone.take_comments();
@@ -168,41 +206,66 @@ impl<'s> Updates<'s> {
     ) -> Table {
         let (mut table, domain) = (Table::new(header), self.domain(naming));
         let is_on = naming.flag("ddns-updates") != Some(false);
-        let [by_client, for_hosts] = ["client-updates", "update-static-leases"].map(|key| naming.flag(key));
-        let conflicts =
-            ["update-conflict-detection", "ddns-guard-id-must-match", "ddns-dual-stack-mixed-mode"]
-                .map(|key| self.global.flag(key));
-        let Some((domain, statement)) = domain else { return table };
+        let [by_client, for_hosts] =
+            ["client-updates", "update-static-leases"].map(|key| naming.flag(key));
+        let conflicts = [
+            "update-conflict-detection",
+            "ddns-guard-id-must-match",
+            "ddns-dual-stack-mixed-mode",
+        ]
+        .map(|key| self.global.flag(key));
+        let Some((domain, statement)) = domain else {
+            return table;
+        };
         table.set("domain", domain.as_str());
         if !is_on {
             return table;
         }
-        let Some(style) = self.style else { return table };
+        let Some(style) = self.style else {
+            return table;
+        };
         let domain = dns::normalise(&domain);
         if !std::iter::successors(Some(&*domain), |name| Some(name.split_once('.')?.1))
             .any(|name| self.zones.contains(name))
         {
-            statement.mark_skipped("the domain's DNS server is not looked up; add a [[zone]] to update it");
+            statement.mark_skipped(
+                "the domain's DNS server is not looked up; add a [[zone]] to update it",
+            );
         }
-        table.set("update", if by_client == Some(false) { "always" } else { "as-asked" });
+        table.set(
+            "update",
+            if by_client == Some(false) {
+                "always"
+            } else {
+                "as-asked"
+            },
+        );
         if for_hosts != Some(true) {
-            style.mark_changed("reserved addresses get DNS records too, as with `update-static-leases`");
+            style.mark_changed(
+                "reserved addresses get DNS records too, as with `update-static-leases`",
+            );
         }
-        if let Some(name) = naming.get("ddns-hostname").filter(|name| !is_declared_name(name))
-            && let Some(rule) =
-                expression::value(value(name), definitions).map_or_else(|reason| name.refuse(reason), Some)
+        if let Some(name) = naming
+            .get("ddns-hostname")
+            .filter(|name| !is_declared_name(name))
+            && let Some(rule) = expression::value(value(name), definitions)
+                .map_or_else(|reason| name.refuse(reason), Some)
         {
             table.set("rule", rule);
             table.set("unasked", true);
         }
         if let Some(ttl) = naming.get("ddns-ttl") {
-            match number(ttl.joined(1).trim_start_matches('=')).and_then(|secs| u32::try_from(secs).ok()) {
+            match number(ttl.joined(1).trim_start_matches('='))
+                .and_then(|secs| u32::try_from(secs).ok())
+            {
                 Some(secs) => {
                     for key in ["ttl_min", "ttl_max"] {
                         table.set(key, lifetime(secs.max(1)));
                     }
                 }
-                None => ttl.mark_skipped("only a constant is supported; set `ttl_min` and `ttl_max`"),
+                None => {
+                    ttl.mark_skipped("only a constant is supported; set `ttl_min` and `ttl_max`")
+                }
             }
         }
         match conflicts {
@@ -228,9 +291,17 @@ impl<'s> Updates<'s> {
         definitions: &Definitions,
     ) -> Option<Table> {
         let table = |naming: &Naming<'s>| self.table("[link.names]", naming, definitions);
-        let tables: Vec<Table> = subnets.iter().map(|(subnet, _)| table(&naming.child(subnet))).collect();
-        if tables.windows(2).any(|pair| pair[0].text() != pair[1].text()) {
-            link.mark_changed("the DNS settings of the first subnet with a domain apply to the whole link");
+        let tables: Vec<Table> = subnets
+            .iter()
+            .map(|(subnet, _)| table(&naming.child(subnet)))
+            .collect();
+        if tables
+            .windows(2)
+            .any(|pair| pair[0].text() != pair[1].text())
+        {
+            link.mark_changed(
+                "the DNS settings of the first subnet with a domain apply to the whole link",
+            );
         }
         let first = tables.into_iter().find(|table| !table.text().is_empty());
         if let (None, Some(style)) = (&first, self.style) {
@@ -242,7 +313,11 @@ impl<'s> Updates<'s> {
     /// The `hostname` of a host that is declared in a scope with these parameters.
     pub(super) fn hostname(&self, host: &'s Statement, outer: &Naming<'s>) -> Option<String> {
         let (own, naming) = (Naming::default().child(host), outer.child(host));
-        let declared = naming.0.into_iter().flatten().find(|statement| is_declared_name(statement));
+        let declared = naming
+            .0
+            .into_iter()
+            .flatten()
+            .find(|statement| is_declared_name(statement));
         let name = match declared.inspect(|statement| statement.mark_converted()) {
             Some(_) => corrected(&host.joined(1), host)?,
             None => match own.get("ddns-hostname") {

@@ -31,8 +31,14 @@ const BUILT_IN: &[(&str, &str)] = &[
         "fqdn+",
         "sip-servers-names=21 domain-search=24 nis-domain-name=29 nisp-domain-name=30 bcms-server-d=33",
     ),
-    ("fqdn+", "v6-lost=51 v6-access-domain=57 sip-ua-cs-list=58 aftr-name=64 erp-local-domain-name=65"),
-    ("string", "new-posix-timezone=41 new-tzdb-timezone=42 bootfile-url=59 v6-captive-portal=103"),
+    (
+        "fqdn+",
+        "v6-lost=51 v6-access-domain=57 sip-ua-cs-list=58 aftr-name=64 erp-local-domain-name=65",
+    ),
+    (
+        "string",
+        "new-posix-timezone=41 new-tzdb-timezone=42 bootfile-url=59 v6-captive-portal=103",
+    ),
     (
         "binary",
         "client-id=1 server-id=2 ia-na=3 ia-ta=4 user-class=15 vendor-class=16 vendor-opts=17 interface-id=18",
@@ -76,13 +82,23 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
         let (kind, len) = match rest {
             ["{" | "}" | ",", ..] => (None, 1),
             ["array", "of", ..] if array_from.replace(types.len()).is_none() => (None, 2),
-            ["unsigned", "integer", bits, ..] => {
-                (Some(*["uint8", "uint16", "uint32"].iter().find(|kind| kind[4..] == **bits)?), 3)
-            }
+            ["unsigned", "integer", bits, ..] => (
+                Some(
+                    *["uint8", "uint16", "uint32"]
+                        .iter()
+                        .find(|kind| kind[4..] == **bits)?,
+                ),
+                3,
+            ),
             ["signed", ..] => (None, 1),
-            ["integer", bits, ..] => {
-                (Some(*["int8", "int16", "int32"].iter().find(|kind| kind[3..] == **bits)?), 2)
-            }
+            ["integer", bits, ..] => (
+                Some(
+                    *["int8", "int16", "int32"]
+                        .iter()
+                        .find(|kind| kind[3..] == **bits)?,
+                ),
+                2,
+            ),
             ["boolean", ..] => (Some("boolean"), 1),
             ["ip-address", ..] => (Some("ipv4-address"), 1),
             ["ip6-address", ..] => (Some("ipv6-address"), 1),
@@ -100,7 +116,9 @@ fn types(words: &[&str]) -> Option<(Vec<&'static str>, usize)> {
         rest = &rest[len..];
     }
     let repeated = array_from.map_or(0, |from| types.len() - from);
-    (1..=FIELDS_MAX).contains(&types.len()).then_some((types, repeated))
+    (1..=FIELDS_MAX)
+        .contains(&types.len())
+        .then_some((types, repeated))
 }
 
 /// Whether the option is in dhcpd's default space. A mistyped `dhcp6.` does not count.
@@ -114,19 +132,29 @@ impl Definitions {
         let mut all = BTreeMap::new();
         for (kind, names) in BUILT_IN {
             for (name, code) in names.split(' ').filter_map(|known| known.split_once('=')) {
-                let (types, repeated) =
-                    (kind.trim_end_matches('+').split(',').collect(), kind.ends_with('+').into());
+                let (types, repeated) = (
+                    kind.trim_end_matches('+').split(',').collect(),
+                    kind.ends_with('+').into(),
+                );
                 let code = code.parse().unwrap_or_default();
                 all.insert(
                     format!("{DHCP6_SPACE}.{name}"),
-                    Definition { code, enterprise: None, types, repeated },
+                    Definition {
+                        code,
+                        enterprise: None,
+                        types,
+                        repeated,
+                    },
                 );
             }
         }
-        let (mut statements, mut vendors, mut converted) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let (mut statements, mut vendors, mut converted) =
+            (Vec::new(), BTreeMap::new(), Vec::new());
         root.find_all("option", &mut statements);
-        let statements: Vec<_> =
-            statements.into_iter().map(|statement| (statement, statement.words())).collect();
+        let statements: Vec<_> = statements
+            .into_iter()
+            .map(|statement| (statement, statement.words()))
+            .collect();
         for (statement, words) in &statements {
             match &words.iter().map(String::as_str).collect::<Vec<_>>()[1..] {
                 ["space", ..] => statement.mark_converted(),
@@ -138,9 +166,14 @@ impl Definitions {
             }
         }
         let mut count = 0;
-        for (statement, words) in statements.iter().filter(|(statement, _)| statement.verdict().is_none()) {
+        for (statement, words) in statements
+            .iter()
+            .filter(|(statement, _)| statement.verdict().is_none())
+        {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            let [_, name, "code", code, "=", kind @ ..] = &words[..] else { continue };
+            let [_, name, "code", code, "=", kind @ ..] = &words[..] else {
+                continue;
+            };
             if is_dhcpv4(name) {
                 continue;
             }
@@ -148,7 +181,9 @@ impl Definitions {
             let (space, short) = name.split_once('.').unwrap_or(("dhcp", name));
             let enterprise = vendors.get(space).copied();
             let Some((code, (types, repeated))) = code.parse().ok().zip(types(kind)) else {
-                statement.mark_skipped("unsupported code or type; add an [[option]] definition manually");
+                statement.mark_skipped(
+                    "unsupported code or type; add an [[option]] definition manually",
+                );
                 continue;
             };
             if space != DHCP6_SPACE && enterprise.is_none() || count > DEFINITIONS_MAX {
@@ -158,8 +193,13 @@ impl Definitions {
                 );
                 continue;
             }
-            let native_name = if space == DHCP6_SPACE { short } else { name }.replace(['-', '.'], "_");
-            let wire = if repeated < 2 { values::native_type(&types, repeated == 1) } else { None };
+            let native_name =
+                if space == DHCP6_SPACE { short } else { name }.replace(['-', '.'], "_");
+            let wire = if repeated < 2 {
+                values::native_type(&types, repeated == 1)
+            } else {
+                None
+            };
             let wire = wire.map(|r#type| v1::OptionDefinition {
                 name: native_name,
                 enterprise,
@@ -181,16 +221,33 @@ impl Definitions {
                     "the definition is omitted, and the option's values are converted to raw bytes",
                 ),
             }
-            all.insert((*name).to_owned(), Definition { code, enterprise, types, repeated });
+            all.insert(
+                (*name).to_owned(),
+                Definition {
+                    code,
+                    enterprise,
+                    types,
+                    repeated,
+                },
+            );
         }
-        Self { all, dictionary: Dictionary::new(&converted).unwrap_or_default() }
+        Self {
+            all,
+            dictionary: Dictionary::new(&converted).unwrap_or_default(),
+        }
     }
 
     pub(super) fn by_name(&self, name: &str) -> Result<Definition, String> {
         let name = name.to_ascii_lowercase();
-        let numbered = name.strip_prefix("dhcp6.unknown-").and_then(|code| code.parse().ok());
-        let numbered =
-            numbered.map(|code| Definition { code, enterprise: None, types: vec!["binary"], repeated: 0 });
+        let numbered = name
+            .strip_prefix("dhcp6.unknown-")
+            .and_then(|code| code.parse().ok());
+        let numbered = numbered.map(|code| Definition {
+            code,
+            enterprise: None,
+            types: vec!["binary"],
+            repeated: 0,
+        });
         self.all
             .get(&name)
             .cloned()
@@ -219,12 +276,19 @@ impl Definition {
                 return only.bytes().ok_or_else(computed_value_error);
             }
             (_, [equals, ..]) if equals.word() == "=" => return Err(computed_value_error()),
-            _ if tokens.len() < self.types.len() || self.repeated == 0 && tokens.len() > self.types.len() => {
-                return Err(format!("expected values of these types: {}", self.types.join(", ")));
+            _ if tokens.len() < self.types.len()
+                || self.repeated == 0 && tokens.len() > self.types.len() =>
+            {
+                return Err(format!(
+                    "expected values of these types: {}",
+                    self.types.join(", ")
+                ));
             }
             _ => {}
         }
-        let repeating = self.types[self.types.len() - self.repeated..].iter().cycle();
+        let repeating = self.types[self.types.len() - self.repeated..]
+            .iter()
+            .cycle();
         let encode_field = |(kind, token): (&&str, &Token)| {
             let bytes = match (*kind, token.unquoted().to_ascii_lowercase().as_str()) {
                 ("binary", _) => token.bytes(),
@@ -239,7 +303,9 @@ impl Definition {
                 ("boolean", "off") => Some(vec![0]),
                 _ => values::encode_value(kind, &token.unquoted()),
             };
-            bytes.ok_or_else(|| format!("`{token}` is not a valid {kind} value (DNS names are not resolved)"))
+            bytes.ok_or_else(|| {
+                format!("`{token}` is not a valid {kind} value (DNS names are not resolved)")
+            })
         };
         Ok(self
             .types

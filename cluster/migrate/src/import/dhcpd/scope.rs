@@ -58,16 +58,26 @@ pub(super) struct Scope<'s> {
 impl<'s> Scope<'s> {
     /// Returns the scope of a nested block. Statement order does not matter.
     pub(super) fn child(&self, block: &'s Statement, definitions: &Definitions) -> Self {
-        let mut scope = Self { naming: self.naming.child(block), ..self.clone() };
+        let mut scope = Self {
+            naming: self.naming.child(block),
+            ..self.clone()
+        };
         let kind = match block.tokens.first() {
             None => BlockKind::Top,
             _ if block.is("class") || block.is("subclass") => BlockKind::Class,
             _ => BlockKind::Other,
         };
-        for statement in block.children().iter().filter(|statement| statement.verdict().is_none()) {
+        for statement in block
+            .children()
+            .iter()
+            .filter(|statement| statement.verdict().is_none())
+        {
             scope.apply(statement, kind, definitions);
             // Top-level parameters are common to all scopes, so they need no tracking.
-            let is_converted = matches!(statement.verdict(), Some(Verdict::Converted | Verdict::Changed(_)));
+            let is_converted = matches!(
+                statement.verdict(),
+                Some(Verdict::Converted | Verdict::Changed(_))
+            );
             if is_converted && kind != BlockKind::Top {
                 scope.statements.push(statement);
             }
@@ -94,7 +104,9 @@ impl<'s> Scope<'s> {
             _ => return,
         };
         match number(value).and_then(|number| {
-            u32::try_from(number).or_else(|_| i32::try_from(number).map(i32::cast_unsigned)).ok()
+            u32::try_from(number)
+                .or_else(|_| i32::try_from(number).map(i32::cast_unsigned))
+                .ok()
         }) {
             Some(number) => {
                 statement.mark_converted();
@@ -122,14 +134,22 @@ impl<'s> Scope<'s> {
             (RAPID_COMMIT, _) if is_global => self.rapid_commit = true,
             (SERVER_ID, _) if is_global => self.server_id = Some(data),
             (_, Some(reserved)) => {
-                return Err(format!("cannot import option {code} here ({})", reserved.description));
+                return Err(format!(
+                    "cannot import option {code} here ({})",
+                    reserved.description
+                ));
             }
             _ => self.insert_checked(code, data, definitions)?,
         }
         Ok(())
     }
 
-    fn insert_checked(&mut self, code: u16, data: Vec<u8>, definitions: &Definitions) -> Result<(), String> {
+    fn insert_checked(
+        &mut self,
+        code: u16,
+        data: Vec<u8>,
+        definitions: &Definitions,
+    ) -> Result<(), String> {
         let validated = definitions.dictionary.check(code.into(), &data);
         validated
             .and_then(|()| definitions.dictionary.check_new(code.into(), &data))
@@ -140,26 +160,42 @@ impl<'s> Scope<'s> {
 
     /// The approximate memory for a copy of this scope and for its options as text.
     pub(super) fn size(&self) -> usize {
-        let values = self.options.values().chain(self.vendor_options.values()).chain(&self.server_id);
+        let values = self
+            .options
+            .values()
+            .chain(self.vendor_options.values())
+            .chain(&self.server_id);
         size_of::<Self>()
             + size_of::<&Statement>() * (self.statements.len() + self.option_statements.len())
-            + values.map(|data| ITEM_BYTES + 4 * data.len()).sum::<usize>()
+            + values
+                .map(|data| ITEM_BYTES + 4 * data.len())
+                .sum::<usize>()
     }
 
     pub(super) fn in_subnet(&self, subnet: Option<Prefix>) -> Self {
-        Self { subnet: subnet.or(self.subnet), ..self.clone() }
+        Self {
+            subnet: subnet.or(self.subnet),
+            ..self.clone()
+        }
     }
 
     /// The parameters of the blocks that enclose this scope but not `subnet`.
     pub(super) fn outside(&self, subnet: &Self) -> &[&'s Statement] {
         let pairs = self.statements.iter().zip(&subnet.statements);
-        &self.statements[pairs.take_while(|(one, other)| std::ptr::eq(**one, **other)).count()..]
+        &self.statements[pairs
+            .take_while(|(one, other)| std::ptr::eq(**one, **other))
+            .count()..]
     }
 
     /// Returns this subnet scope without its options, overlaid with the parameters of a host's groups.
     pub(super) fn overlay(&self, groups: &Self, definitions: &Definitions) -> Self {
         let (options, vendor_options, option_statements) = Default::default();
-        let mut merged = Self { options, vendor_options, option_statements, ..self.clone() };
+        let mut merged = Self {
+            options,
+            vendor_options,
+            option_statements,
+            ..self.clone()
+        };
         for statement in groups.outside(self) {
             merged.apply(statement, BlockKind::Other, definitions);
         }
@@ -172,15 +208,24 @@ impl<'s> Scope<'s> {
 
     /// Moves the options into `table`, so that nested tables do not repeat them.
     pub(super) fn write_options(&mut self, definitions: &Definitions, table: &mut Table) {
-        let option = |code: u32, data| DhcpOption { code, data, forced: false };
+        let option = |code: u32, data| DhcpOption {
+            code,
+            data,
+            forced: false,
+        };
         let mut options: Vec<_> = std::mem::take(&mut self.options)
             .into_iter()
             .map(|(code, data)| option(code.into(), data))
             .collect();
         let vendor_options = std::mem::take(&mut self.vendor_options);
-        for vendor in vendor_options.keys().map(|(vendor, _)| *vendor).collect::<BTreeSet<_>>() {
-            let suboptions =
-                vendor_options.range((vendor, 0)..=(vendor, u16::MAX)).flat_map(|((_, code), data)| {
+        for vendor in vendor_options
+            .keys()
+            .map(|(vendor, _)| *vendor)
+            .collect::<BTreeSet<_>>()
+        {
+            let suboptions = vendor_options
+                .range((vendor, 0)..=(vendor, u16::MAX))
+                .flat_map(|((_, code), data)| {
                     [
                         &code.to_be_bytes()[..],
                         &u16::try_from(data.len()).unwrap_or(u16::MAX).to_be_bytes(),
@@ -188,11 +233,23 @@ impl<'s> Scope<'s> {
                     ]
                     .concat()
                 });
-            options.push(option(VENDOR_OPTS, vendor.to_be_bytes().into_iter().chain(suboptions).collect()));
+            options.push(option(
+                VENDOR_OPTS,
+                vendor.to_be_bytes().into_iter().chain(suboptions).collect(),
+            ));
         }
-        table.options =
-            options_table(&definitions.dictionary, &DhcpOptions { options, ..DhcpOptions::default() });
-        table.option_comments = self.option_statements.drain(..).flat_map(Statement::take_comments).collect();
+        table.options = options_table(
+            &definitions.dictionary,
+            &DhcpOptions {
+                options,
+                ..DhcpOptions::default()
+            },
+        );
+        table.option_comments = self
+            .option_statements
+            .drain(..)
+            .flat_map(Statement::take_comments)
+            .collect();
     }
 
     /// The base scope for a class or host, which inherits no lifetimes.
@@ -209,7 +266,9 @@ impl<'s> Scope<'s> {
 
     /// The preferred and the valid lifetime.
     pub(super) fn lifetimes(&self) -> [u32; 2] {
-        let valid = self.valid.map_or(DEFAULT_VALID_SECS, |(secs, _)| secs.max(1));
+        let valid = self
+            .valid
+            .map_or(DEFAULT_VALID_SECS, |(secs, _)| secs.max(1));
         let preferred = match self.preferred {
             Some((secs, statement)) if secs > valid => {
                 statement.mark_changed(
@@ -232,9 +291,11 @@ impl<'s> Scope<'s> {
             let Some((secs, statement)) = setting.filter(|(secs, _)| *secs > 0) else {
                 return default.min(max);
             };
-            let fraction = ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, max);
+            let fraction =
+                ((f64::from(secs) / preferred * 1000.0).round() / 1000.0).clamp(0.001, max);
             if self.lifetimes()[0] == u32::MAX {
-                statement.mark_changed("a lease with an infinite preferred lifetime is never renewed");
+                statement
+                    .mark_changed("a lease with an infinite preferred lifetime is never renewed");
             } else if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
                 statement.mark_changed(format!(
                     "converted to {fraction} of the preferred lifetime (about {:.0} s)",
@@ -254,7 +315,9 @@ impl<'s> Scope<'s> {
     /// Writes the lifetimes under the given keys, followed by T1 and T2.
     pub(super) fn write_times(&self, [preferred, valid]: [&'static str; 2], table: &mut Table) {
         let comments = |setting: Setting<'_>| {
-            setting.map(|(_, statement)| statement.take_comments()).unwrap_or_default()
+            setting
+                .map(|(_, statement)| statement.take_comments())
+                .unwrap_or_default()
         };
         let (secs, timer_fractions) = (self.lifetimes(), self.timer_fractions());
         table.set_with_comments(preferred, lifetime(secs[0]), comments(self.preferred));
@@ -264,7 +327,9 @@ impl<'s> Scope<'s> {
     }
 
     pub(super) fn write_cache(&self, pool: &mut Table) {
-        let percent = self.cache_percent.map_or(DEFAULT_CACHE_PERCENT, |(percent, _)| percent.min(100));
+        let percent = self
+            .cache_percent
+            .map_or(DEFAULT_CACHE_PERCENT, |(percent, _)| percent.min(100));
         if percent > 0 {
             pool.set("cache_threshold", f64::from(percent) / 100.0);
         }

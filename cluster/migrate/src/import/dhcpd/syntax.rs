@@ -32,7 +32,11 @@ pub(super) enum Token {
 impl Token {
     /// Returns an empty string for a quoted token.
     pub(super) fn word(&self) -> &str {
-        if let Self::Word(word) = self { word } else { "" }
+        if let Self::Word(word) = self {
+            word
+        } else {
+            ""
+        }
     }
 
     /// The token's text, without quotes.
@@ -46,7 +50,10 @@ impl Token {
     /// The bytes of a quoted string or of colon-separated hex numbers.
     pub(super) fn bytes(&self) -> Option<Vec<u8>> {
         match self {
-            Self::Word(word) => word.split(':').map(|byte| u8::from_str_radix(byte, 16).ok()).collect(),
+            Self::Word(word) => word
+                .split(':')
+                .map(|byte| u8::from_str_radix(byte, 16).ok())
+                .collect(),
             Self::Text(text) => Some(text.clone()),
         }
     }
@@ -90,11 +97,16 @@ impl HasVerdict for Statement {
 impl Statement {
     /// The words in lower case, because dhcpd's keywords are case-insensitive.
     pub(super) fn words(&self) -> Vec<String> {
-        self.tokens.iter().map(|token| token.word().to_ascii_lowercase()).collect()
+        self.tokens
+            .iter()
+            .map(|token| token.word().to_ascii_lowercase())
+            .collect()
     }
 
     pub(super) fn is(&self, keyword: &str) -> bool {
-        self.tokens.first().is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
+        self.tokens
+            .first()
+            .is_some_and(|token| token.word().eq_ignore_ascii_case(keyword))
     }
 
     pub(super) fn location(&self) -> String {
@@ -103,8 +115,17 @@ impl Statement {
 
     /// The approximate memory of the tokens, in bytes.
     pub(super) fn size(&self) -> usize {
-        let len = |token: &Token| if let Token::Text(text) = token { text.len() } else { token.word().len() };
-        self.tokens.iter().map(|token| size_of::<Token>() + len(token)).sum()
+        let len = |token: &Token| {
+            if let Token::Text(text) = token {
+                text.len()
+            } else {
+                token.word().len()
+            }
+        };
+        self.tokens
+            .iter()
+            .map(|token| size_of::<Token>() + len(token))
+            .sum()
     }
 
     /// Appends the statements with this keyword, at any depth.
@@ -128,7 +149,11 @@ impl Statement {
 
     /// Takes the comments of this statement and its descendants.
     pub(super) fn take_comments(&self) -> Vec<String> {
-        self.comments.take().into_iter().chain(self.children().iter().flat_map(Self::take_comments)).collect()
+        self.comments
+            .take()
+            .into_iter()
+            .chain(self.children().iter().flat_map(Self::take_comments))
+            .collect()
     }
 }
 
@@ -143,7 +168,13 @@ pub(super) struct Parser<'t> {
 
 impl<'t> Parser<'t> {
     pub(super) fn new(file: &Path, text: &'t str) -> Self {
-        Self { file: file.display().to_string().into(), rest: text, line: 1, comments: Vec::new(), items: 0 }
+        Self {
+            file: file.display().to_string().into(),
+            rest: text,
+            line: 1,
+            comments: Vec::new(),
+            items: 0,
+        }
     }
 
     fn advance(&mut self, len: usize) -> &'t str {
@@ -153,9 +184,12 @@ impl<'t> Parser<'t> {
     }
 
     fn comment(&mut self) {
-        let text = self.advance(self.rest.find('\n').unwrap_or(self.rest.len())).trim_start_matches('#');
+        let text = self
+            .advance(self.rest.find('\n').unwrap_or(self.rest.len()))
+            .trim_start_matches('#');
         self.items += 1;
-        self.comments.push(text.strip_prefix(' ').unwrap_or(text).to_owned());
+        self.comments
+            .push(text.strip_prefix(' ').unwrap_or(text).to_owned());
     }
 
     /// Skips whitespace and comments, and returns the next character.
@@ -187,14 +221,23 @@ impl<'t> Parser<'t> {
             (_, DEPTH_MAX..) => return Err("too many nested blocks"),
             _ => {}
         }
-        let mut statement =
-            Statement { file: Rc::clone(&self.file), line: self.line, ..Statement::default() };
+        let mut statement = Statement {
+            file: Rc::clone(&self.file),
+            line: self.line,
+            ..Statement::default()
+        };
         self.items += STATEMENT_ITEMS;
         let comments = loop {
             // The type of an option may be a record in braces.
-            let is_type =
-                statement.is("option") && statement.tokens.get(2).is_some_and(|token| token.word() == "code");
-            let token = match self.peek()?.ok_or("unexpected end of file; check for a missing `;` or `}`")? {
+            let is_type = statement.is("option")
+                && statement
+                    .tokens
+                    .get(2)
+                    .is_some_and(|token| token.word() == "code");
+            let token = match self
+                .peek()?
+                .ok_or("unexpected end of file; check for a missing `;` or `}`")?
+            {
                 ';' => break Vec::new(),
                 '{' if !is_type => {
                     self.advance(1);
@@ -209,11 +252,13 @@ impl<'t> Parser<'t> {
                     return Err("unexpected `}`; check for a missing `;` or an extra `}`");
                 }
                 '"' => self.text()?,
-                punctuation if PUNCTUATION.contains(punctuation) => Token::Word(self.advance(1).to_owned()),
+                punctuation if PUNCTUATION.contains(punctuation) => {
+                    Token::Word(self.advance(1).to_owned())
+                }
                 _ => {
-                    let end = self
-                        .rest
-                        .find(|c: char| c.is_whitespace() || PUNCTUATION.contains(c) || "\"#".contains(c));
+                    let end = self.rest.find(|c: char| {
+                        c.is_whitespace() || PUNCTUATION.contains(c) || "\"#".contains(c)
+                    });
                     Token::Word(self.advance(end.unwrap_or(self.rest.len())).to_owned())
                 }
             };
@@ -257,14 +302,22 @@ fn read_file(path: &Path, depth: usize, totals: &mut Totals) -> Result<Statement
     loop {
         let next = parser.statement(0);
         totals.items += parser.items;
-        match if totals.items > ITEMS_MAX { Err(TOO_MANY) } else { next } {
+        match if totals.items > ITEMS_MAX {
+            Err(TOO_MANY)
+        } else {
+            next
+        } {
             Ok(Some(statement)) => block.push(statement),
             Ok(None) => break,
             Err(reason) => return Err(format!("{}:{}: {reason}", path.display(), parser.line)),
         }
     }
     let block = Some(expand_includes(block, &source, depth, totals)?);
-    Ok(Statement { block, comments: RefCell::new(parser.comments), ..Statement::default() })
+    Ok(Statement {
+        block,
+        comments: RefCell::new(parser.comments),
+        ..Statement::default()
+    })
 }
 
 fn expand_includes(
@@ -282,13 +335,24 @@ fn expand_includes(
         if statement.is("include") {
             // The files may have been copied from another machine into a single directory.
             let specified = source.resolve(&statement.joined(1));
-            let sibling = specified.file_name().map(|name| source.resolve(&name.to_string_lossy()));
-            let path = sibling.filter(|path| !specified.exists() && path.exists()).unwrap_or(specified);
+            let sibling = specified
+                .file_name()
+                .map(|name| source.resolve(&name.to_string_lossy()));
+            let path = sibling
+                .filter(|path| !specified.exists() && path.exists())
+                .unwrap_or(specified);
             let file = read_file(&path, depth + 1, totals);
             let file = file.map_err(|reason| {
-                if depth == 0 { format!("{}: {reason}", statement.location()) } else { reason }
+                if depth == 0 {
+                    format!("{}: {reason}", statement.location())
+                } else {
+                    reason
+                }
             })?;
-            statement.comments.borrow_mut().append(&mut file.comments.take());
+            statement
+                .comments
+                .borrow_mut()
+                .append(&mut file.comments.take());
             statement.mark_converted();
             included = file.block.unwrap_or_default();
         }

@@ -14,14 +14,23 @@ const CAMPUS: &str = include_str!("../dhcpd6.conf");
 
 fn convert(text: &str, hosts: Option<&str>) -> Result<Imported, String> {
     let dir = tempfile::tempdir().unwrap();
-    let (file, frontend) = (dir.path().join("dhcpd6.conf"), vec![FrontendId::new("fe-a").unwrap()]);
+    let (file, frontend) = (
+        dir.path().join("dhcpd6.conf"),
+        vec![FrontendId::new("fe-a").unwrap()],
+    );
     std::fs::write(&file, text).unwrap();
-    import(&Settings { file, frontend, hosts: hosts.map(Into::into), ..Settings::default() })
+    import(&Settings {
+        file,
+        frontend,
+        hosts: hosts.map(Into::into),
+        ..Settings::default()
+    })
 }
 
 fn network(imported: &Imported) -> v1::Network {
     let read = NetworkConfig::from_text(Path::new("n.toml"), &imported.text);
-    read.unwrap_or_else(|errors| panic!("{errors}\n{}", imported.text)).to_wire()
+    read.unwrap_or_else(|errors| panic!("{errors}\n{}", imported.text))
+        .to_wire()
 }
 
 #[test]
@@ -31,7 +40,14 @@ fn blocks_become_links_pools_classes_and_hosts() {
     let pools: Vec<_> = network
         .pools
         .iter()
-        .map(|p| format!("{} {} {}", p.name, p.valid_lifetime_secs, p.classes.concat()))
+        .map(|p| {
+            format!(
+                "{} {} {}",
+                p.name,
+                p.valid_lifetime_secs,
+                p.classes.concat()
+            )
+        })
         .collect();
     assert_eq!(
         pools,
@@ -42,7 +58,11 @@ fn blocks_become_links_pools_classes_and_hosts() {
             "cable-addresses-2 600 staff-and-not-unknown"
         ]
     );
-    let tests: Vec<_> = network.classes.iter().map(|class| class.test.as_str()).collect();
+    let tests: Vec<_> = network
+        .classes
+        .iter()
+        .map(|class| class.test.as_str())
+        .collect();
     assert_eq!(
         tests,
         [
@@ -56,33 +76,58 @@ fn blocks_become_links_pools_classes_and_hosts() {
     );
     let modem_options = &network.classes[0].options.as_ref().unwrap().options[0].data;
     assert!(
-        modem_options == b"\0\0\x11\x8b\0\x21\0\x09modem.cfg" && network.merge_vendor_options == Some(true)
+        modem_options == b"\0\0\x11\x8b\0\x21\0\x09modem.cfg"
+            && network.merge_vendor_options == Some(true)
     );
     let relationship = &network.relationships[0];
     assert_eq!(
         (relationship.preference, &relationship.server_duid[..]),
         (9, &[0, 3, 0, 1, 0x52, 0x54, 0, 0x12, 0x34, 0x56][..])
     );
-    assert_eq!((network.hosts.len(), &network.hosts[1].interface_id[..]), (2, &b"flat-7"[..]));
-    assert_eq!(Vec::from_iter(network.hosts.iter().map(|host| &*host.identify_by)), ["", "interface_id"]);
+    assert_eq!(
+        (network.hosts.len(), &network.hosts[1].interface_id[..]),
+        (2, &b"flat-7"[..])
+    );
+    assert_eq!(
+        Vec::from_iter(network.hosts.iter().map(|host| &*host.identify_by)),
+        ["", "interface_id"]
+    );
     assert!(network.links.iter().all(|link| link.identify_by.is_empty()));
-    assert!(network.hosts.iter().all(|host| host.options.as_ref().unwrap().options[0].code == 23));
+    assert!(
+        network
+            .hosts
+            .iter()
+            .all(|host| host.options.as_ref().unwrap().options[0].code == 23)
+    );
     for comment in CAMPUS.lines().filter_map(|line| line.split_once('#')) {
         assert!(imported.text.contains(comment.1), "{comment:?}");
     }
-    let skipped = imported.report.entries.iter().filter(|entry| entry.verdict.is_omitted());
+    let skipped = imported
+        .report
+        .entries
+        .iter()
+        .filter(|entry| entry.verdict.is_omitted());
     let skipped: Vec<_> = skipped.map(|entry| entry.parameter.as_str()).collect();
-    assert_eq!(skipped, ["max-lease-time 7200", "range6 2001:db8:1::/64 temporary"]);
+    assert_eq!(
+        skipped,
+        ["max-lease-time 7200", "range6 2001:db8:1::/64 temporary"]
+    );
 }
 
 #[test]
 fn csv_hosts_match_inline_hosts() {
-    let (separate, dir) = (convert(CAMPUS, Some("hosts.csv")).unwrap(), tempfile::tempdir().unwrap());
+    let (separate, dir) = (
+        convert(CAMPUS, Some("hosts.csv")).unwrap(),
+        tempfile::tempdir().unwrap(),
+    );
     assert_eq!(network(&separate).hosts, []);
     let file = dir.path().join("hosts.csv");
     std::fs::write(&file, separate.hosts.unwrap()).unwrap();
     let inline = network(&convert(CAMPUS, None).unwrap());
-    assert_eq!(read_hosts(&file, &inline.definitions).unwrap(), inline.hosts);
+    assert_eq!(
+        read_hosts(&file, &inline.definitions).unwrap(),
+        inline.hosts
+    );
 }
 
 #[test]
@@ -94,19 +139,32 @@ fn unsupported_conditions_admit_no_clients() {
             if static { option dhcp6.bootfile-url \"a\"; } else { option dhcp6.bootfile-url \"b\"; }
         }";
     let network = network(&convert(text, None).unwrap());
-    assert_eq!((network.pools.len(), network.classes.len(), network.classes[0].test.as_str()), (1, 1, ""));
+    assert_eq!(
+        (
+            network.pools.len(),
+            network.classes.len(),
+            network.classes[0].test.as_str()
+        ),
+        (1, 1, "")
+    );
 }
 
 #[test]
 fn malformed_input_does_not_panic() {
     for at in (0..CAMPUS.len()).step_by(7) {
         let _ = convert(&CAMPUS[..at], None);
-        let _ = convert(&format!("{}{}", &CAMPUS[..at], &CAMPUS[CAMPUS.len().min(at + 9)..]), None);
+        let _ = convert(
+            &format!("{}{}", &CAMPUS[..at], &CAMPUS[CAMPUS.len().min(at + 9)..]),
+            None,
+        );
     }
     assert!(
-        convert(&"group {".repeat(10_000), None).is_err_and(|error| error.contains("too many nested blocks"))
+        convert(&"group {".repeat(10_000), None)
+            .is_err_and(|error| error.contains("too many nested blocks"))
     );
-    assert!(convert("include \"dhcpd6.conf\";", None).is_err_and(|error| error.contains("circular")));
+    assert!(
+        convert("include \"dhcpd6.conf\";", None).is_err_and(|error| error.contains("circular"))
+    );
     assert!(convert(&format!("if {} {{}}", "(".repeat(10_000)), None).is_ok());
 }
 
@@ -118,7 +176,10 @@ fn host_inherits_from_subnet_containing_its_address() {
             subnet6 2001:db8:2::/64 { default-lease-time 600; option dhcp6.name-servers ::2; }
         }";
     let v1::Network { hosts, classes, .. } = network(&convert(text, None).unwrap());
-    assert_eq!((hosts[0].valid_lifetime_secs, &hosts[0].classes[0]), (600, &classes[0].name));
+    assert_eq!(
+        (hosts[0].valid_lifetime_secs, &hosts[0].classes[0]),
+        (600, &classes[0].name)
+    );
     assert_eq!(classes[0].options.as_ref().unwrap().options[0].code, 23);
 }
 
@@ -136,8 +197,14 @@ fn host_precedence_is_enclosing_block_then_class_then_subnet() {
         host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8:1::5; }"#;
     let v1::Network { hosts, classes, .. } = network(&convert(text, None).unwrap());
     assert_eq!(hosts[0].options.as_ref().unwrap().options[0].code, 23);
-    assert_eq!((hosts[1].valid_lifetime_secs, &hosts[1].options), (0, &None));
-    assert_eq!((classes[0].name.as_str(), &classes[1].name), ("efi", &hosts[1].classes[0]));
+    assert_eq!(
+        (hosts[1].valid_lifetime_secs, &hosts[1].options),
+        (0, &None)
+    );
+    assert_eq!(
+        (classes[0].name.as_str(), &classes[1].name),
+        ("efi", &hosts[1].classes[0])
+    );
 }
 
 #[test]
@@ -152,10 +219,22 @@ fn converts_network_boot_configuration() {
             elsif option dhcp6.user-class ~= "HTTP" { option dhcp6.vendor-class 0 10 "HTTPClient"; }
         }"#;
     let network = network(&convert(text, None).unwrap());
-    let [class] = &network.classes[..] else { panic!("{:?}", network.classes) };
+    let [class] = &network.classes[..] else {
+        panic!("{:?}", network.classes)
+    };
     let sent = &class.options.as_ref().unwrap().options[0];
-    assert_eq!((sent.code, sent.forced, class.test.contains(r"[^\x00]*(?:HTTP)")), (16, false, true));
-    assert_eq!(network.links[0].options.as_ref().unwrap().options[0].code, 17);
+    assert_eq!(
+        (
+            sent.code,
+            sent.forced,
+            class.test.contains(r"[^\x00]*(?:HTTP)")
+        ),
+        (16, false, true)
+    );
+    assert_eq!(
+        network.links[0].options.as_ref().unwrap().options[0].code,
+        17
+    );
 }
 
 #[test]
@@ -163,7 +242,9 @@ fn group_enclosing_subnet_and_host_does_not_override_subnet() {
     let text = r#"group { option dhcp6.bootfile-url "group:";
         subnet6 2001:db8::/64 { default-lease-time 0700; option dhcp6.bootfile-url "subnet:"; range6 2001:db8::/112; }
         host h { hardware ethernet 2:0:0:0:0:1; fixed-prefix6 2001:db8:400::/56; } }"#;
-    let v1::Network { mut hosts, links, .. } = network(&convert(text, None).unwrap());
+    let v1::Network {
+        mut hosts, links, ..
+    } = network(&convert(text, None).unwrap());
     let host = hosts.remove(0);
     assert_eq!((host.valid_lifetime_secs, host.options), (0, None));
     assert_eq!(links[0].lifetimes.unwrap().valid_secs, 0o700);
@@ -176,12 +257,22 @@ fn prefix_only_host_inherits_lifetimes_of_delegating_subnet() {
         subnet6 2001:db8:2::/64 { }
         host b { hardware ethernet 2:0:0:0:0:2; fixed-prefix6 2001:db8:700:500::/56; }";
     let network = network(&convert(text, None).unwrap());
-    assert_eq!((network.hosts[0].valid_lifetime_secs, network.pools[0].valid_lifetime_secs), (0, 800));
+    assert_eq!(
+        (
+            network.hosts[0].valid_lifetime_secs,
+            network.pools[0].valid_lifetime_secs
+        ),
+        (0, 800)
+    );
 }
 
 /// The parameters whose omission affects clients.
 fn left_out(imported: &Imported) -> Vec<&str> {
-    let skipped = imported.report.entries.iter().filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
+    let skipped = imported
+        .report
+        .entries
+        .iter()
+        .filter(|entry| matches!(entry.verdict, Verdict::Skipped(_)));
     skipped.map(|entry| entry.parameter.as_str()).collect()
 }
 
@@ -196,10 +287,14 @@ fn mistyped_ranges_affect_clients_but_dhcpv4_settings_do_not() {
         "option dhcp-renewal-time 60 allow leasequery",
         "log-facility local7 default-lease-time 600",
     ] {
-        let text =
-            format!("option routers 192.0.2.1; ddns-update-style none; subnet6 2001:db8::/64 {{ {range}; }}");
+        let text = format!(
+            "option routers 192.0.2.1; ddns-update-style none; subnet6 2001:db8::/64 {{ {range}; }}"
+        );
         let imported = convert(&text, None).unwrap();
-        assert_eq!((network(&imported).pools.len(), left_out(&imported)), (0, vec![range]));
+        assert_eq!(
+            (network(&imported).pools.len(), left_out(&imported)),
+            (0, vec![range])
+        );
     }
 }
 
@@ -208,10 +303,19 @@ fn prefix_only_hosts_need_no_link() {
     let mut text =
         "subnet6 2001:db8::/64 { } subnet6 2001:db8:1::/64 { range6 2001:db8:1::/112; }".to_owned();
     text.extend((1..9).map(|n| {
-        format!("host h{n} {{ hardware ethernet 2:0:0:0:0:{n}; fixed-prefix6 2001:db8:f{n}::/48; }}")
+        format!(
+            "host h{n} {{ hardware ethernet 2:0:0:0:0:{n}; fixed-prefix6 2001:db8:f{n}::/48; }}"
+        )
     }));
     let imported = convert(&text, None).unwrap();
-    assert_eq!(network(&imported).hosts.iter().filter(|host| host.link.is_empty()).count(), 8);
+    assert_eq!(
+        network(&imported)
+            .hosts
+            .iter()
+            .filter(|host| host.link.is_empty())
+            .count(),
+        8
+    );
 }
 
 #[test]
@@ -222,8 +326,14 @@ fn invalid_items_are_left_out_with_their_dependants() {
     for hosts in [None, Some("hosts.csv")] {
         let imported = convert(text, hosts).unwrap();
         let v1::Network { links, pools, .. } = network(&imported);
-        assert_eq!((links.len(), pools.len(), pools[0].valid_lifetime_secs), (1, 1, 43_200));
-        assert_eq!(left_out(&imported)[1..], ["range6 2001:db8::/120", "subnet6 ff02::/64", "host h"]);
+        assert_eq!(
+            (links.len(), pools.len(), pools[0].valid_lifetime_secs),
+            (1, 1, 43_200)
+        );
+        assert_eq!(
+            left_out(&imported)[1..],
+            ["range6 2001:db8::/120", "subnet6 ff02::/64", "host h"]
+        );
     }
 }
 
@@ -232,13 +342,24 @@ fn host_keeps_its_address_if_its_prefix_is_invalid() {
     let text = "subnet6 2001:db8::/64 { }
         host h { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8::1; fixed-prefix6 2001:db8::/64; }";
     let imported = convert(text, None).unwrap();
-    assert_eq!((network(&imported).hosts[0].fixed.len(), left_out(&imported).len()), (1, 1));
+    assert_eq!(
+        (
+            network(&imported).hosts[0].fixed.len(),
+            left_out(&imported).len()
+        ),
+        (1, 1)
+    );
 }
 
 #[test]
 fn server_without_subnets_serves_options() {
     let text = "option dhcp6.offset code 300 = signed integer 16; option dhcp6.offset -2;";
-    let v1::Network { links, definitions, options, .. } = network(&convert(text, None).unwrap());
+    let v1::Network {
+        links,
+        definitions,
+        options,
+        ..
+    } = network(&convert(text, None).unwrap());
     assert_eq!((links.len(), &*definitions[0].r#type), (1, "i16"));
     assert_eq!(options.unwrap().options[0].data, [0xff, 0xfe]);
 }
@@ -252,8 +373,16 @@ fn overlapping_subnets_and_prefix_ranges_are_separated() {
         subnet6 2001:db8::/32 { }
         shared-network n { subnet6 fd00::/64 { } subnet6 fd01::/48 { prefix6 fd01:: fd01:0:0:ff00:: /56; } }";
     let imported = convert(text, None).unwrap();
-    assert_eq!((network(&imported).pools.len(), left_out(&imported)), (5, vec![]));
-    for range in [":1:200::-2001:db8:1:ff00::", ":2:1::-2001:db8:2:4::", ":2:6::-2001:db8:2:f::", "fd01::-"] {
+    assert_eq!(
+        (network(&imported).pools.len(), left_out(&imported)),
+        (5, vec![])
+    );
+    for range in [
+        ":1:200::-2001:db8:1:ff00::",
+        ":2:1::-2001:db8:2:4::",
+        ":2:6::-2001:db8:2:f::",
+        "fd01::-",
+    ] {
         assert!(imported.text.contains(range), "{range}\n{}", imported.text);
     }
 }
@@ -282,36 +411,68 @@ fn converts_dns_updates_and_leasequery_without_revealing_secrets() {
         group { ddns-hostname = host-decl-name; ddns-domainname "lab.example.org";
             host my_pc { hardware ethernet 2:0:0:0:0:1; fixed-address6 2001:db8::5; } }"#;
     let imported = convert(text, None).unwrap();
-    let v1::Network { names, zones, links, hosts, .. } = network(&imported);
+    let v1::Network {
+        names,
+        zones,
+        links,
+        hosts,
+        ..
+    } = network(&imported);
     let names = names.unwrap();
     assert_eq!(
         (names.update(), &*names.domain, names.ttl_max_secs),
         (v1::NameUpdates::Always, "dyn.example.org", 300)
     );
     assert_eq!(
-        (zones.len(), &*zones[1].name, zones[1].servers.len(), &*zones[1].key),
+        (
+            zones.len(),
+            &*zones[1].name,
+            zones[1].servers.len(),
+            &*zones[1].key
+        ),
         (2, "example.org", 3, "dhcp")
     );
-    assert_eq!((&links[0].names, links[1].names.as_ref().unwrap().update), (&None, 0));
-    assert_eq!((&*hosts[0].hostname, left_out(&imported)), ("my-pc.lab.example.org", vec!["key old"]));
+    assert_eq!(
+        (&links[0].names, links[1].names.as_ref().unwrap().update),
+        (&None, 0)
+    );
+    assert_eq!(
+        (&*hosts[0].hostname, left_out(&imported)),
+        ("my-pc.lab.example.org", vec!["key old"])
+    );
     let shown = imported.report.text(true) + &imported.text;
     assert!(
-        shown.contains("no-check-with-dhcid") && shown.contains("# [leasequery]") && !shown.contains("c2Vj")
+        shown.contains("no-check-with-dhcid")
+            && shown.contains("# [leasequery]")
+            && !shown.contains("c2Vj")
     );
-    assert!(imported.keys.file().unwrap().contains("secret \"c2VjcmV0MQ==\";"));
+    assert!(
+        imported
+            .keys
+            .file()
+            .unwrap()
+            .contains("secret \"c2VjcmV0MQ==\";")
+    );
 }
 
 #[test]
 fn output_is_linear_or_the_file_is_refused() {
     let chain = |count| {
-        let branches = (0..count).map(|n| format!("elsif option dhcp6.client-id = \"{n}\" {{ }}\n"));
-        format!("subnet6 2001:db8::/64 {{ }} if known {{ }} {}", branches.collect::<String>())
+        let branches =
+            (0..count).map(|n| format!("elsif option dhcp6.client-id = \"{n}\" {{ }}\n"));
+        format!(
+            "subnet6 2001:db8::/64 {{ }} if known {{ }} {}",
+            branches.collect::<String>()
+        )
     };
     let imported = convert(&chain(500), None).unwrap();
     assert!(network(&imported).classes.len() > 500 && left_out(&imported).is_empty());
-    assert!(convert(&chain(10_000), None).is_err_and(|error| error.contains("more than 1024 classes")));
-    let options: String =
-        (300..500).map(|code| format!("option dhcp6.unknown-{code} \"{code:999}\";")).collect();
+    assert!(
+        convert(&chain(10_000), None).is_err_and(|error| error.contains("more than 1024 classes"))
+    );
+    let options: String = (300..500)
+        .map(|code| format!("option dhcp6.unknown-{code} \"{code:999}\";"))
+        .collect();
     let inherited = format!("group {{ {options} {} }}", "host h { }".repeat(1000));
     assert!(convert(&inherited, None).is_err_and(|error| error.contains("too large")));
 }

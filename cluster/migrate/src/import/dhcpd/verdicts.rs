@@ -28,9 +28,15 @@ const UNNEEDED: &[(&str, &str)] = &[
         "one-lease-per-client always-* use-host-decl-names get-lease-hostnames abandon-lease-time adaptive-*",
         "has no effect on DHCPv6 in dhcpd either",
     ),
-    ("failover", "failover between the relationship's two frontends is built in"),
+    (
+        "failover",
+        "failover between the relationship's two frontends is built in",
+    ),
     ("omapi-*", "use the `leasehold` command instead"),
-    ("log log-facility", "configure [log] in each node file; use `leasehold trace` to trace a client"),
+    (
+        "log log-facility",
+        "configure [log] in each node file; use `leasehold trace` to trace a client",
+    ),
     (
         "log-threshold-*",
         "configure [metrics] in each node file; pool exhaustion is also reported as an event",
@@ -45,56 +51,95 @@ const UNNEEDED: &[(&str, &str)] = &[
     ),
     ("dhcpv6-set-tee-times", "T1 and T2 are always sent"),
     ("ddns-rev-domainname", DHCPV4),
-    ("update-optimization", "failed updates are retried; `leasehold names repeat` repeats all"),
+    (
+        "update-optimization",
+        "failed updates are retried; `leasehold names repeat` repeats all",
+    ),
 ];
 
 /// Likewise for keywords that may affect clients.
 const SKIPPED: &[(&str, &str)] = &[
-    (DNS_KEYWORDS, "not supported here; DNS settings apply to a whole link that has a domain"),
+    (
+        DNS_KEYWORDS,
+        "not supported here; DNS settings apply to a whole link that has a domain",
+    ),
     (
         "on execute set unset eval",
         "executable statements are not supported; to run a program when a lease changes, add a [[hook]] to each store \
          node's file (docs/guides/hooks.md), and to install routes, use `leasehold routes`",
     ),
-    ("lease", "per-class lease limits are not supported; use [limits] to set a limit per client or per port"),
+    (
+        "lease",
+        "per-class lease limits are not supported; use [limits] to set a limit per client or per port",
+    ),
     (
         "limit-addrs-per-ia limit-prefs-per-ia",
         "each IA is assigned one new lease; use `leases_per_client` to set a limit per client",
     ),
-    ("prefix-length-mode", "a client gets the prefix length it requests, or the closest available length"),
+    (
+        "prefix-length-mode",
+        "a client gets the prefix length it requests, or the closest available length",
+    ),
     (
         "use-eui-64 persist-eui-64-leases",
         "addresses are allocated sequentially or by a keyed hash of the client's identity",
     ),
-    ("release-on-roam", "when a client moves to another link, its old lease is left to expire"),
-    ("class", "only top-level classes are converted; move this class to the top level"),
+    (
+        "release-on-roam",
+        "when a client moves to another link, its old lease is left to expire",
+    ),
+    (
+        "class",
+        "only top-level classes are converted; move this class to the top level",
+    ),
     ("switch", "not supported; define a class for each case"),
     (
         "if elsif else",
         "conditionals are converted only at the top level, in classes, and in blocks that cover a whole link",
     ),
     ("ldap-*", "LDAP is not supported"),
-    ("subclass", "the parent class is not declared or has no supported `match`"),
+    (
+        "subclass",
+        "the parent class is not declared or has no supported `match`",
+    ),
 ];
 
 /// Appends the verdict on each statement of a block.
 pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<Entry>) {
     for statement in block.children() {
-        let mut verdict = statement.verdict.take().unwrap_or_else(|| omission(statement, updates_dns));
+        let mut verdict = statement
+            .verdict
+            .take()
+            .unwrap_or_else(|| omission(statement, updates_dns));
         // These statements accept any words, so they would hide the next one.
         let is_lenient = matches!(verdict, Verdict::Unneeded(_))
-            || ["option", "primary", "secondary"].iter().any(|keyword| statement.is(keyword));
+            || ["option", "primary", "secondary"]
+                .iter()
+                .any(|keyword| statement.is(keyword));
         if is_lenient && let Some(keyword) = next_keyword(statement) {
             verdict = Verdict::Skipped(format!("missing `;` before `{keyword}`"));
         }
         let is_opaque = verdict.is_omitted() || statement.is("key");
-        let text =
-            statement.tokens.iter().take(SHOWN_MAX).map(ToString::to_string).collect::<Vec<_>>().join(" ")
-                + ";";
+        let text = statement
+            .tokens
+            .iter()
+            .take(SHOWN_MAX)
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" ")
+            + ";";
         let text = without_secret(&text).trim_end_matches(';');
-        let ellipsis = if text.chars().count() > SHOWN_MAX { "…" } else { "" };
+        let ellipsis = if text.chars().count() > SHOWN_MAX {
+            "…"
+        } else {
+            ""
+        };
         let parameter = text.chars().take(SHOWN_MAX).collect::<String>() + ellipsis;
-        entries.push(Entry { location: statement.location(), parameter, verdict });
+        entries.push(Entry {
+            location: statement.location(),
+            parameter,
+            verdict,
+        });
         if !is_opaque {
             collect(statement, updates_dns, entries);
         }
@@ -103,15 +148,21 @@ pub(super) fn collect(block: &Statement, updates_dns: bool, entries: &mut Vec<En
 
 fn omission(statement: &Statement, updates_dns: bool) -> Verdict {
     let words = statement.words();
-    let is_switch = ["allow", "deny", "ignore"].iter().any(|word| statement.is(word));
+    let is_switch = ["allow", "deny", "ignore"]
+        .iter()
+        .any(|word| statement.is(word));
     let key = words.get(usize::from(is_switch)).map_or("", String::as_str);
     let has_key = |names: &str| {
-        names
-            .split(' ')
-            .any(|name| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix)))
+        names.split(' ').any(|name| {
+            name.strip_suffix('*')
+                .map_or(name == key, |prefix| key.starts_with(prefix))
+        })
     };
-    let find =
-        |list: &[(&str, &'static str)]| list.iter().find(|(names, _)| has_key(names)).map(|(_, why)| *why);
+    let find = |list: &[(&str, &'static str)]| {
+        list.iter()
+            .find(|(names, _)| has_key(names))
+            .map(|(_, why)| *why)
+    };
     match find(UNNEEDED) {
         Some(reason) => unneeded(statement, reason),
         None if key == "option" && words.get(1).is_some_and(|name| is_dhcpv4(name)) => {
@@ -119,7 +170,9 @@ fn omission(statement: &Statement, updates_dns: bool) -> Verdict {
         }
         None if !updates_dns && has_key(DNS_KEYWORDS) => unneeded(statement, dns::DISABLED),
         None => Verdict::Skipped(
-            find(SKIPPED).unwrap_or("unknown statement, or not supported in this scope").to_owned(),
+            find(SKIPPED)
+                .unwrap_or("unknown statement, or not supported in this scope")
+                .to_owned(),
         ),
     }
 }
@@ -142,7 +195,10 @@ fn next_keyword(statement: &Statement) -> Option<String> {
     if statement.block.is_some() {
         return None;
     }
-    let before_expression = statement.words().into_iter().take_while(|word| word != "=" && word != "(");
+    let before_expression = statement
+        .words()
+        .into_iter()
+        .take_while(|word| word != "=" && word != "(");
     let mut arguments = before_expression.skip(1);
     arguments.find(|word| keywords.split(' ').any(|keyword| keyword == word))
 }
@@ -154,6 +210,8 @@ fn has_dhcpv6(statement: &Statement) -> bool {
             || word == "subnet6"
             || word.starts_with("dhcp6.")
     };
-    !["zone", "log", "local-address6"].iter().any(|keyword| statement.is(keyword))
+    !["zone", "log", "local-address6"]
+        .iter()
+        .any(|keyword| statement.is(keyword))
         && (statement.words().iter().any(is_dhcpv6) || statement.children().iter().any(has_dhcpv6))
 }

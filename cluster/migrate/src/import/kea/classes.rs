@@ -47,15 +47,30 @@ pub(super) struct Classes<'k> {
 
 /// Whether any of these scopes is restricted to certain classes.
 pub(super) fn is_guarded(scopes: &Scopes<'_>) -> bool {
-    scopes.iter().any(|scope| !scope.strings(&GUARDS).is_empty())
+    scopes
+        .iter()
+        .any(|scope| !scope.strings(&GUARDS).is_empty())
 }
 
 impl<'k> Classes<'k> {
     pub(super) fn new(server: &'k Node) -> Self {
-        let mut classes = Self { effects: ClassEffects::new(server), ..Self::default() };
-        let named =
-            |class: &'k Node| Some((class.text("name").or_else(|| class.refuse("missing `name`"))?, class));
-        let defined: Vec<_> = server.list("client-classes").iter().filter_map(named).collect();
+        let mut classes = Self {
+            effects: ClassEffects::new(server),
+            ..Self::default()
+        };
+        let named = |class: &'k Node| {
+            Some((
+                class
+                    .text("name")
+                    .or_else(|| class.refuse("missing `name`"))?,
+                class,
+            ))
+        };
+        let defined: Vec<_> = server
+            .list("client-classes")
+            .iter()
+            .filter_map(named)
+            .collect();
         for &(name, class) in &defined {
             if classes.memberships.contains_key(name) {
                 class.mark_skipped("duplicate class name");
@@ -68,7 +83,13 @@ impl<'k> Classes<'k> {
             if classes.memberships[name].test.is_none()
                 && let Some(spawned) = Membership::spawned(name, &classes.memberships)
             {
-                classes.memberships.insert(name, Membership { definition: Some(class), ..spawned });
+                classes.memberships.insert(
+                    name,
+                    Membership {
+                        definition: Some(class),
+                        ..spawned
+                    },
+                );
             }
             for (_, used) in class
                 .strings(&["test", "template-test"])
@@ -83,7 +104,8 @@ impl<'k> Classes<'k> {
     }
 
     fn add(&mut self, name: &'k str, definition: Option<&'k Node>) {
-        self.memberships.insert(name, Membership::new(name, definition, &self.memberships));
+        self.memberships
+            .insert(name, Membership::new(name, definition, &self.memberships));
         self.by_kea_name.insert(name, self.names.allocate(name));
     }
 
@@ -99,9 +121,15 @@ impl<'k> Classes<'k> {
     pub(super) fn of_host(&mut self, host: &'k Node, is_in_shared_network: bool) -> Vec<String> {
         let listed = host.strings(&["client-classes"]);
         let names = listed.iter().map(|name| self.name(name)).collect();
-        let defined =
-            || listed.iter().map(|name| &self.memberships[name]).filter(|class| class.definition.is_some());
-        if is_in_shared_network && let Some(effect) = effects::describe(&self.effects.indirect(&listed)) {
+        let defined = || {
+            listed
+                .iter()
+                .map(|name| &self.memberships[name])
+                .filter(|class| class.definition.is_some())
+        };
+        if is_in_shared_network
+            && let Some(effect) = effects::describe(&self.effects.indirect(&listed))
+        {
             host.mark_key_changed(
                 "client-classes",
                 format!("assigned before classes are evaluated and leases are chosen, whereas in a shared network Kea assigns \
@@ -143,9 +171,17 @@ impl<'k> Classes<'k> {
         for scope in scopes {
             let names = scope.strings(&GUARDS);
             if names.iter().any(|name| name.starts_with("HA_")) {
-                mark_guard(scope, "the class restriction is removed because partners share their pools");
+                mark_guard(
+                    scope,
+                    "the class restriction is removed because partners share their pools",
+                );
             } else if !names.is_empty() {
-                lists.push(names.into_iter().map(|name| self.guard_class(name, scope)).collect::<Vec<_>>());
+                lists.push(
+                    names
+                        .into_iter()
+                        .map(|name| self.guard_class(name, scope))
+                        .collect::<Vec<_>>(),
+                );
             }
         }
         lists.dedup();
@@ -153,7 +189,12 @@ impl<'k> Classes<'k> {
             return lists.pop().unwrap_or_default();
         }
         let any = |names: &Vec<String>| {
-            any_of(&names.iter().map(|name| format!("member('{name}')")).collect::<Vec<_>>())
+            any_of(
+                &names
+                    .iter()
+                    .map(|name| format!("member('{name}')"))
+                    .collect::<Vec<_>>(),
+            )
         };
         let test = lists.iter().map(any).collect::<Vec<_>>().join(" and ");
         vec![
@@ -190,23 +231,39 @@ impl<'k> Classes<'k> {
     }
 
     /// Records the options and additional classes of the link or pool that `scope_test` matches.
-    pub(super) fn record_scope(&mut self, scope_test: &str, scopes: &Scopes<'k>, options: &[Setting<'k>]) {
-        for names in
-            scopes.iter().rev().map(|scope| scope.strings(&ADDITIONAL)).filter(|names| !names.is_empty())
+    pub(super) fn record_scope(
+        &mut self,
+        scope_test: &str,
+        scopes: &Scopes<'k>,
+        options: &[Setting<'k>],
+    ) {
+        for names in scopes
+            .iter()
+            .rev()
+            .map(|scope| scope.strings(&ADDITIONAL))
+            .filter(|names| !names.is_empty())
         {
             for name in &names {
                 if !self.evaluated_in.contains_key(name)
-                    && let Some(class) =
-                        self.memberships.get_mut(name).filter(|class| class.stage == Stage::Additional)
+                    && let Some(class) = self
+                        .memberships
+                        .get_mut(name)
+                        .filter(|class| class.stage == Stage::Additional)
                 {
                     class.position = self.evaluated_in.len();
                 }
-                self.evaluated_in.entry(name).or_default().push(scope_test.to_owned());
+                self.evaluated_in
+                    .entry(name)
+                    .or_default()
+                    .push(scope_test.to_owned());
             }
             self.additional_lists.insert(names);
         }
         for option in options {
-            self.option_scopes.entry(option.key).or_default().push(scope_test.to_owned());
+            self.option_scopes
+                .entry(option.key)
+                .or_default()
+                .push(scope_test.to_owned());
             if option.data.is_none() {
                 self.cancelled.push((option.key, option.node));
             }
@@ -239,13 +296,18 @@ impl<'k> Classes<'k> {
                 out.add(
                     &name,
                     test,
-                    class.definition.map(|node| node.comments_of("test")).unwrap_or_default(),
+                    class
+                        .definition
+                        .map(|node| node.comments_of("test"))
+                        .unwrap_or_default(),
                 );
             }
             if kea_name == "DROP" && class.stage != Stage::Additional {
                 out.last().set("drop", true);
             }
-            let Some(node) = class.definition else { continue };
+            let Some(node) = class.definition else {
+                continue;
+            };
             if name != kea_name {
                 node.mark_key_changed("name", format!("renamed to {name}"));
             }
@@ -261,19 +323,36 @@ impl<'k> Classes<'k> {
         let global = BTreeSet::from_iter(value_keys(&definitions.options(&[server], 1)));
         for action in flex_option::read(server, definitions) {
             if action.is_add && global.contains(&action.key) {
-                action.node.mark_unneeded("the option has a global value, which is sent on request");
+                action
+                    .node
+                    .mark_unneeded("the option has a global value, which is sent on request");
             } else {
                 self.write_action(action, definitions, &mut out);
             }
         }
-        for (_, node) in self.cancelled.iter().filter(|(key, _)| self.host_options.contains(key)) {
-            node.mark_key_changed("never-send", "a reservation that sets the option may override this");
+        for (_, node) in self
+            .cancelled
+            .iter()
+            .filter(|(key, _)| self.host_options.contains(key))
+        {
+            node.mark_key_changed(
+                "never-send",
+                "a reservation that sets the option may override this",
+            );
         }
         out.tables
     }
 
-    fn test(&mut self, kea_name: &str, class: &Membership<'k>, out: &mut ClassTables) -> Option<String> {
-        let test = class.test.as_ref().map(|test| self.rename_members(test, class.definition, out));
+    fn test(
+        &mut self,
+        kea_name: &str,
+        class: &Membership<'k>,
+        out: &mut ClassTables,
+    ) -> Option<String> {
+        let test = class
+            .test
+            .as_ref()
+            .map(|test| self.rename_members(test, class.definition, out));
         if let Some(text) = &test
             && let Err(error) = Expression::parse(text, &out.names())
         {
@@ -284,10 +363,14 @@ impl<'k> Classes<'k> {
                     format!("{error}; as a result, the class matches only host reservations that list it"),
                 );
             }
-            node.comments.borrow_mut().push(format!("Kea test expression (not converted): {text}"));
+            node.comments
+                .borrow_mut()
+                .push(format!("Kea test expression (not converted): {text}"));
             return None;
         }
-        let Some(node) = class.definition else { return test };
+        let Some(node) = class.definition else {
+            return test;
+        };
         let scopes = self.evaluated_in.get(kea_name).map(|scopes| any_of(scopes));
         let is_additional = class.stage == Stage::Additional;
         if scopes.is_some() && self.additional_lists.len() > 1 {
@@ -346,7 +429,11 @@ impl<'k> Classes<'k> {
             }
             by_scopes.entry(scopes).or_default().push(option);
         }
-        definitions.write(by_scopes.remove(&Vec::new()).unwrap_or_default(), &[class], out.last());
+        definitions.write(
+            by_scopes.remove(&Vec::new()).unwrap_or_default(),
+            &[class],
+            out.last(),
+        );
         out.last().comments.extend(class.take_comments());
         for (scopes, options) in by_scopes {
             let other = self.names.allocate(&format!("{name}-options"));
@@ -362,13 +449,22 @@ impl<'k> Classes<'k> {
                 }
             }
             let scopes = self.shared_test(any_of(&scopes), out);
-            out.add(&other, Some(format!("member('{name}') and not {scopes}")), Vec::new());
+            out.add(
+                &other,
+                Some(format!("member('{name}') and not {scopes}")),
+                Vec::new(),
+            );
             definitions.write(options, &[], out.last());
         }
     }
 
     /// Adds the class for an action of the `flex_option` hook. It follows the others, because it may refer to them.
-    fn write_action(&mut self, mut action: Action<'k>, definitions: &Definitions<'k>, out: &mut ClassTables) {
+    fn write_action(
+        &mut self,
+        mut action: Action<'k>,
+        definitions: &Definitions<'k>,
+        out: &mut ClassTables,
+    ) {
         let Action { node, key, .. } = action;
         let mut test = self.rename_members(&action.test, None, out);
         if let Err(error) = Expression::parse(&test, &out.names()) {
@@ -396,18 +492,27 @@ impl<'k> Classes<'k> {
         if !scopes.contains(" or ") {
             return scopes;
         }
-        let name = self.scope_classes.entry(scopes).or_insert_with_key(|scopes| {
-            let name = self.names.allocate("has-its-own");
-            out.add(&name, Some(scopes.clone()), Vec::new());
-            name
-        });
+        let name = self
+            .scope_classes
+            .entry(scopes)
+            .or_insert_with_key(|scopes| {
+                let name = self.names.allocate("has-its-own");
+                out.add(&name, Some(scopes.clone()), Vec::new());
+                name
+            });
         format!("member('{name}')")
     }
 
     /// Rewrites the `member()` calls in a test to use the converted names.
-    fn rename_members(&mut self, test: &str, class: Option<&Node>, out: &mut ClassTables) -> String {
+    fn rename_members(
+        &mut self,
+        test: &str,
+        class: Option<&Node>,
+        out: &mut ClassTables,
+    ) -> String {
         let mut parts: Vec<String> = test.split('\'').map(str::to_owned).collect();
-        for (at, kea_name) in members(test).filter(|(_, name)| !matches!(*name, "ALL" | "KNOWN" | "UNKNOWN"))
+        for (at, kea_name) in
+            members(test).filter(|(_, name)| !matches!(*name, "ALL" | "KNOWN" | "UNKNOWN"))
         {
             parts[at] = match self.by_kea_name.get(kea_name) {
                 _ if kea_name.starts_with("HA_") => {
@@ -438,20 +543,30 @@ impl<'k> Classes<'k> {
 }
 
 pub(super) fn mark_guard(scope: &Node, description: &str) {
-    for key in GUARDS.into_iter().filter(|key| !scope.strings(&[key]).is_empty()) {
+    for key in GUARDS
+        .into_iter()
+        .filter(|key| !scope.strings(&[key]).is_empty())
+    {
         scope.mark_key_changed(key, description);
     }
 }
 
 /// The keys under which `never-send` would suppress these options.
 fn value_keys(options: &[Setting<'_>]) -> impl Iterator<Item = OptionKey> {
-    options.iter().filter(|option| option.data.is_some()).flat_map(|option| overriding(option.key))
+    options
+        .iter()
+        .filter(|option| option.data.is_some())
+        .flat_map(|option| overriding(option.key))
 }
 
 fn write_lifetimes(class: &Node, stage: Stage, table: &mut Table) {
-    for (kea_key, key) in [("preferred-lifetime", "preferred_lifetime"), ("valid-lifetime", "valid_lifetime")]
-    {
-        let Some(secs) = class.number(kea_key).filter(|secs| *secs > 0) else { continue };
+    for (kea_key, key) in [
+        ("preferred-lifetime", "preferred_lifetime"),
+        ("valid-lifetime", "valid_lifetime"),
+    ] {
+        let Some(secs) = class.number(kea_key).filter(|secs| *secs > 0) else {
+            continue;
+        };
         if stage == Stage::Additional {
             class.mark_key_unneeded(kea_key, "has no effect in Kea either");
         } else {
@@ -496,5 +611,9 @@ impl ClassTables {
 fn any_of(tests: &[String]) -> String {
     let mut tests = tests.to_vec();
     tests.dedup();
-    if tests.len() == 1 { tests.concat() } else { format!("({})", tests.join(" or ")) }
+    if tests.len() == 1 {
+        tests.concat()
+    } else {
+        format!("({})", tests.join(" or "))
+    }
 }

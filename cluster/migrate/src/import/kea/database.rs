@@ -74,13 +74,25 @@ impl<'k> Database<'k> {
     }
 
     fn command(&self, program: &str, query: &str) -> Command {
-        let port = self.node.number("port").filter(|port| *port > 0).map(|port| port.to_string());
-        let value = |key| if key == "port" { port.as_deref() } else { self.node.text(key) };
+        let port = self
+            .node
+            .number("port")
+            .filter(|port| *port > 0)
+            .map(|port| port.to_string());
+        let value = |key| {
+            if key == "port" {
+                port.as_deref()
+            } else {
+                self.node.text(key)
+            }
+        };
         let mut command = Command::new(program);
         // Pass the password in the environment, which other users cannot read.
         let (password, options, variables): (_, Keys, Keys) = match self.dialect {
             Dialect::PostgreSql => {
-                command.args(["-XAtwq", "-F", "\t", "-c", query]).env("PGCONNECT_TIMEOUT", "10");
+                command
+                    .args(["-XAtwq", "-F", "\t", "-c", query])
+                    .env("PGCONNECT_TIMEOUT", "10");
                 command.env("PGHOST", value("host").unwrap_or("localhost"));
                 let tls = &[
                     ("port", "PGPORT"),
@@ -108,7 +120,11 @@ impl<'k> Database<'k> {
                 ("MYSQL_PWD", options, &[])
             }
         };
-        command.args(options.iter().filter_map(|(key, option)| Some(format!("--{option}={}", value(key)?))));
+        command.args(
+            options
+                .iter()
+                .filter_map(|(key, option)| Some(format!("--{option}={}", value(key)?))),
+        );
         let variables = variables.iter().copied().chain([("password", password)]);
         command.envs(variables.filter_map(|(key, variable)| Some((variable, value(key)?))));
         command.stdin(Stdio::null());
@@ -122,17 +138,28 @@ impl<'k> Database<'k> {
             Dialect::MySql => (&["mariadb", "mysql"], "mariadb-client"),
         };
         let read_error = |reason: &str| {
-            format!("{}:{}: cannot read {}: {reason}", self.node.file, self.node.line, self.name())
+            format!(
+                "{}:{}: cannot read {}: {reason}",
+                self.node.file,
+                self.node.line,
+                self.name()
+            )
         };
-        let mut attempts = programs.iter().map(|program| self.command(program, query).output());
-        let found =
-            attempts.find(|output| !output.as_ref().is_err_and(|error| error.kind() == ErrorKind::NotFound));
-        let output =
-            found.ok_or_else(|| read_error(&format!("{} not found; install {package}", programs[0])))?;
+        let mut attempts = programs
+            .iter()
+            .map(|program| self.command(program, query).output());
+        let found = attempts.find(|output| {
+            !output
+                .as_ref()
+                .is_err_and(|error| error.kind() == ErrorKind::NotFound)
+        });
+        let output = found
+            .ok_or_else(|| read_error(&format!("{} not found; install {package}", programs[0])))?;
         let output = output.map_err(|error| read_error(&error.to_string()))?;
         if !output.status.success() {
             return Err(read_error(String::from_utf8_lossy(&output.stderr).trim()));
         }
-        String::from_utf8(output.stdout).map_err(|_| read_error("the query result is not valid UTF-8"))
+        String::from_utf8(output.stdout)
+            .map_err(|_| read_error("the query result is not valid UTF-8"))
     }
 }

@@ -28,13 +28,23 @@ impl Updates {
         // Older versions have some of these parameters in `dhcp-ddns`, without the prefix.
         let flag = |key: &str| {
             let old = connection.and_then(|node| node.flag(key.trim_start_matches("ddns-")));
-            inherited(scopes, key, Node::flag).map(|(is_on, _)| is_on).or(old)
+            inherited(scopes, key, Node::flag)
+                .map(|(is_on, _)| is_on)
+                .or(old)
         };
         let text = |key: &str| {
             let old = connection.and_then(|node| node.text(key.trim_start_matches("ddns-")));
-            inherited(scopes, key, Node::text).map(|(text, _)| text).or(old)
+            inherited(scopes, key, Node::text)
+                .map(|(text, _)| text)
+                .or(old)
         };
-        let [sends, overrides_client, overrides_refusal, resolves, on_renew] = [
+        let [
+            sends,
+            overrides_client,
+            overrides_refusal,
+            resolves,
+            on_renew,
+        ] = [
             "ddns-send-updates",
             "ddns-override-client-update",
             "ddns-override-no-update",
@@ -44,14 +54,20 @@ impl Updates {
         .map(flag);
         let mode = text("ddns-conflict-resolution-mode")
             .or((resolves == Some(false)).then_some("no-check-with-dhcid"));
-        let [ttl, ttl_min, ttl_max] = ["ddns-ttl", "ddns-ttl-min", "ddns-ttl-max"]
-            .map(|key| inherited(scopes, key, Node::number).map(|(secs, _)| secs).filter(|secs| *secs > 0));
+        let [ttl, ttl_min, ttl_max] = ["ddns-ttl", "ddns-ttl-min", "ddns-ttl-max"].map(|key| {
+            inherited(scopes, key, Node::number)
+                .map(|(secs, _)| secs)
+                .filter(|secs| *secs > 0)
+        });
         let percent = inherited(scopes, "ddns-ttl-percent", Node::float);
         if !connection.is_some_and(is_enabled) || sends == Some(false) {
             return Self(Vec::new());
         }
         let changed = |key, description| {
-            scopes.iter().find_map(|scope| scope.get(key)).inspect(|node| node.mark_changed(description));
+            scopes
+                .iter()
+                .find_map(|scope| scope.get(key))
+                .inspect(|node| node.mark_changed(description));
         };
         if percent.is_some_and(|(percent, _)| percent > 0.0) {
             changed(
@@ -65,7 +81,10 @@ impl Updates {
                 "only failed updates are repeated; `leasehold names repeat` repeats all",
             );
         }
-        let update = match (overrides_refusal == Some(true), overrides_client == Some(true)) {
+        let update = match (
+            overrides_refusal == Some(true),
+            overrides_client == Some(true),
+        ) {
             (false, false) => "as-asked",
             (false, true) => "both",
             (true, true) => "always",
@@ -78,7 +97,10 @@ impl Updates {
             }
         };
         let mut keys = vec![("update", update.into())];
-        if matches!(text("ddns-replace-client-name"), Some("always" | "when-not-present")) {
+        if matches!(
+            text("ddns-replace-client-name"),
+            Some("always" | "when-not-present")
+        ) {
             keys.push(("unasked", true.into()));
         }
         keys.extend(
@@ -115,7 +137,9 @@ pub(super) fn convert(
     root: &Node,
     report: &mut Report,
 ) -> Result<(Vec<Table>, Keys), String> {
-    let connection = server_of(root)?.get("dhcp-ddns").inspect(|node| mark_connection(node));
+    let connection = server_of(root)?
+        .get("dhcp-ddns")
+        .inspect(|node| mark_connection(node));
     let enabled = connection.filter(|node| is_enabled(node));
     match (&settings.ddns, enabled, root.get(D2)) {
         (Some(file), _, embedded) => {
@@ -126,13 +150,15 @@ pub(super) fn convert(
         }
         (None, Some(_), Some(embedded)) => Ok(zones_and_keys(embedded)),
         (None, Some(connection), None) => {
-            convert_file(&settings.file.with_file_name("kea-dhcp-ddns.conf"), report).or_else(|reason| {
-                connection.mark_key_skipped(
-                    "enable-updates",
-                    format!("pass D2's configuration with --ddns FILE ({reason})"),
-                );
-                Ok(Default::default())
-            })
+            convert_file(&settings.file.with_file_name("kea-dhcp-ddns.conf"), report).or_else(
+                |reason| {
+                    connection.mark_key_skipped(
+                        "enable-updates",
+                        format!("pass D2's configuration with --ddns FILE ({reason})"),
+                    );
+                    Ok(Default::default())
+                },
+            )
         }
         (None, None, embedded) => {
             if let Some(node) = embedded {
@@ -145,10 +171,16 @@ pub(super) fn convert(
 
 fn convert_file(file: &Path, report: &mut Report) -> Result<(Vec<Table>, Keys), String> {
     let root = json::read(file)?;
-    let top =
-        if let Json::List(responses) = &root.value { responses.first().unwrap_or(&root) } else { &root };
+    let top = if let Json::List(responses) = &root.value {
+        responses.first().unwrap_or(&root)
+    } else {
+        &root
+    };
     let server = top.get("arguments").unwrap_or(top).get(D2).ok_or_else(|| {
-        format!("{}: missing \"{D2}\"; specify the configuration file for kea-dhcp-ddns", file.display())
+        format!(
+            "{}: missing \"{D2}\"; specify the configuration file for kea-dhcp-ddns",
+            file.display()
+        )
     })?;
     let converted = zones_and_keys(server);
     verdicts::collect(server, "", "", &mut report.entries);
@@ -158,20 +190,28 @@ fn convert_file(file: &Path, report: &mut Report) -> Result<(Vec<Table>, Keys), 
 fn zones_and_keys(server: &Node) -> (Vec<Table>, Keys) {
     mark_connection(server);
     let (mut zones, mut used, mut keys) = (Vec::new(), BTreeSet::new(), Keys::default());
-    let directions = ["forward-ddns", "reverse-ddns"].into_iter().filter_map(|key| server.get(key));
+    let directions = ["forward-ddns", "reverse-ddns"]
+        .into_iter()
+        .filter_map(|key| server.get(key));
     for domain in directions.flat_map(|direction| direction.list("ddns-domains")) {
         let (servers, default_key) = (domain.list("dns-servers"), domain.text("key-name"));
-        let key = servers.first().and_then(|server| server.text("key-name")).or(default_key);
-        let addresses =
-            servers.iter().filter_map(|server| match server.text("key-name").or(default_key) == key {
-                true => {
-                    address(server).or_else(|| server.refuse("missing or invalid `ip-address` or `port`"))
-                }
+        let key = servers
+            .first()
+            .and_then(|server| server.text("key-name"))
+            .or(default_key);
+        let addresses = servers.iter().filter_map(|server| {
+            match server.text("key-name").or(default_key) == key {
+                true => address(server)
+                    .or_else(|| server.refuse("missing or invalid `ip-address` or `port`")),
                 false => server.refuse("all servers of a zone must use the same key"),
-            });
-        if let Some(zone) =
-            dns::zone(domain, domain.text("name").unwrap_or_default(), addresses.collect(), key)
-        {
+            }
+        });
+        if let Some(zone) = dns::zone(
+            domain,
+            domain.text("name").unwrap_or_default(),
+            addresses.collect(),
+            key,
+        ) {
             zones.push(zone);
             used.extend(key.map(dns::normalise));
         }
@@ -185,7 +225,10 @@ fn zones_and_keys(server: &Node) -> (Vec<Table>, Keys) {
         }
         // A server that accepts truncated signatures also accepts whole ones (RFC 8945 §5.2.2.1).
         key.number("digest-bits");
-        match key.text("secret-file").map(|file| Source::read(Path::new(file))) {
+        match key
+            .text("secret-file")
+            .map(|file| Source::read(Path::new(file)))
+        {
             None => keys.add(key, name, algorithm, secret),
             Some(Ok(file)) => keys.add(key, name, algorithm, &file.text),
             Some(Err(error)) => key.mark_skipped(error.to_string()),

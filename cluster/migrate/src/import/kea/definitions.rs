@@ -34,8 +34,18 @@ const TYPES: &[(&str, &[u16])] = &[
 
 /// Built-in suboptions: spaces, code, name, type.
 const SUBOPTIONS: &[(&str, u16, &str, &str)] = &[
-    ("v6-ntp-server-suboptions", 1, "ntp-server-address", "ipv6-address"),
-    ("v6-ntp-server-suboptions", 2, "ntp-server-multicast", "ipv6-address"),
+    (
+        "v6-ntp-server-suboptions",
+        1,
+        "ntp-server-address",
+        "ipv6-address",
+    ),
+    (
+        "v6-ntp-server-suboptions",
+        2,
+        "ntp-server-multicast",
+        "ipv6-address",
+    ),
     ("v6-ntp-server-suboptions", 3, "ntp-server-fqdn", "fqdn"),
     (
         "s46-cont-mape-options s46-cont-mapt-options",
@@ -43,10 +53,25 @@ const SUBOPTIONS: &[(&str, u16, &str, &str)] = &[
         "s46-rule",
         "uint8,uint8,uint8,ipv4-address,ipv6-prefix>s46-rule-options",
     ),
-    ("s46-cont-mape-options s46-cont-lw-options", 90, "s46-br", "ipv6-address"),
+    (
+        "s46-cont-mape-options s46-cont-lw-options",
+        90,
+        "s46-br",
+        "ipv6-address",
+    ),
     ("s46-cont-mapt-options", 91, "s46-dmr", "ipv6-prefix"),
-    ("s46-cont-lw-options", 92, "s46-v4v6bind", "ipv4-address,ipv6-prefix>s46-v4v6bind-options"),
-    ("s46-rule-options s46-v4v6bind-options", 93, "s46-portparams", "uint8,psid"),
+    (
+        "s46-cont-lw-options",
+        92,
+        "s46-v4v6bind",
+        "ipv4-address,ipv6-prefix>s46-v4v6bind-options",
+    ),
+    (
+        "s46-rule-options s46-v4v6bind-options",
+        93,
+        "s46-portparams",
+        "uint8,psid",
+    ),
     ("vendor-4491", 1, "oro", "uint16+"),
     ("vendor-4491", 2, "device-type", "string"),
     ("vendor-4491", 10, "vendor-type", "string"),
@@ -92,15 +117,30 @@ pub(super) fn enterprise(space: &str) -> Option<u32> {
 type Reference<'k> = (&'k str, Option<u16>, Option<&'k str>);
 
 fn reference(option: &Node) -> Reference<'_> {
-    let code = option.number("code").filter(|code| *code > 0).and_then(|code| u16::try_from(code).ok());
+    let code = option
+        .number("code")
+        .filter(|code| *code > 0)
+        .and_then(|code| u16::try_from(code).ok());
     (space(option), code, option.text("name"))
 }
 
 /// The options, in any scope, whose `data` is not valid UTF-8.
 fn options_with_bytes(node: &Node) -> Vec<Reference<'_>> {
     match &node.value {
-        _ if matches!(node.get("data"), Some(Node { value: Json::Bytes(_), .. })) => vec![reference(node)],
-        Json::Map(members) => members.iter().flat_map(|(_, member)| options_with_bytes(member)).collect(),
+        _ if matches!(
+            node.get("data"),
+            Some(Node {
+                value: Json::Bytes(_),
+                ..
+            })
+        ) =>
+        {
+            vec![reference(node)]
+        }
+        Json::Map(members) => members
+            .iter()
+            .flat_map(|(_, member)| options_with_bytes(member))
+            .collect(),
         Json::List(items) => items.iter().flat_map(options_with_bytes).collect(),
         _ => Vec::new(),
     }
@@ -112,32 +152,53 @@ impl<'k> Definitions<'k> {
         let (mut all, mut converted) = (Vec::new(), Vec::new());
         let binary = options_with_bytes(server);
         for node in server.list("option-def") {
-            let Some(definition) = Definition::read(node) else { continue };
-            let is_known = definition.space == DHCP6_SPACE && catalogue::by_code(definition.code).is_some();
+            let Some(definition) = Definition::read(node) else {
+                continue;
+            };
+            let is_known =
+                definition.space == DHCP6_SPACE && catalogue::by_code(definition.code).is_some();
             let is_valid = |wire: &v1::OptionDefinition| {
                 Dictionary::new(&[&converted[..], std::slice::from_ref(wire)].concat()).is_ok()
             };
             // The type `string` accepts only UTF-8.
             let is_text = !binary.iter().any(|option| definition.describes(option));
-            match definition.to_wire().filter(|wire| is_text && is_valid(wire)) {
+            match definition
+                .to_wire()
+                .filter(|wire| is_text && is_valid(wire))
+            {
                 Some(wire) => {
                     tables.push(Table::definition(&wire, node.take_comments()));
                     converted.push(wire);
                 }
-                None if is_known => node.mark_changed("the option is built in and needs no definition"),
+                None if is_known => {
+                    node.mark_changed("the option is built in and needs no definition")
+                }
                 None => node.mark_changed(
                     "the definition is omitted, and the option's values are converted to raw bytes",
                 ),
             }
             all.push(definition);
         }
-        let kind =
-            |code| TYPES.iter().find(|(_, codes)| codes.contains(&code)).map_or("binary", |(kind, _)| kind);
-        all.extend(kea_names().map(|(name, code)| Definition::new(DHCP6_SPACE, code, name, kind(code))));
+        let kind = |code| {
+            TYPES
+                .iter()
+                .find(|(_, codes)| codes.contains(&code))
+                .map_or("binary", |(kind, _)| kind)
+        };
+        all.extend(
+            kea_names().map(|(name, code)| Definition::new(DHCP6_SPACE, code, name, kind(code))),
+        );
         for (spaces, code, name, kind) in SUBOPTIONS {
-            all.extend(spaces.split(' ').map(|space| Definition::new(space, *code, name, kind)));
+            all.extend(
+                spaces
+                    .split(' ')
+                    .map(|space| Definition::new(space, *code, name, kind)),
+            );
         }
-        Self { all, dictionary: Dictionary::new(&converted).unwrap_or_default() }
+        Self {
+            all,
+            dictionary: Dictionary::new(&converted).unwrap_or_default(),
+        }
     }
 
     /// Finds the definition of an `option-data` entry. An unknown code is treated as binary.
@@ -149,21 +210,37 @@ impl<'k> Definitions<'k> {
             .find(|known| known.describes(&reference))
             .cloned()
             .or_else(|| Some(Definition::new(space, code?, "", "binary")));
-        found.ok_or_else(|| format!("unknown option `{}` in space {space}", name.unwrap_or_default()))
+        found.ok_or_else(|| {
+            format!(
+                "unknown option `{}` in space {space}",
+                name.unwrap_or_default()
+            )
+        })
     }
 }
 
 impl<'k> Definition<'k> {
     fn new(space: &'k str, code: u16, name: &'k str, kind: &'k str) -> Self {
-        let (kind, encapsulates) =
-            kind.split_once('>').map_or((kind, None), |(kind, space)| (kind, Some(space)));
+        let (kind, encapsulates) = kind
+            .split_once('>')
+            .map_or((kind, None), |(kind, space)| (kind, Some(space)));
         let types = kind.trim_end_matches('+').split(',').collect();
-        Self { space, code, name, types, is_array: kind.ends_with('+'), encapsulates }
+        Self {
+            space,
+            code,
+            name,
+            types,
+            is_array: kind.ends_with('+'),
+            encapsulates,
+        }
     }
 
     fn read(node: &'k Node) -> Option<Self> {
-        let code = node.number("code").and_then(|code| u16::try_from(code).ok());
-        let (Some(code), Some(name), Some(kind)) = (code, node.text("name"), node.text("type")) else {
+        let code = node
+            .number("code")
+            .and_then(|code| u16::try_from(code).ok());
+        let (Some(code), Some(name), Some(kind)) = (code, node.text("name"), node.text("type"))
+        else {
             return node.refuse("missing `name`, `code` or `type`");
         };
         let types = match node.text("record-types") {
@@ -171,8 +248,18 @@ impl<'k> Definition<'k> {
             _ => kind,
         };
         let types = types.split(',').map(str::trim);
-        let (is_array, encapsulates) = (node.flag("array").unwrap_or(false), node.text("encapsulate"));
-        Some(Self { space: space(node), code, name, types: types.collect(), is_array, encapsulates })
+        let (is_array, encapsulates) = (
+            node.flag("array").unwrap_or(false),
+            node.text("encapsulate"),
+        );
+        Some(Self {
+            space: space(node),
+            code,
+            name,
+            types: types.collect(),
+            is_array,
+            encapsulates,
+        })
     }
 
     fn describes(&self, &(space, code, name): &Reference<'_>) -> bool {

@@ -39,7 +39,10 @@ pub(super) fn settings(node: &Node) -> Parts {
     let mut parts = Parts::new();
     for (part, keys) in [
         (Part::Response, &["rapid-commit"][..]),
-        (Part::Leases, &["pool", "prefix", "subnet", "ip-addresses", "prefixes"]),
+        (
+            Part::Leases,
+            &["pool", "prefix", "subnet", "ip-addresses", "prefixes"],
+        ),
         (
             Part::Lifetimes,
             &[
@@ -54,14 +57,22 @@ pub(super) fn settings(node: &Node) -> Parts {
         (Part::Options, &["option-data"]),
         (
             Part::Name,
-            &["hostname", "ddns-qualifying-suffix", "ddns-generated-prefix", "ddns-replace-client-name"],
+            &[
+                "hostname",
+                "ddns-qualifying-suffix",
+                "ddns-generated-prefix",
+                "ddns-replace-client-name",
+            ],
         ),
     ] {
         if has(node, keys) {
             parts.insert(part);
         }
     }
-    if has(node, &["require-client-classes", "evaluate-additional-classes"]) {
+    if has(
+        node,
+        &["require-client-classes", "evaluate-additional-classes"],
+    ) {
         parts.extend([Part::Lifetimes, Part::Options]);
     }
     for key in ["subnet6", "pools", "pd-pools", "reservations"] {
@@ -84,10 +95,23 @@ impl<'k> ClassEffects<'k> {
         effects.add_guards(server);
         // A test can refer only to earlier classes.
         for class in server.list("client-classes").iter().rev() {
-            let Some(name) = class.text("name") else { continue };
-            effects.own.insert(name, if name == "DROP" { [Part::Response].into() } else { settings(class) });
+            let Some(name) = class.text("name") else {
+                continue;
+            };
+            effects.own.insert(
+                name,
+                if name == "DROP" {
+                    [Part::Response].into()
+                } else {
+                    settings(class)
+                },
+            );
             let parts = effects.all(&[name]);
-            for (_, used) in class.peek_strings(&["test", "template-test"]).into_iter().flat_map(members) {
+            for (_, used) in class
+                .peek_strings(&["test", "template-test"])
+                .into_iter()
+                .flat_map(members)
+            {
                 effects.indirect.entry(used).or_default().extend(&parts);
             }
         }
@@ -95,28 +119,44 @@ impl<'k> ClassEffects<'k> {
     }
 
     fn add_guards(&mut self, parent: &'k Node) {
-        for scope in
-            ["shared-networks", "subnet6", "pools", "pd-pools"].iter().flat_map(|key| parent.list(key))
+        for scope in ["shared-networks", "subnet6", "pools", "pd-pools"]
+            .iter()
+            .flat_map(|key| parent.list(key))
         {
             for name in scope.peek_strings(&GUARDS) {
-                self.indirect.entry(name).or_default().extend(settings(scope));
+                self.indirect
+                    .entry(name)
+                    .or_default()
+                    .extend(settings(scope));
             }
             self.add_guards(scope);
         }
     }
 
     pub(super) fn indirect(&self, classes: &[&str]) -> Parts {
-        classes.iter().filter_map(|name| self.indirect.get(name)).flatten().copied().collect()
+        classes
+            .iter()
+            .filter_map(|name| self.indirect.get(name))
+            .flatten()
+            .copied()
+            .collect()
     }
 
     fn all(&self, classes: &[&str]) -> Parts {
-        let own = classes.iter().filter_map(|name| self.own.get(name)).flatten();
+        let own = classes
+            .iter()
+            .filter_map(|name| self.own.get(name))
+            .flatten();
         own.copied().chain(self.indirect(classes)).collect()
     }
 
     /// What depends on whether a reservation applies.
     pub(super) fn of_host(&self, host: &Node) -> Parts {
-        let classes = [host.peek_strings(&["client-classes"]), vec!["KNOWN", "UNKNOWN"]].concat();
+        let classes = [
+            host.peek_strings(&["client-classes"]),
+            vec!["KNOWN", "UNKNOWN"],
+        ]
+        .concat();
         &settings(host) | &self.all(&classes)
     }
 }

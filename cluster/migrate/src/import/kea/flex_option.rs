@@ -26,15 +26,25 @@ pub(super) struct Action<'k> {
 /// The actions in descending order of precedence. Kea applies them in turn, so the last `supersede` and the first `add`
 /// win.
 pub(super) fn read<'k>(server: &'k Node, definitions: &Definitions<'k>) -> Vec<Action<'k>> {
-    let Some(hook) = server.hook("flex_option") else { return Vec::new() };
+    let Some(hook) = server.hook("flex_option") else {
+        return Vec::new();
+    };
     hook.mark_converted();
     let mut actions = Vec::new();
-    for entry in hook.get("parameters").map_or(&[][..], |parameters| parameters.list("options")) {
+    for entry in hook
+        .get("parameters")
+        .map_or(&[][..], |parameters| parameters.list("options"))
+    {
         if entry.get("sub-options").is_none() {
             actions.extend(read_action(&[entry], definitions));
-        } else if definitions.resolve(entry).is_ok_and(|container| container.code == VENDOR_OPTS) {
+        } else if definitions
+            .resolve(entry)
+            .is_ok_and(|container| container.code == VENDOR_OPTS)
+        {
             let inner = entry.list("sub-options").iter();
-            actions.extend(inner.filter_map(|sub_option| read_action(&[sub_option, entry], definitions)));
+            actions.extend(
+                inner.filter_map(|sub_option| read_action(&[sub_option, entry], definitions)),
+            );
         } else {
             entry.mark_skipped("only the sub-options of option 17 can be computed");
         }
@@ -48,17 +58,28 @@ pub(super) fn read<'k>(server: &'k Node, definitions: &Definitions<'k>) -> Vec<A
 /// `entries` has the action's entry, followed by that of its container if it is a sub-option.
 fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Option<Action<'k>> {
     let node = entries[0];
-    let definition = definitions.resolve(node).map_or_else(|reason| node.refuse(reason), Some)?;
+    let definition = definitions
+        .resolve(node)
+        .map_or_else(|reason| node.refuse(reason), Some)?;
     let key = match (entries.len(), enterprise(space(node))) {
         (1, _) if space(node) == DHCP6_SPACE => (definition.code, None, None),
         (2, Some(vendor)) => (VENDOR_OPTS, Some(vendor), Some(definition.code)),
-        _ => return node.refuse("`space` must be `dhcp6` for an option, and a vendor's for a sub-option"),
+        _ => {
+            return node
+                .refuse("`space` must be `dhcp6` for an option, and a vendor's for a sub-option");
+        }
     };
-    let path = OptionPath { code: key.0.into(), enterprise: key.1, sub_option: key.2.map(u32::from) };
+    let path = OptionPath {
+        code: key.0.into(),
+        enterprise: key.1,
+        sub_option: key.2.map(u32::from),
+    };
     if let Err(error) = check_path(&path) {
         return node.refuse(error.to_string());
     }
-    let found = ["add", "supersede", "remove"].into_iter().find_map(|verb| Some((verb, node.text(verb)?)));
+    let found = ["add", "supersede", "remove"]
+        .into_iter()
+        .find_map(|verb| Some((verb, node.text(verb)?)));
     let (verb, text) = found.or_else(|| node.refuse("missing `add`, `supersede` or `remove`"))?;
     let classes = Vec::from_iter(members(text).map(|(_, name)| name));
     let parsed = match verb {
@@ -68,8 +89,9 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
     parsed.map_or_else(|error| node.refuse(error.to_string()), Some)?;
     let is_csv = node.flag("csv-format") == Some(true);
     if is_csv && !matches!(definition.types[..], [only] if TEXT_TYPES.contains(&only)) {
-        return node
-            .refuse("`csv-format` is supported only for text, names and addresses; compute the bytes");
+        return node.refuse(
+            "`csv-format` is supported only for text, names and addresses; compute the bytes",
+        );
     }
     for flag in ["container-add", "container-remove"] {
         if node.flag(flag) == Some(false) {
@@ -77,7 +99,10 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         }
     }
     let mut tests = Vec::new();
-    for class in entries.iter().filter_map(|entry| entry.text("client-class")) {
+    for class in entries
+        .iter()
+        .filter_map(|entry| entry.text("client-class"))
+    {
         tests.push(format!("member('{class}')"));
     }
     let mut options = DhcpOptions::default();
@@ -86,7 +111,8 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
         options.unset.push(path);
     } else {
         tests.push(format!("{text} != ''"));
-        let raw = !is_csv && key.1.is_none() && (definition.types != ["string"] || definition.is_array);
+        let raw =
+            !is_csv && key.1.is_none() && (definition.types != ["string"] || definition.is_array);
         options.computed.push(ComputedOption {
             path: Some(path),
             expression: text.to_owned(),
@@ -94,5 +120,11 @@ fn read_action<'k>(entries: &[&'k Node], definitions: &Definitions<'k>) -> Optio
             raw,
         });
     }
-    Some(Action { node, key, is_add: verb == "add", test: tests.join(" and "), options })
+    Some(Action {
+        node,
+        key,
+        is_add: verb == "add",
+        test: tests.join(" and "),
+        options,
+    })
 }

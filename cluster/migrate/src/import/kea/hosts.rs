@@ -27,9 +27,13 @@ pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
         scope.mark_key_changed("reservations-out-of-pool", in_pools);
     }
     let mode = mode.map_or("all", |(mode, _)| mode);
-    let flag = |key, default| inherited(scopes, key, Node::flag).map_or(default, |(is_on, _)| is_on);
+    let flag =
+        |key, default| inherited(scopes, key, Node::flag).map_or(default, |(is_on, _)| is_on);
     (
-        flag("reservations-in-subnet", matches!(mode, "all" | "out-of-pool")),
+        flag(
+            "reservations-in-subnet",
+            matches!(mode, "all" | "out-of-pool"),
+        ),
         flag("reservations-global", mode == "global"),
     )
 }
@@ -37,15 +41,23 @@ pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
 /// The first address and list index of each global reservation that has an address.
 pub(super) fn global_by_address(server: &Node) -> BTreeSet<(Prefix, usize)> {
     let all = server.list("reservations").iter().enumerate();
-    all.filter_map(|(at, node)| Some((first_address(node)?, at))).collect()
+    all.filter_map(|(at, node)| Some((first_address(node)?, at)))
+        .collect()
 }
 
 fn has_fixed_leases(reservation: &Node) -> bool {
-    !reservation.strings(&["ip-addresses", "prefixes"]).is_empty()
+    !reservation
+        .strings(&["ip-addresses", "prefixes"])
+        .is_empty()
 }
 
 fn first_address(reservation: &Node) -> Option<Prefix> {
-    let address = reservation.strings(&["ip-addresses"]).first()?.trim().parse::<Ipv6Addr>().ok()?;
+    let address = reservation
+        .strings(&["ip-addresses"])
+        .first()?
+        .trim()
+        .parse::<Ipv6Addr>()
+        .ok()?;
     Some(Prefix::address(address.to_bits()))
 }
 
@@ -59,7 +71,10 @@ pub(super) fn early_hosts<'k>(
     if !is_early {
         return BTreeMap::new();
     }
-    hosts.iter().filter_map(|host| Some((identifiers.of(host)?, host))).collect()
+    hosts
+        .iter()
+        .filter_map(|host| Some((identifiers.of(host)?, host)))
+        .collect()
 }
 
 /// The link of a host or pool, and the subnet it inherits from.
@@ -79,7 +94,10 @@ pub(super) struct SubnetContext<'h, 'k> {
 impl<'k> Conversion<'k> {
     /// Converts the reservations of a subnet, and the global ones that can only be served there.
     pub(super) fn hosts(&mut self, context: SubnetContext<'_, 'k>) {
-        let (own, global) = (context.subnet.scopes[0].list("reservations"), self.server.list("reservations"));
+        let (own, global) = (
+            context.subnet.scopes[0].list("reservations"),
+            self.server.list("reservations"),
+        );
         let (subnet_enabled, global_enabled) = reservation_modes(&context.subnet.scopes);
         self.global_hosts.push(global_enabled);
         self.identifiers.skip_shadowed(own);
@@ -90,8 +108,9 @@ impl<'k> Conversion<'k> {
             return;
         }
         let on_link = context.subnet.prefix;
-        let inside =
-            self.global_by_address.range((on_link, 0)..=(Prefix::address(on_link.last_bits()), usize::MAX));
+        let inside = self
+            .global_by_address
+            .range((on_link, 0)..=(Prefix::address(on_link.last_bits()), usize::MAX));
         let indexes: Vec<usize> = if context.is_only_subnet {
             (0..global.len()).collect()
         } else {
@@ -101,13 +120,17 @@ impl<'k> Conversion<'k> {
         for at in indexes {
             self.add_host(&global[at], Some(context), true);
             if !context.is_only_subnet {
-                global[at].mark_changed("the reservation applies only on the link that contains its address");
+                global[at].mark_changed(
+                    "the reservation applies only on the link that contains its address",
+                );
             }
             if context.inherited_len > 0 {
                 let scopes = context.subnet.scopes[..context.inherited_len].iter();
-                let parts = settings
-                    .get_or_insert_with(|| scopes.flat_map(|scope| effects::settings(scope)).collect());
-                let what = "it uses the settings of that subnet, even if Kea selects another on the link";
+                let parts = settings.get_or_insert_with(|| {
+                    scopes.flat_map(|scope| effects::settings(scope)).collect()
+                });
+                let what =
+                    "it uses the settings of that subnet, even if Kea selects another on the link";
                 mark_effect(&global[at], what, parts);
             }
         }
@@ -115,7 +138,12 @@ impl<'k> Conversion<'k> {
 
     /// Converts the global reservations that were not attached to a subnet.
     pub(super) fn other_global_hosts(&mut self) {
-        for node in self.server.list("reservations").iter().filter(|node| node.verdict().is_none()) {
+        for node in self
+            .server
+            .list("reservations")
+            .iter()
+            .filter(|node| node.verdict().is_none())
+        {
             let is_used = self.global_hosts.contains(&true);
             self.add_host(node, None, is_used);
             if is_used && self.global_hosts.contains(&false) {
@@ -133,11 +161,16 @@ impl<'k> Conversion<'k> {
         if !is_used && !is_early {
             return node.mark_unneeded("the Kea configuration disables reservations in this scope");
         }
-        let Some(identifier) = self.identifiers.of(node) else { return };
+        let Some(identifier) = self.identifiers.of(node) else {
+            return;
+        };
         let mut table = self.origins.table("[[host]]", node);
         table.set(
             "name",
-            self.host_names.allocate(node.text("hostname").unwrap_or(&identifier.1.replace(':', ""))),
+            self.host_names.allocate(
+                node.text("hostname")
+                    .unwrap_or(&identifier.1.replace(':', "")),
+            ),
         );
         if let Some(context) = context {
             table.set("link", context.link);
@@ -147,7 +180,11 @@ impl<'k> Conversion<'k> {
         if context.is_none() && self.identifiers.is_line(identifier.0) {
             table.set("identify_by", identifier.0);
         }
-        let is_global = self.server.list("reservations").as_ptr_range().contains(&std::ptr::from_ref(node));
+        let is_global = self
+            .server
+            .list("reservations")
+            .as_ptr_range()
+            .contains(&std::ptr::from_ref(node));
         let is_in_shared_network =
             !is_global && context.is_some_and(|context| context.subnet.local_scopes().len() > 1);
         let mut classes = BTreeSet::from_iter(self.classes.of_host(node, is_in_shared_network));
@@ -155,7 +192,11 @@ impl<'k> Conversion<'k> {
             classes.extend(self.classes.of_host(global, false));
         }
         if has_fixed_leases(node) {
-            classes.extend(context.and_then(|context| context.host_class).map(str::to_owned));
+            classes.extend(
+                context
+                    .and_then(|context| context.host_class)
+                    .map(str::to_owned),
+            );
         }
         if is_used {
             self.write_host(node, context, &mut table);
@@ -173,20 +214,35 @@ impl<'k> Conversion<'k> {
         self.tables.push(table);
     }
 
-    fn write_host(&mut self, node: &'k Node, context: Option<SubnetContext<'_, 'k>>, table: &mut Table) {
-        let scopes = context.map_or_else(|| vec![self.server], |context| context.subnet.scopes.clone());
+    fn write_host(
+        &mut self,
+        node: &'k Node,
+        context: Option<SubnetContext<'_, 'k>>,
+        table: &mut Table,
+    ) {
+        let scopes = context.map_or_else(
+            || vec![self.server],
+            |context| context.subnet.scopes.clone(),
+        );
         table.set("addresses", node.strings(&["ip-addresses"]));
         table.set("prefixes", node.strings(&["prefixes"]));
         if let Some(name) = names::hostname(node, &scopes) {
             table.set("hostname", name);
         }
-        if ["ip-addresses", "prefixes"].iter().any(|key| node.list(key).len() > 1) {
+        if ["ip-addresses", "prefixes"]
+            .iter()
+            .any(|key| node.list(key).len() > 1)
+        {
             node.mark_changed(
                 "one IA receives all reserved addresses or prefixes, whereas Kea assigns one per IA",
             );
         }
         // A pool lease already carries the subnet's options and lifetimes.
-        let context = if context.is_some() && has_fixed_leases(node) { context } else { None };
+        let context = if context.is_some() && has_fixed_leases(node) {
+            context
+        } else {
+            None
+        };
         if context.is_some_and(|context| context.lifetimes_differ) {
             Lifetimes::from_scopes(&scopes).write_for_host(table);
             node.mark_changed(
@@ -196,8 +252,14 @@ impl<'k> Conversion<'k> {
         }
         let inherited_len = context.map_or(0, |context| context.inherited_len);
         let has_options = |node: &Node| !node.list("option-data").is_empty();
-        let mut pools = ["pools", "pd-pools"].into_iter().flat_map(|key| scopes[0].list(key));
-        if scopes[..inherited_len].iter().any(|scope| has_options(scope)) && pools.any(has_options) {
+        let mut pools = ["pools", "pd-pools"]
+            .into_iter()
+            .flat_map(|key| scopes[0].list(key));
+        if scopes[..inherited_len]
+            .iter()
+            .any(|scope| has_options(scope))
+            && pools.any(has_options)
+        {
             node.mark_changed(
                 "the subnet's options were copied to the reservation, so they override pool options",
             );
@@ -206,11 +268,16 @@ impl<'k> Conversion<'k> {
             let what = "the reservation applies even if the client is not in the subnet's classes";
             mark_effect(node, what, &self.classes.effects.of_host(node));
         }
-        let options = self.definitions.options(&[&[node], &scopes[..]].concat(), 1 + inherited_len);
+        let options = self
+            .definitions
+            .options(&[&[node], &scopes[..]].concat(), 1 + inherited_len);
         self.classes.record_host(&options);
         self.definitions.write(options, &[node], table);
         table.comments = [
-            scopes[0].get("reservations").map(|list| list.comments.take()).unwrap_or_default(),
+            scopes[0]
+                .get("reservations")
+                .map(|list| list.comments.take())
+                .unwrap_or_default(),
             node.take_comments(),
         ]
         .concat();

@@ -39,7 +39,11 @@ impl<'k> Identifiers<'k> {
         if identify_by.is_some_and(|setting| setting != BY_DUID) {
             flex_key.get_or_insert("duid");
         }
-        Self { enabled, flex_key, identify_by }
+        Self {
+            enabled,
+            flex_key,
+            identify_by,
+        }
     }
 
     /// Whether Kea gives a reservation with this key to any client on its line.
@@ -50,9 +54,16 @@ impl<'k> Identifiers<'k> {
     }
 
     pub(super) fn of(&self, host: &Node) -> Option<Identifier> {
-        let keys = [("duid", Some("duid")), ("hw-address", Some("link_layer")), ("flex-id", self.flex_key)];
-        let found = keys.into_iter().find_map(|(kind, key)| Some((kind, key, host.text(kind)?)));
-        let (kind, key, text) = found.or_else(|| host.refuse("missing `duid`, `hw-address` or `flex-id`"))?;
+        let keys = [
+            ("duid", Some("duid")),
+            ("hw-address", Some("link_layer")),
+            ("flex-id", self.flex_key),
+        ];
+        let found = keys
+            .into_iter()
+            .find_map(|(kind, key)| Some((kind, key, host.text(kind)?)));
+        let (kind, key, text) =
+            found.or_else(|| host.refuse("missing `duid`, `hw-address` or `flex-id`"))?;
         let key = key.or_else(|| {
             host.refuse("the flex_id hook's `identifier-expression` is missing or unsupported")
         })?;
@@ -62,8 +73,8 @@ impl<'k> Identifiers<'k> {
             ));
             return None;
         }
-        let mut bytes =
-            values::parse_binary(text).or_else(|| host.refuse(format!("`{text}` is not hexadecimal")))?;
+        let mut bytes = values::parse_binary(text)
+            .or_else(|| host.refuse(format!("`{text}` is not hexadecimal")))?;
         if (kind, key) == ("flex-id", "duid") {
             bytes.splice(..0, PSEUDO_DUID_TYPE);
         }
@@ -85,8 +96,10 @@ impl<'k> Identifiers<'k> {
             return;
         }
         let bytes = |node: &Node, key| values::parse_binary(node.text(key)?);
-        let hardware: BTreeSet<Vec<u8>> =
-            reservations.iter().filter_map(|node| bytes(node, "hw-address")).collect();
+        let hardware: BTreeSet<Vec<u8>> = reservations
+            .iter()
+            .filter_map(|node| bytes(node, "hw-address"))
+            .collect();
         for node in reservations {
             if let Some([0, 1, _, _, _, _, _, _, address @ ..] | [0, 3, _, _, address @ ..]) =
                 bytes(node, "duid").as_deref()
@@ -104,11 +117,23 @@ impl<'k> Identifiers<'k> {
 /// The host key for the hook's expression, if that is the value of one relay option.
 fn flex_key(hook: &Node) -> Option<&'static str> {
     let parameters = hook.get("parameters")?;
-    let expression: String = parameters.text("identifier-expression")?.split_whitespace().collect();
-    let whole = expression.strip_prefix("substring(").and_then(|rest| rest.strip_suffix(",0,all)"));
-    let (level, rest) = whole.unwrap_or(&expression).strip_prefix("relay6[")?.split_once("].option[")?;
+    let expression: String = parameters
+        .text("identifier-expression")?
+        .split_whitespace()
+        .collect();
+    let whole = expression
+        .strip_prefix("substring(")
+        .and_then(|rest| rest.strip_suffix(",0,all)"));
+    let (level, rest) = whole
+        .unwrap_or(&expression)
+        .strip_prefix("relay6[")?
+        .split_once("].option[")?;
     let (level, option) = (level.parse::<i8>().ok()?, rest.strip_suffix("].hex")?);
-    let key = match option.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| *name == option)?.1))? {
+    let key = match option
+        .parse()
+        .ok()
+        .or_else(|| Some(kea_names().find(|(name, _)| *name == option)?.1))?
+    {
         18 => "interface_id",
         37 => "remote_id",
         38 => "subscriber_id",
@@ -137,8 +162,10 @@ fn identify_by(hook: &Node) -> Option<&str> {
         return ignores_iaid.then_some(BY_DUID);
     }
     if let Err(error) = IdentifyBy::parse(expression) {
-        parameters
-            .mark_key_skipped("replace-client-id", format!("cannot be converted to `identify_by`: {error}"));
+        parameters.mark_key_skipped(
+            "replace-client-id",
+            format!("cannot be converted to `identify_by`: {error}"),
+        );
         return ignores_iaid.then_some(BY_DUID);
     }
     hook.mark_converted();

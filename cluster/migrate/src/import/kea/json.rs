@@ -48,7 +48,9 @@ pub(super) fn read(path: &Path) -> Result<Node, String> {
     parser.open(path)?;
     let root = parser.value(0)?;
     if parser.peek()?.is_some() {
-        return Err(parser.error("unexpected text after the final `}`; check for an extra `}` above"));
+        return Err(
+            parser.error("unexpected text after the final `}`; check for an extra `}` above")
+        );
     }
     root.comments.borrow_mut().append(&mut parser.comments);
     Ok(root)
@@ -64,12 +66,19 @@ impl Parser {
                 BYTES_MAX >> 20
             ));
         }
-        self.files.push(OpenFile { source, name: path.display().to_string().into(), offset: 0, line: 1 });
+        self.files.push(OpenFile {
+            source,
+            name: path.display().to_string().into(),
+            offset: 0,
+            line: 1,
+        });
         Ok(())
     }
 
     fn rest(&self) -> &str {
-        self.files.last().map_or("", |file| &file.source.text[file.offset..])
+        self.files
+            .last()
+            .map_or("", |file| &file.source.text[file.offset..])
     }
 
     fn advance(&mut self, len: usize) -> String {
@@ -83,7 +92,10 @@ impl Parser {
     }
 
     fn location(&self) -> (Rc<str>, usize) {
-        self.files.last().map(|file| (Rc::clone(&file.name), file.line)).unwrap_or_default()
+        self.files
+            .last()
+            .map(|file| (Rc::clone(&file.name), file.line))
+            .unwrap_or_default()
     }
 
     fn error(&self, message: &str) -> String {
@@ -111,9 +123,16 @@ impl Parser {
                 let text = line.trim_start_matches(['#', '/']);
                 text.strip_prefix(' ').unwrap_or(text).to_owned()
             } else if let Some(inside) = rest.strip_prefix("/*") {
-                let len = inside.find("*/").ok_or_else(|| self.error("unterminated comment"))?;
+                let len = inside
+                    .find("*/")
+                    .ok_or_else(|| self.error("unterminated comment"))?;
                 let block = self.advance(len + 4);
-                block[2..len + 2].trim().lines().map(str::trim).collect::<Vec<_>>().join("\n")
+                block[2..len + 2]
+                    .trim()
+                    .lines()
+                    .map(str::trim)
+                    .collect::<Vec<_>>()
+                    .join("\n")
             } else if rest.starts_with("<?") {
                 self.include()?;
                 continue;
@@ -133,15 +152,22 @@ impl Parser {
 
     /// Tries the including file's directory first, then the working directory, which is what Kea uses.
     fn include(&mut self) -> Result<(), String> {
-        let invalid = |parser: &Self| parser.error("invalid include: expected <?include \"FILE\"?>");
+        let invalid =
+            |parser: &Self| parser.error("invalid include: expected <?include \"FILE\"?>");
         let directive = self.advance(self.rest().find("?>").ok_or_else(|| invalid(self))? + 2);
-        let name =
-            directive.get(2..directive.len() - 2).and_then(|inside| inside.trim().strip_prefix("include"));
+        let name = directive
+            .get(2..directive.len() - 2)
+            .and_then(|inside| inside.trim().strip_prefix("include"));
         let name = name
             .and_then(|name| name.trim().strip_prefix('"')?.strip_suffix('"'))
             .ok_or_else(|| invalid(self))?;
-        let sibling = self.files.last().map(|file| file.source.resolve(name)).filter(|path| path.exists());
-        self.open(sibling.as_deref().unwrap_or(Path::new(name))).map_err(|reason| self.error(&reason))
+        let sibling = self
+            .files
+            .last()
+            .map(|file| file.source.resolve(name))
+            .filter(|path| path.exists());
+        self.open(sibling.as_deref().unwrap_or(Path::new(name)))
+            .map_err(|reason| self.error(&reason))
     }
 
     fn eat(&mut self, expected: char) -> Result<bool, String> {
@@ -155,21 +181,36 @@ impl Parser {
 
     fn value(&mut self, depth: usize) -> Result<Node, String> {
         if depth > DEPTH_MAX {
-            return Err(self.error(&format!("brackets are nested more than {DEPTH_MAX} levels deep")));
+            return Err(self.error(&format!(
+                "brackets are nested more than {DEPTH_MAX} levels deep"
+            )));
         }
         self.count_value()?;
         self.peek()?;
         let ((file, line), mut comments) = (self.location(), std::mem::take(&mut self.comments));
         let value = if self.eat('[')? {
-            Json::List(self.members(']', depth)?.into_iter().map(|(_, node)| node).collect())
+            Json::List(
+                self.members(']', depth)?
+                    .into_iter()
+                    .map(|(_, node)| node)
+                    .collect(),
+            )
         } else if self.eat('{')? {
             Json::Map(self.members('}', depth)?)
         } else {
             self.scalar()?
         };
         comments.append(&mut self.comments);
-        let node = Node { file, line, value, comments: RefCell::new(comments), verdict: RefCell::default() };
-        node.comments.borrow_mut().extend(node.text("comment").map(str::to_owned));
+        let node = Node {
+            file,
+            line,
+            value,
+            comments: RefCell::new(comments),
+            verdict: RefCell::default(),
+        };
+        node.comments
+            .borrow_mut()
+            .extend(node.text("comment").map(str::to_owned));
         Ok(node)
     }
 
@@ -233,16 +274,27 @@ impl Parser {
             });
             end.map_or(rest.len(), |end| end + 2)
         } else {
-            rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c)).unwrap_or(rest.len())
+            rest.find(|c: char| !c.is_ascii_alphanumeric() && !"+-.".contains(c))
+                .unwrap_or(rest.len())
         };
         let token = &rest[..len];
         if token.contains('\u{fffd}') {
             return Err(self.error("invalid UTF-8 in string; save the file as UTF-8"));
         }
         // Kea also accepts numbers such as .5 and 010.
-        let number =
-            || token.parse::<u64>().map(Into::into).or_else(|_| token.parse::<f64>().map(Into::into)).ok();
-        let plain = || serde_json::from_str(token).ok().or_else(number).map(Json::Scalar);
+        let number = || {
+            token
+                .parse::<u64>()
+                .map(Into::into)
+                .or_else(|_| token.parse::<f64>().map(Into::into))
+                .ok()
+        };
+        let plain = || {
+            serde_json::from_str(token)
+                .ok()
+                .or_else(number)
+                .map(Json::Scalar)
+        };
         let value = byte_string(token).or_else(plain).ok_or_else(|| {
             // The value may be a secret, so only its first character is quoted.
             let near: String = rest.lines().next().unwrap_or_default().chars().take(1).collect();
@@ -266,10 +318,14 @@ fn byte_string(token: &str) -> Option<Json> {
         return None;
     }
     // With one character for each unescaped byte, every decoded character is a byte.
-    let decoded: String = serde_json::from_str(&token.bytes().map(char::from).collect::<String>()).ok()?;
-    let bytes = decoded.chars().map(|c| u8::try_from(c).ok()).collect::<Option<_>>()?;
-    Some(
-        String::from_utf8(bytes)
-            .map_or_else(|error| Json::Bytes(error.into_bytes()), |text| Json::Scalar(text.into())),
-    )
+    let decoded: String =
+        serde_json::from_str(&token.bytes().map(char::from).collect::<String>()).ok()?;
+    let bytes = decoded
+        .chars()
+        .map(|c| u8::try_from(c).ok())
+        .collect::<Option<_>>()?;
+    Some(String::from_utf8(bytes).map_or_else(
+        |error| Json::Bytes(error.into_bytes()),
+        |text| Json::Scalar(text.into()),
+    ))
 }

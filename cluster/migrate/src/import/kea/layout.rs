@@ -50,45 +50,76 @@ pub(super) fn divide<'k>(
     let subnets = || links.iter().flatten();
     let reserved = |key: &'static str| {
         let scopes = subnets().map(|subnet| subnet.scopes[0]).chain([server]);
-        scopes.flat_map(|scope| scope.list("reservations")).flat_map(move |host| host.strings(&[key]))
+        scopes
+            .flat_map(|scope| scope.list("reservations"))
+            .flat_map(move |host| host.strings(&[key]))
     };
     let owners: BTreeMap<Prefix, (usize, u32)> = (0..links.len())
-        .flat_map(|at| links[at].iter().map(move |subnet| (subnet.prefix, (at, subnet.id))))
+        .flat_map(|at| {
+            links[at]
+                .iter()
+                .map(move |subnet| (subnet.prefix, (at, subnet.id)))
+        })
         .collect();
     let foreign_relays = selection.foreign_relays();
     let mut spaces: Vec<Vec<Space<'k>>> = (0..links.len())
         .map(|at| {
-            links[at].iter().map(|subnet| address_space(at, subnet, &owners, &foreign_relays)).collect()
+            links[at]
+                .iter()
+                .map(|subnet| address_space(at, subnet, &owners, &foreign_relays))
+                .collect()
         })
         .collect();
     // These cannot be delegated.
-    let mut taken: BTreeSet<Prefix> = subnets().flat_map(Subnet::relays).map(|(relay, _)| relay).collect();
-    taken.extend(reserved("ip-addresses").filter_map(address).map(Prefix::address));
-    taken.extend(spaces.iter().flatten().flat_map(|space| &space.pools).flat_map(|pool| &pool.parts));
+    let mut taken: BTreeSet<Prefix> = subnets()
+        .flat_map(Subnet::relays)
+        .map(|(relay, _)| relay)
+        .collect();
+    taken.extend(
+        reserved("ip-addresses")
+            .filter_map(address)
+            .map(Prefix::address),
+    );
+    taken.extend(
+        spaces
+            .iter()
+            .flatten()
+            .flat_map(|space| &space.pools)
+            .flat_map(|pool| &pool.parts),
+    );
     let mut delegated: BTreeSet<Prefix> = reserved("prefixes")
         .filter_map(values::prefix)
         .filter(|prefix| remainder(*prefix, &taken) == [*prefix])
         .collect();
     for (subnet, space) in subnets().zip(spaces.iter_mut().flatten()) {
         for pool in subnet.scopes[0].list("pd-pools") {
-            let Some((prefix, length)) = prefix_pool(pool) else { continue };
+            let Some((prefix, length)) = prefix_pool(pool) else {
+                continue;
+            };
             // A link may be the excluded part of a delegated prefix (RFC 6603).
             let excluded = read_prefix(pool, "excluded-prefix", "excluded-prefix-len")
                 .filter(|part| part.len_bits() > 0);
             taken.extend(
-                inside(&owners, prefix).map(|(inner, _)| *inner).filter(|inner| Some(*inner) != excluded),
+                inside(&owners, prefix)
+                    .map(|(inner, _)| *inner)
+                    .filter(|inner| Some(*inner) != excluded),
             );
             let mut parts = remainder(prefix, &taken);
             parts.retain(|part| u32::from(part.len_bits()) <= length);
-            space.pools.extend(ranges(pool, &[prefix], &parts, Some(length)));
+            space
+                .pools
+                .extend(ranges(pool, &[prefix], &parts, Some(length)));
             taken.extend(&parts);
             delegated.extend(parts);
         }
         space.pools.sort_by_key(|pool| pool.parts[0]);
     }
     for (subnet, space) in subnets().zip(spaces.iter_mut().flatten()) {
-        let on_link: Vec<Prefix> =
-            space.on_link.iter().flat_map(|part| values::subtract(*part, &delegated)).collect();
+        let on_link: Vec<Prefix> = space
+            .on_link
+            .iter()
+            .flat_map(|part| values::subtract(*part, &delegated))
+            .collect();
         if on_link != space.on_link {
             subnet.scopes[0].mark_key_changed("subnet", values::DELEGATED);
         }
@@ -105,8 +136,10 @@ fn address_space<'k>(
     foreign_relays: &BTreeSet<Prefix>,
 ) -> Space<'k> {
     let (node, mut space) = (subnet.scopes[0], Space::default());
-    let mut holes: BTreeSet<Prefix> =
-        foreign_relays.range(subnet.prefix..=Prefix::address(subnet.prefix.last_bits())).copied().collect();
+    let mut holes: BTreeSet<Prefix> = foreign_relays
+        .range(subnet.prefix..=Prefix::address(subnet.prefix.last_bits()))
+        .copied()
+        .collect();
     for (inner, (_, id)) in inside(owners, subnet.prefix).filter(|(_, (other, _))| *other != link) {
         holes.insert(*inner);
         if *id > subnet.id {
@@ -117,14 +150,22 @@ fn address_space<'k>(
         }
     }
     for pool in node.list("pools") {
-        let Some(whole) = address_pool(pool) else { continue };
-        let parts: Vec<Prefix> = whole.iter().flat_map(|part| remainder(*part, &holes)).collect();
+        let Some(whole) = address_pool(pool) else {
+            continue;
+        };
+        let parts: Vec<Prefix> = whole
+            .iter()
+            .flat_map(|part| remainder(*part, &holes))
+            .collect();
         space.pools.extend(ranges(pool, &whole, &parts, None));
     }
     space.on_link = if values::is_link_local(subnet.prefix) {
         node.mark_key_changed("subnet", values::LINK_LOCAL);
         let parts = space.pools.iter().flat_map(|pool| &pool.parts);
-        parts.copied().filter(|part| !values::is_link_local(*part)).collect()
+        parts
+            .copied()
+            .filter(|part| !values::is_link_local(*part))
+            .collect()
     } else {
         values::subtract(subnet.prefix, &holes)
     };
@@ -132,7 +173,8 @@ fn address_space<'k>(
 }
 
 fn inside<T>(map: &BTreeMap<Prefix, T>, outer: Prefix) -> impl Iterator<Item = (&Prefix, &T)> {
-    map.range(outer..=Prefix::address(outer.last_bits())).filter(move |(inner, _)| **inner != outer)
+    map.range(outer..=Prefix::address(outer.last_bits()))
+        .filter(move |(inner, _)| **inner != outer)
 }
 
 fn remainder(prefix: Prefix, taken: &BTreeSet<Prefix>) -> Vec<Prefix> {
@@ -151,14 +193,21 @@ fn ranges<'k>(
     delegated_length: Option<u32>,
 ) -> Vec<PoolRange<'k>> {
     if parts.is_empty() {
-        node.mark_skipped("the whole pool overlaps a subnet or another pool; give each link its own pool");
+        node.mark_skipped(
+            "the whole pool overlaps a subnet or another pool; give each link its own pool",
+        );
     } else if parts != whole {
         node.mark_changed(
             "the parts that overlap a subnet, another pool, or a relay or reserved address are not assigned",
         );
     }
     let runs = parts.chunk_by(|part, next| part.last_bits().checked_add(1) == Some(next.bits()));
-    runs.map(|run| PoolRange { node, parts: run.to_vec(), delegated_length }).collect()
+    runs.map(|run| PoolRange {
+        node,
+        parts: run.to_vec(),
+        delegated_length,
+    })
+    .collect()
 }
 
 fn address(text: &str) -> Option<u128> {
@@ -168,7 +217,9 @@ fn address(text: &str) -> Option<u128> {
 /// The prefixes that make up an address pool.
 fn address_pool(pool: &Node) -> Option<Vec<Prefix>> {
     let text = pool.text("pool").unwrap_or_default();
-    let range = text.split_once('-').and_then(|(first, last)| address(first).zip(address(last)));
+    let range = text
+        .split_once('-')
+        .and_then(|(first, last)| address(first).zip(address(last)));
     let (first, last) = range
         .or_else(|| values::prefix(text).map(|prefix| (prefix.bits(), prefix.last_bits())))
         .filter(|(first, last)| first <= last)
@@ -179,14 +230,21 @@ fn address_pool(pool: &Node) -> Option<Vec<Prefix>> {
             .last()
     };
     Some(
-        std::iter::successors(largest_at(first), |part| largest_at(part.last_bits().checked_add(1)?))
-            .collect(),
+        std::iter::successors(largest_at(first), |part| {
+            largest_at(part.last_bits().checked_add(1)?)
+        })
+        .collect(),
     )
 }
 
 fn prefix_pool(pool: &Node) -> Option<(Prefix, u32)> {
     let prefix = read_prefix(pool, "prefix", "prefix-len")
         .or_else(|| pool.refuse("missing or invalid `prefix` or `prefix-len`"))?;
-    let length = pool.number("delegated-len").filter(|bits| (prefix.len_bits().into()..=128).contains(bits));
-    Some((prefix, length.or_else(|| pool.refuse("`delegated-len` must be from `prefix-len` to 128"))?))
+    let length = pool
+        .number("delegated-len")
+        .filter(|bits| (prefix.len_bits().into()..=128).contains(bits));
+    Some((
+        prefix,
+        length.or_else(|| pool.refuse("`delegated-len` must be from `prefix-len` to 128"))?,
+    ))
 }

@@ -46,8 +46,11 @@ pub(in crate::import) fn load_from_config(file: &Path, set: &mut LeaseSet) -> Re
             ));
         }
         None => {
-            let file =
-                dir.join(backend.and_then(|backend| backend.text("name")).unwrap_or("kea-leases6.csv"));
+            let file = dir.join(
+                backend
+                    .and_then(|backend| backend.text("name"))
+                    .unwrap_or("kea-leases6.csv"),
+            );
             load_memfile(&file, &read_memfile_text(&file)?, set)?;
         }
     }
@@ -81,12 +84,16 @@ pub(in crate::import) fn read_memfile_text(file: &Path) -> Result<String, String
 }
 
 /// Reads a lease file and its kea-lfc files in Kea's order. Later rows replace earlier ones.
-pub(in crate::import) fn load_memfile(file: &Path, text: &str, set: &mut LeaseSet) -> Result<(), String> {
+pub(in crate::import) fn load_memfile(
+    file: &Path,
+    text: &str,
+    set: &mut LeaseSet,
+) -> Result<(), String> {
     let lfc_file = |suffix: &str| {
         Some(PathBuf::from(format!("{}.{suffix}", file.display()))).filter(|path| path.exists())
     };
-    let earlier =
-        lfc_file("completed").map_or_else(|| [lfc_file("2"), lfc_file("1")], |all| [Some(all), None]);
+    let earlier = lfc_file("completed")
+        .map_or_else(|| [lfc_file("2"), lfc_file("1")], |all| [Some(all), None]);
     let mut has_header = false;
     for path in earlier.into_iter().flatten() {
         has_header |= load_csv(&path, &read_text(&path)?, set)?;
@@ -94,7 +101,10 @@ pub(in crate::import) fn load_memfile(file: &Path, text: &str, set: &mut LeaseSe
     set.server_duid = file.parent().and_then(server_id);
     has_header |= file.exists() && load_csv(file, text, set)?;
     if !has_header {
-        return Err(format!("{}: the file is empty; copy it from the old server again", file.display()));
+        return Err(format!(
+            "{}: the file is empty; copy it from the old server again",
+            file.display()
+        ));
     }
     Ok(())
 }
@@ -129,15 +139,25 @@ impl<'t> Header<'t> {
         let candidates = rows(text).take(SEARCHED_MAX).map(|(number, line)| {
             let separator = line.chars().find(|c| ",;\t|".contains(*c)).unwrap_or(',');
             let titles: Vec<&str> = cells(line, separator).collect();
-            let indexes =
-                COLUMNS.map(|column| titles.iter().position(|title| title.eq_ignore_ascii_case(column)));
-            Self { number, line, separator, indexes }
+            let indexes = COLUMNS.map(|column| {
+                titles
+                    .iter()
+                    .position(|title| title.eq_ignore_ascii_case(column))
+            });
+            Self {
+                number,
+                line,
+                separator,
+                indexes,
+            }
         });
         candidates.min_by_key(|header| header.missing().count())
     }
 
     fn missing(&self) -> impl Iterator<Item = &'static str> {
-        (0..COLUMNS.len() - 2).filter(|at| self.indexes[*at].is_none()).map(|at| COLUMNS[at])
+        (0..COLUMNS.len() - 2)
+            .filter(|at| self.indexes[*at].is_none())
+            .map(|at| COLUMNS[at])
     }
 }
 
@@ -148,7 +168,9 @@ pub(in crate::import) fn is_memfile(text: &str) -> bool {
 /// Returns `false` if the file is empty, as a kea-lfc file can be after Kea was interrupted.
 fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<bool, String> {
     set.start_source(file.display().to_string());
-    let Some(header) = Header::find(text) else { return Ok(false) };
+    let Some(header) = Header::find(text) else {
+        return Ok(false);
+    };
     if let Some(column) = header.missing().next() {
         return Err(format!(
             "{}: missing column `{column}`; expected kea-leases6.csv, dhcpd6.leases or kea-dhcp6.conf",
@@ -157,7 +179,11 @@ fn load_csv(file: &Path, text: &str, set: &mut LeaseSet) -> Result<bool, String>
     }
     for (number, line) in rows(text).filter(|(_, line)| *line != header.line) {
         let cells: Vec<&str> = cells(line, header.separator).collect();
-        let lease = parse_lease(header.indexes.map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&""))));
+        let lease = parse_lease(
+            header
+                .indexes
+                .map(|at| at.map_or("0", |at| cells.get(at).unwrap_or(&""))),
+        );
         if number > header.number {
             set.add(number, lease);
         } else if lease.is_ok() {
@@ -184,7 +210,10 @@ fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), Stri
     set.start_source(format!("{}, row", database.name()));
     for (number, row) in (1..).zip(rows.lines()) {
         let mut cells = row.split('\t');
-        set.add(number, parse_lease(COLUMNS.map(|_| cells.next().unwrap_or_default())));
+        set.add(
+            number,
+            parse_lease(COLUMNS.map(|_| cells.next().unwrap_or_default())),
+        );
     }
     Ok(())
 }
@@ -192,10 +221,18 @@ fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), Stri
 fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
     let invalid = |at: usize| match cells[at] {
         "" => format!("missing `{}`; the row may be truncated", COLUMNS[at]),
-        cell => format!("invalid value `{cell}` for {}; use the file exactly as Kea wrote it", COLUMNS[at]),
+        cell => format!(
+            "invalid value `{cell}` for {}; use the file exactly as Kea wrote it",
+            COLUMNS[at]
+        ),
     };
-    let number =
-        |at: usize| cells[at].strip_suffix(".0").unwrap_or(cells[at]).parse::<i64>().map_err(|_| invalid(at));
+    let number = |at: usize| {
+        cells[at]
+            .strip_suffix(".0")
+            .unwrap_or(cells[at])
+            .parse::<i64>()
+            .map_err(|_| invalid(at))
+    };
     // PostgreSQL stores the upper half of the IAID range as negative numbers.
     let unsigned = |at| {
         let number = number(at)?;
@@ -204,7 +241,11 @@ fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
             .map_err(|_| invalid(at))
     };
     let address = cells[0].parse::<Ipv6Addr>().map_err(|_| invalid(0))?;
-    let (kind, length) = if number(5)? == 2 { (IaKind::Pd, unsigned(7)?) } else { (IaKind::Na, 128) };
+    let (kind, length) = if number(5)? == 2 {
+        (IaKind::Pd, unsigned(7)?)
+    } else {
+        (IaKind::Na, 128)
+    };
     let valid_secs = unsigned(2)?;
     let state = match (number(5)?, number(8)?) {
         // Kea records a deleted lease with a zero valid lifetime.
@@ -220,11 +261,17 @@ fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
         prefix: Prefix::new(address.to_bits(), length).map_err(|_| invalid(7))?,
         kind,
         duid: values::parse_binary(cells[1]).ok_or_else(|| invalid(1))?,
-        hardware_address: values::parse_binary(cells[9]).filter(|bytes| bytes.len() == 6).unwrap_or_default(),
+        hardware_address: values::parse_binary(cells[9])
+            .filter(|bytes| bytes.len() == 6)
+            .unwrap_or_default(),
         iaid: unsigned(6)?,
         preferred_secs: unsigned(4)?,
         valid_secs,
-        ends_unix: if valid_secs == u32::MAX { i64::MAX } else { number(3)? },
+        ends_unix: if valid_secs == u32::MAX {
+            i64::MAX
+        } else {
+            number(3)?
+        },
         state,
     })
 }

@@ -21,15 +21,19 @@ impl Lifetimes {
         let preferred_secs = match secs("preferred-lifetime") {
             Some((secs, _)) if secs <= valid_secs => secs,
             configured => {
-                let description =
-                    "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead";
+                let description = "where it exceeds the valid lifetime, 5/8 of the valid lifetime is used instead";
                 if let Some((_, scope)) = configured {
                     scope.mark_key_changed("preferred-lifetime", description);
                 }
-                u32::try_from(u64::from(valid_secs) * 5 / 8).unwrap_or(valid_secs).max(1)
+                u32::try_from(u64::from(valid_secs) * 5 / 8)
+                    .unwrap_or(valid_secs)
+                    .max(1)
             }
         };
-        for (lifetime, secs) in [("preferred-lifetime", preferred_secs), ("valid-lifetime", valid_secs)] {
+        for (lifetime, secs) in [
+            ("preferred-lifetime", preferred_secs),
+            ("valid-lifetime", valid_secs),
+        ] {
             for key in ["min", "max"].map(|bound| format!("{bound}-{lifetime}")) {
                 if let Some((_, scope)) =
                     inherited(scopes, &key, Node::number).filter(|(bound, _)| *bound != secs)
@@ -38,12 +42,13 @@ impl Lifetimes {
                 }
             }
         }
-        let timers_disabled =
-            inherited(scopes, "calculate-tee-times", Node::flag).filter(|(is_calculated, _)| !is_calculated);
+        let timers_disabled = inherited(scopes, "calculate-tee-times", Node::flag)
+            .filter(|(is_calculated, _)| !is_calculated);
         let preferred = f64::from(preferred_secs);
         let fraction = |timer: &str, percent: &str, default: f64, max: f64| {
             let clamp = |fraction: f64| ((fraction * 1000.0).round() / 1000.0).clamp(0.001, max);
-            let percent = inherited(scopes, percent, Node::float).map_or(default, |(fraction, _)| fraction);
+            let percent =
+                inherited(scopes, percent, Node::float).map_or(default, |(fraction, _)| fraction);
             let Some((secs, scope)) = inherited(scopes, timer, Node::number) else {
                 let description = "T1 and T2 are always sent";
                 if let Some((_, scope)) = timers_disabled {
@@ -51,7 +56,11 @@ impl Lifetimes {
                 }
                 return clamp(percent);
             };
-            let fraction = if secs == 0 { clamp(default) } else { clamp(f64::from(secs) / preferred) };
+            let fraction = if secs == 0 {
+                clamp(default)
+            } else {
+                clamp(f64::from(secs) / preferred)
+            };
             if (fraction * preferred - f64::from(secs)).abs() >= 0.5 {
                 scope.mark_key_changed(
                     timer,
@@ -66,12 +75,17 @@ impl Lifetimes {
         let t2 = fraction("rebind-timer", "t2-percent", 0.8, 1.0);
         let t1 = fraction("renew-timer", "t1-percent", 0.5, t2);
         if t1 >= t2
-            && let Some(timer) =
-                scopes.iter().find_map(|scope| scope.get("rebind-timer").or(scope.get("renew-timer")))
+            && let Some(timer) = scopes
+                .iter()
+                .find_map(|scope| scope.get("rebind-timer").or(scope.get("renew-timer")))
         {
             timer.mark_changed("T1 is limited to T2, whereas Kea sends 0 if T1 is not below T2");
         }
-        Self { preferred_secs, valid_secs, timer_fractions: [t1, t2] }
+        Self {
+            preferred_secs,
+            valid_secs,
+            timer_fractions: [t1, t2],
+        }
     }
 
     /// The fraction of the valid lifetime during which a renewal does not extend the lease, if configured.
@@ -100,15 +114,32 @@ impl Lifetimes {
     }
 
     /// Writes the lifetimes under the given keys, and T1 and T2, with their comments from `scope`.
-    pub(super) fn write(self, [preferred, valid]: [&'static str; 2], scope: &Node, table: &mut Table) {
+    pub(super) fn write(
+        self,
+        [preferred, valid]: [&'static str; 2],
+        scope: &Node,
+        table: &mut Table,
+    ) {
         table.set_with_comments(
             preferred,
             lifetime(self.preferred_secs),
             scope.comments_of("preferred-lifetime"),
         );
-        table.set_with_comments(valid, lifetime(self.valid_secs), scope.comments_of("valid-lifetime"));
-        table.set_with_comments("t1", self.timer_fractions[0], scope.comments_of("renew-timer"));
-        table.set_with_comments("t2", self.timer_fractions[1], scope.comments_of("rebind-timer"));
+        table.set_with_comments(
+            valid,
+            lifetime(self.valid_secs),
+            scope.comments_of("valid-lifetime"),
+        );
+        table.set_with_comments(
+            "t1",
+            self.timer_fractions[0],
+            scope.comments_of("renew-timer"),
+        );
+        table.set_with_comments(
+            "t2",
+            self.timer_fractions[1],
+            scope.comments_of("rebind-timer"),
+        );
     }
 }
 
@@ -128,8 +159,10 @@ pub(super) fn write_bounds(server: &Node, others: &[Lifetimes], table: &mut Tabl
             .filter(|secs| *secs > 0)
             .collect()
     };
-    let (mut preferred, mut valid) =
-        (class_lifetimes("preferred-lifetime"), class_lifetimes("valid-lifetime"));
+    let (mut preferred, mut valid) = (
+        class_lifetimes("preferred-lifetime"),
+        class_lifetimes("valid-lifetime"),
+    );
     if preferred.is_empty() && valid.is_empty() {
         return;
     }

@@ -20,16 +20,26 @@ use crate::import::report::HasVerdict;
 /// Groups subnets into links. A shared network becomes one link. So do subnets with the same selector if the one with
 /// the lower ID has a class guard, because Kea then chooses between them by class.
 pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
-    let plain = server.list("subnet6").iter().map(|subnet| vec![vec![subnet, server]]);
+    let plain = server
+        .list("subnet6")
+        .iter()
+        .map(|subnet| vec![vec![subnet, server]]);
     let shared = server.list("shared-networks").iter().map(|network| {
-        let subnets = network.list("subnet6").iter().map(|subnet| vec![subnet, network, server]);
-        Some(subnets.collect::<Vec<_>>()).filter(|all| !all.is_empty()).unwrap_or_else(|| {
-            network.mark_unneeded("contains no subnets");
-            Vec::new()
-        })
+        let subnets = network
+            .list("subnet6")
+            .iter()
+            .map(|subnet| vec![subnet, network, server]);
+        Some(subnets.collect::<Vec<_>>())
+            .filter(|all| !all.is_empty())
+            .unwrap_or_else(|| {
+                network.mark_unneeded("contains no subnets");
+                Vec::new()
+            })
     });
-    let ids: BTreeMap<_, _> =
-        subnet_ids::with_ids(server).into_iter().map(|(id, node)| (std::ptr::from_ref(node), id)).collect();
+    let ids: BTreeMap<_, _> = subnet_ids::with_ids(server)
+        .into_iter()
+        .map(|(id, node)| (std::ptr::from_ref(node), id))
+        .collect();
     let mut networks = Vec::new();
     for subnets in plain.chain(shared) {
         let mut subnets: Vec<_> = subnets
@@ -43,12 +53,17 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
     let mut links: Vec<Vec<Subnet<'_>>> = Vec::new();
     let mut guarded = BTreeMap::new();
     for subnets in networks {
-        let mut selectors: Vec<_> = subnets.iter().flat_map(|subnet| subnet.selectors.clone()).collect();
+        let mut selectors: Vec<_> = subnets
+            .iter()
+            .flat_map(|subnet| subnet.selectors.clone())
+            .collect();
         // Different Interface-Ids are different links, even behind one relay.
         if subnets.iter().all(Subnet::has_interface_id) {
             selectors.retain(|(selector, _)| matches!(selector, Selector::InterfaceId(_)));
         }
-        let earlier = selectors.iter().find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
+        let earlier = selectors
+            .iter()
+            .find_map(|(selector, node)| Some((*guarded.get(selector)?, node)));
         let at = earlier.map_or(links.len(), |(at, node)| {
             node.mark_changed(
                 "an earlier class-restricted subnet has the same value, so the two subnets are merged into \
@@ -58,7 +73,10 @@ pub(super) fn group(server: &Node) -> Vec<Vec<Subnet<'_>>> {
         });
         for (selector, _) in selectors {
             guarded.remove(&selector);
-            if subnets.iter().all(|subnet| is_guarded(subnet.local_scopes())) {
+            if subnets
+                .iter()
+                .all(|subnet| is_guarded(subnet.local_scopes()))
+            {
                 guarded.insert(selector, at);
             }
         }
@@ -76,17 +94,23 @@ fn merge_by_relays(links: &mut [Vec<Subnet<'_>>]) {
     let mut selection = LinkSelection::new(links);
     let mut relayed: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
     for (at, subnets) in links.iter().enumerate() {
-        let containing =
-            subnets.iter().flat_map(Subnet::relays).filter_map(|(relay, _)| selection.link_of(relay));
+        let containing = subnets
+            .iter()
+            .flat_map(Subnet::relays)
+            .filter_map(|(relay, _)| selection.link_of(relay));
         for other in containing.filter(|other| *other != at) {
             relayed.entry(other).or_default().insert(at);
         }
     }
     for at in 0..links.len() {
-        if !links[at].iter().all(|subnet| is_guarded(subnet.local_scopes()) && !subnet.has_interface_id()) {
+        if !links[at]
+            .iter()
+            .all(|subnet| is_guarded(subnet.local_scopes()) && !subnet.has_interface_id())
+        {
             continue;
         }
-        let is_one_link = |other: usize| other != at && relayed.get(&other).is_some_and(|all| all.len() == 1);
+        let is_one_link =
+            |other: usize| other != at && relayed.get(&other).is_some_and(|all| all.len() == 1);
         let containing = links[at]
             .iter()
             .flat_map(Subnet::relays)
@@ -109,8 +133,11 @@ impl<'k> Conversion<'k> {
     /// Converts all links, with their pools and hosts.
     pub(super) fn links(&mut self, links: &[Vec<Subnet<'k>>]) {
         let selection = LinkSelection::new(links);
-        let mut spaces =
-            Vec::from_iter(layout::divide(self.server, links, &selection).into_iter().enumerate());
+        let mut spaces = Vec::from_iter(
+            layout::divide(self.server, links, &selection)
+                .into_iter()
+                .enumerate(),
+        );
         spaces.sort_by_cached_key(|(at, _)| selection.is_fallback(*at, &links[*at]));
         for (at, spaces) in spaces {
             self.link(at, &links[at], &spaces, links.len() == 1, &selection);
@@ -121,7 +148,8 @@ impl<'k> Conversion<'k> {
     /// override them, so they reach only clients without a lease.
     fn options_in_all(&self, subnets: &[Subnet<'k>], scope_count: usize) -> Vec<Setting<'k>> {
         let all = subnets.iter().map(|subnet| {
-            self.definitions.options(&subnet.scopes, scope_count.min(subnet.local_scopes().len()))
+            self.definitions
+                .options(&subnet.scopes, scope_count.min(subnet.local_scopes().len()))
         });
         let common = all.reduce(|mut common, others| {
             common.retain_mut(|option| {
@@ -147,9 +175,13 @@ impl<'k> Conversion<'k> {
             .iter()
             .filter_map(|subnet| subnet.local_scopes().get(1)?.text("name"))
             .reduce(|first, _| first);
-        let name = self.link_names.allocate(&network.map_or_else(|| first.name(), str::to_owned));
+        let name = self
+            .link_names
+            .allocate(&network.map_or_else(|| first.name(), str::to_owned));
         // Settings common to all subnets go in the link, and the rest in the pools.
-        let is_one_network = subnets.iter().all(|subnet| std::ptr::eq(subnet.scopes[1], first.scopes[1]));
+        let is_one_network = subnets
+            .iter()
+            .all(|subnet| std::ptr::eq(subnet.scopes[1], first.scopes[1]));
         let pool_scope_count = if subnets.len() == 1 {
             0
         } else if is_one_network {
@@ -157,8 +189,13 @@ impl<'k> Conversion<'k> {
         } else {
             2
         };
-        let common = first.local_scopes().get(pool_scope_count..).unwrap_or_default();
-        let mut table = self.origins.table("[[link]]", first.scopes[first.scopes.len() - 2]);
+        let common = first
+            .local_scopes()
+            .get(pool_scope_count..)
+            .unwrap_or_default();
+        let mut table = self
+            .origins
+            .table("[[link]]", first.scopes[first.scopes.len() - 2]);
         table.comments = subnets
             .iter()
             .flat_map(|subnet| subnet.local_scopes().iter().rev())
@@ -168,13 +205,23 @@ impl<'k> Conversion<'k> {
         selection.write(
             at,
             subnets,
-            spaces.iter().flat_map(|space| space.on_link.clone()).collect(),
+            spaces
+                .iter()
+                .flat_map(|space| space.on_link.clone())
+                .collect(),
             &mut table,
         );
-        let flags =
-            |key| subnets.iter().map(|subnet| inherited(&subnet.scopes, key, Node::flag)).collect::<Vec<_>>();
+        let flags = |key| {
+            subnets
+                .iter()
+                .map(|subnet| inherited(&subnet.scopes, key, Node::flag))
+                .collect::<Vec<_>>()
+        };
         let rapid = flags("rapid-commit");
-        if rapid.iter().all(|flag| flag.is_some_and(|(is_on, _)| is_on)) {
+        if rapid
+            .iter()
+            .all(|flag| flag.is_some_and(|(is_on, _)| is_on))
+        {
             table.set("rapid_commit", true);
         } else {
             let on = rapid.iter().flatten().filter(|(is_on, _)| *is_on);
@@ -204,17 +251,24 @@ impl<'k> Conversion<'k> {
             }
         }
         table.set("classes", classes);
-        let mut options = self.definitions.options(&[common, &[self.server]].concat(), common.len());
+        let mut options = self
+            .definitions
+            .options(&[common, &[self.server]].concat(), common.len());
         let defaults = self.options_in_all(subnets, pool_scope_count);
         options.retain(|option| defaults.iter().all(|default| default.key != option.key));
         options.extend(defaults);
-        self.classes.record_scope(&format!("link('{name}')"), common, &options);
+        self.classes
+            .record_scope(&format!("link('{name}')"), common, &options);
         self.definitions.write(options, common, &mut table);
         let table_index = self.tables.len();
         self.tables.push(table);
         self.tables.extend(names::link_table(subnets));
         if subnets.len() > 1 {
-            report_combined(&name, subnets, is_one_network && first.local_scopes().len() > 1);
+            report_combined(
+                &name,
+                subnets,
+                is_one_network && first.local_scopes().len() > 1,
+            );
         }
         // Fixed leases use these lifetimes if the link has no pool of their kind.
         let times = Lifetimes::from_scopes(&first.scopes);
@@ -223,11 +277,15 @@ impl<'k> Conversion<'k> {
             times.write(["preferred", "valid"], first.scopes[0], &mut table);
             self.tables.push(table);
         }
-        let lifetimes_differ = subnets.iter().any(|subnet| Lifetimes::from_scopes(&subnet.scopes) != times);
+        let lifetimes_differ = subnets
+            .iter()
+            .any(|subnet| Lifetimes::from_scopes(&subnet.scopes) != times);
         let is_only_subnet = is_only_link && subnets.len() == 1;
         for (subnet, space) in subnets.iter().zip(spaces) {
             let inherited_len = pool_scope_count.min(subnet.local_scopes().len());
-            let host_class = self.classes.for_fixed_leases(&subnet.name(), &subnet.scopes[..inherited_len]);
+            let host_class = self
+                .classes
+                .for_fixed_leases(&subnet.name(), &subnet.scopes[..inherited_len]);
             let context = SubnetContext {
                 host_class: host_class.as_deref(),
                 link: &name,

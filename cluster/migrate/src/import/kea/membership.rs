@@ -38,22 +38,31 @@ pub(super) type Memberships<'k> = BTreeMap<&'k str, Membership<'k>>;
 impl<'k> Membership<'k> {
     pub(super) fn new(name: &str, definition: Option<&'k Node>, earlier: &Memberships<'k>) -> Self {
         let text = |key| definition?.text(key);
-        let own =
-            text("test").map(str::to_owned).or_else(|| Some(format!("{} != ''", text("template-test")?)));
+        let own = text("test")
+            .map(str::to_owned)
+            .or_else(|| Some(format!("{} != ''", text("template-test")?)));
         if own.is_none()
             && let Some(spawned) = Self::spawned(name, earlier)
         {
-            return Self { definition, ..spawned };
+            return Self {
+                definition,
+                ..spawned
+            };
         }
         let built_in = built_in(name);
         let source = own.as_deref().unwrap_or_default();
-        let used: Vec<_> = members(source).filter_map(|(_, name)| earlier.get(name)).collect();
-        let mut words =
-            source.split('\'').step_by(2).flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
+        let used: Vec<_> = members(source)
+            .filter_map(|(_, name)| earlier.get(name))
+            .collect();
+        let mut words = source
+            .split('\'')
+            .step_by(2)
+            .flat_map(|part| part.split(|c: char| !c.is_alphabetic()));
         let needs_lookup = words.any(|word| matches!(word, "known" | "unknown"))
             || members(source).any(|(_, name)| matches!(name, "KNOWN" | "UNKNOWN"))
             || used.iter().any(|class| class.stage == Stage::AfterLookup);
-        let flags = ["only-if-required", "only-in-additional-list"].map(|key| definition?.flag(key));
+        let flags =
+            ["only-if-required", "only-in-additional-list"].map(|key| definition?.flag(key));
         let stage = match &built_in {
             _ if flags.contains(&Some(true)) => Stage::Additional,
             _ if needs_lookup => Stage::AfterLookup,
@@ -63,10 +72,19 @@ impl<'k> Membership<'k> {
         };
         let depends_on_host = matches!(stage, Stage::Reserved | Stage::Known | Stage::AfterLookup)
             || used.iter().any(|class| class.depends_on_host);
-        let test =
-            built_in.map(|(_, test)| test).into_iter().chain(own).reduce(|a, b| format!("{a} or ({b})"));
+        let test = built_in
+            .map(|(_, test)| test)
+            .into_iter()
+            .chain(own)
+            .reduce(|a, b| format!("{a} or ({b})"));
         // The even position is for the classes that this one spawns.
-        Self { definition, stage, position: 2 * earlier.len() + 1, test, depends_on_host }
+        Self {
+            definition,
+            stage,
+            position: 2 * earlier.len() + 1,
+            test,
+            depends_on_host,
+        }
     }
 
     /// The class `SPAWN_TEMPLATE_VALUE`, which takes precedence over its template.
@@ -74,9 +92,17 @@ impl<'k> Membership<'k> {
         let rest = name.strip_prefix("SPAWN_")?;
         rest.rmatch_indices('_').find_map(|(at, _)| {
             let template = classes.get(&rest[..at])?;
-            let test =
-                format!("{} == {}", template.definition?.text("template-test")?, literal(&rest[at + 1..]));
-            Some(Self { definition: None, position: template.position - 1, test: Some(test), ..*template })
+            let test = format!(
+                "{} == {}",
+                template.definition?.text("template-test")?,
+                literal(&rest[at + 1..])
+            );
+            Some(Self {
+                definition: None,
+                position: template.position - 1,
+                test: Some(test),
+                ..*template
+            })
         })
     }
 }
@@ -93,8 +119,20 @@ fn built_in(name: &str) -> Option<(Stage, String)> {
         _ => name.strip_prefix(VENDOR_PREFIX)?,
     };
     let has = |index, item| format!("vendor-class[0].data[{index}] == {}", literal(item));
-    let mut tests = vec![has(if CABLE_ITEMS.contains(&item) { "*" } else { "0" }, item)];
-    tests.extend(CABLE_ITEMS.iter().take_while(|other| **other != item).map(|other| has("*", other)));
+    let mut tests = vec![has(
+        if CABLE_ITEMS.contains(&item) {
+            "*"
+        } else {
+            "0"
+        },
+        item,
+    )];
+    tests.extend(
+        CABLE_ITEMS
+            .iter()
+            .take_while(|other| **other != item)
+            .map(|other| has("*", other)),
+    );
     Some((Stage::Vendor, tests.join(" and not ")))
 }
 
@@ -104,8 +142,16 @@ fn literal(text: &str) -> String {
 
 /// The class in each `member()` call, with its index in `test.split('\'')`.
 pub(super) fn members(test: &str) -> impl Iterator<Item = (usize, &str)> {
-    let pairs = test.split('\'').zip(test.split('\'').enumerate().skip(1)).step_by(2);
+    let pairs = test
+        .split('\'')
+        .zip(test.split('\'').enumerate().skip(1))
+        .step_by(2);
     pairs.filter_map(|(before, name)| {
-        before.trim_end().strip_suffix('(')?.trim_end().ends_with("member").then_some(name)
+        before
+            .trim_end()
+            .strip_suffix('(')?
+            .trim_end()
+            .ends_with("member")
+            .then_some(name)
     })
 }

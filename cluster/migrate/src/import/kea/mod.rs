@@ -98,7 +98,13 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     conversion.other_global_hosts();
     report.notes.extend(conversion.notes(&links));
     let relationship = conversion.relationship(settings, preference, &mut report);
-    let Conversion { classes, definitions, mut tables, origins, .. } = conversion;
+    let Conversion {
+        classes,
+        definitions,
+        mut tables,
+        origins,
+        ..
+    } = conversion;
     head.extend(classes.tables(server, &definitions));
     let rest = Some(comment(&root.take_comments())).filter(|rest| !rest.is_empty());
     let rest = rest
@@ -106,7 +112,11 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
         .unwrap_or_default();
     head.append(&mut tables);
     head.push(relationship);
-    if head.iter().filter(|table| table.options.contains_key("vendor_options")).count() > 1
+    if head
+        .iter()
+        .filter(|table| table.options.contains_key("vendor_options"))
+        .count()
+        > 1
         && let Some(table) = head.iter_mut().find(|table| table.kind() == "server")
     {
         table.set("merge_vendor_options", true);
@@ -114,11 +124,19 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let (text, hosts) = finish::render(settings, [&first, &rest], head, &origins, &mut report);
     verdicts::collect(server, "", "", &mut report.entries);
     if let node::Json::Map(members) = &root.value {
-        for (key, node) in members.iter().filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some()) {
+        for (key, node) in members
+            .iter()
+            .filter(|(key, _)| key != "Dhcp6" && root.get("Dhcp6").is_some())
+        {
             verdicts::collect(node, key, key, &mut report.entries);
         }
     }
-    Ok(Imported { text, hosts, keys, report })
+    Ok(Imported {
+        text,
+        hosts,
+        keys,
+        report,
+    })
 }
 
 impl Conversion<'_> {
@@ -127,13 +145,22 @@ impl Conversion<'_> {
             ["[server]", "[lifetimes]", "[options]"].map(Table::new);
         let key = "relay-supplied-options";
         let code = |text: &&str| {
-            let code = text.parse().ok().or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
-            code.or_else(|| self.server.get(key)?.refuse(format!("unknown option `{text}`")))
+            let code = text
+                .parse()
+                .ok()
+                .or_else(|| Some(kea_names().find(|(name, _)| name == text)?.1));
+            code.or_else(|| {
+                self.server
+                    .get(key)?
+                    .refuse(format!("unknown option `{text}`"))
+            })
         };
         let codes: Option<Vec<u16>> = self.server.strings(&[key]).iter().map(code).collect();
         if let Some(codes) = codes.filter(|codes| !codes.is_empty()) {
             let (codes, reserved): (Vec<u16>, Vec<u16>) = codes.iter().partition(|code| {
-                catalogue::reserved(**code).or_else(|| catalogue::newly_reserved(**code)).is_none()
+                catalogue::reserved(**code)
+                    .or_else(|| catalogue::newly_reserved(**code))
+                    .is_none()
             });
             if !reserved.is_empty() {
                 self.server.mark_key_changed(
@@ -141,46 +168,85 @@ impl Conversion<'_> {
                     format!("relays cannot supply options {reserved:?}, which are reserved by the protocol"),
                 );
             }
-            let codes: BTreeSet<u32> = codes.into_iter().chain([ERP_LOCAL_DOMAIN]).map(u32::from).collect();
-            server.set_with_comments("relay_supplied", Vec::from_iter(codes), self.server.comments_of(key));
+            let codes: BTreeSet<u32> = codes
+                .into_iter()
+                .chain([ERP_LOCAL_DOMAIN])
+                .map(u32::from)
+                .collect();
+            server.set_with_comments(
+                "relay_supplied",
+                Vec::from_iter(codes),
+                self.server.comments_of(key),
+            );
         }
-        self.lifetimes.write(["preferred", "valid"], self.server, &mut lifetimes);
-        let subnet_lifetimes = links.iter().flatten().map(|subnet| Lifetimes::from_scopes(&subnet.scopes));
+        self.lifetimes
+            .write(["preferred", "valid"], self.server, &mut lifetimes);
+        let subnet_lifetimes = links
+            .iter()
+            .flatten()
+            .map(|subnet| Lifetimes::from_scopes(&subnet.scopes));
         lifetimes::write_bounds(
             self.server,
             &Vec::from_iter(subnet_lifetimes.chain([self.lifetimes])),
             &mut lifetimes,
         );
-        self.definitions.write(self.definitions.options(&[self.server], 1), &[self.server], &mut options);
+        self.definitions.write(
+            self.definitions.options(&[self.server], 1),
+            &[self.server],
+            &mut options,
+        );
         [server, lifetimes, names::global_table(self.server), options]
     }
 
     /// Differences from Kea that belong to no single parameter.
     fn notes(&self, links: &[Vec<subnet::Subnet<'_>>]) -> Vec<String> {
         let uses = |kind: &&str| self.hosts.iter().any(|host| host.get(kind).is_some());
-        let may_overlap = ["duid", "hw-address", "flex-id"].into_iter().filter(uses).count() > 1
+        let may_overlap = ["duid", "hw-address", "flex-id"]
+            .into_iter()
+            .filter(uses)
+            .count()
+            > 1
             || !self.server.list("reservations").is_empty();
         let notes = [
             (uses(&"hw-address"), HW_ADDRESS_NOTE),
             (may_overlap && self.hosts.len() > 1, SEVERAL_HOSTS_NOTE),
-            (links.iter().flatten().any(|subnet| lifetimes::uses_default(&subnet.scopes)), PREFERRED_NOTE),
+            (
+                links
+                    .iter()
+                    .flatten()
+                    .any(|subnet| lifetimes::uses_default(&subnet.scopes)),
+                PREFERRED_NOTE,
+            ),
             (!links.is_empty(), LEASES_NOTE),
             (true, PROTOCOL_NOTE),
         ];
-        notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned()).collect()
+        notes
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, note)| note.to_owned())
+            .collect()
     }
 
-    fn relationship(&mut self, settings: &Settings, preference: Option<u8>, report: &mut Report) -> Table {
+    fn relationship(
+        &mut self,
+        settings: &Settings,
+        preference: Option<u8>,
+        report: &mut Report,
+    ) -> Table {
         let pools = std::mem::take(&mut self.pools);
         let duid = match &settings.server_duid {
             Some(duid) => {
-                self.server.mark_key_unneeded("server-id", "overridden by --server-duid");
+                self.server
+                    .mark_key_unneeded("server-id", "overridden by --server-duid");
                 Some(duid.as_bytes().to_vec())
             }
             None => self.server.get("server-id").and_then(server_duid),
         };
         if duid.is_none() {
-            report.notes.push(finish::missing_duid_note("Kea", "/var/lib/kea/kea-dhcp6-serverid"));
+            report.notes.push(finish::missing_duid_note(
+                "Kea",
+                "/var/lib/kea/kea-dhcp6-serverid",
+            ));
         }
         let mut table = finish::relationship("kea", settings, pools, preference, duid.as_deref());
         table.comments = self.server.comments_of("server-id");
@@ -190,9 +256,16 @@ impl Conversion<'_> {
 
 /// Returns the DUID (RFC 9915 §11) if `server-id` specifies all of it.
 fn server_duid(node: &Node) -> Option<Vec<u8>> {
-    let number = |key| node.number(key).filter(|number| *number > 0).map(u32::to_be_bytes);
-    let (hardware, time, enterprise) =
-        (number("htype").unwrap_or([0, 0, 0, 1]), number("time"), number("enterprise-id"));
+    let number = |key| {
+        node.number(key)
+            .filter(|number| *number > 0)
+            .map(u32::to_be_bytes)
+    };
+    let (hardware, time, enterprise) = (
+        number("htype").unwrap_or([0, 0, 0, 1]),
+        number("time"),
+        number("enterprise-id"),
+    );
     node.flag("persist");
     let head = match node.text("type") {
         Some("LLT") => time.map(|time| [&[0, 1], &hardware[2..], &time].concat()),
@@ -204,7 +277,9 @@ fn server_duid(node: &Node) -> Option<Vec<u8>> {
         .zip(node.text("identifier").and_then(values::parse_binary))
         .map(|(head, rest)| [head, rest].concat());
     duid.or_else(|| {
-        node.mark_changed("Kea generated part of the DUID; pass the complete DUID with --server-duid");
+        node.mark_changed(
+            "Kea generated part of the DUID; pass the complete DUID with --server-duid",
+        );
         None
     })
 }

@@ -34,14 +34,18 @@ impl<'k> NameSettings<'k> {
         if let Some(("always" | "when-not-present", node)) = mode {
             node.mark_changed("a client receives a name only if it sends the Client FQDN option");
         }
-        for (key, default) in [("hostname-char-set", "[^A-Za-z0-9.-]"), ("hostname-char-replacement", "")] {
+        for (key, default) in [
+            ("hostname-char-set", "[^A-Za-z0-9.-]"),
+            ("hostname-char-replacement", ""),
+        ] {
             if let Some((_, node)) = setting(scopes, key).filter(|(text, _)| *text != default) {
                 node.mark_changed(
                     "characters other than letters, digits and hyphens are always removed from client names",
                 );
             }
         }
-        let suffix = setting(scopes, "ddns-qualifying-suffix").filter(|(suffix, _)| !suffix.is_empty());
+        let suffix =
+            setting(scopes, "ddns-qualifying-suffix").filter(|(suffix, _)| !suffix.is_empty());
         let domain = suffix.and_then(|(suffix, node)| {
 node.mark_changed("unlike in Kea, the suffix is also appended to a fully qualified name with a single label, and \
                  replaces any other domain in a client's name if the server updates its AAAA record");
@@ -82,8 +86,12 @@ pub(super) fn global_table(server: &Node) -> Table {
 pub(super) fn link_table(subnets: &[Subnet<'_>]) -> Option<Table> {
     let (first, others) = subnets.split_first()?;
     let names = NameSettings::from_scopes(&first.scopes);
-    for other in others.iter().filter(|other| NameSettings::from_scopes(&other.scopes) != names) {
-        other.scopes[0].mark_changed("the DNS name settings of the link's first subnet are used instead");
+    for other in others
+        .iter()
+        .filter(|other| NameSettings::from_scopes(&other.scopes) != names)
+    {
+        other.scopes[0]
+            .mark_changed("the DNS name settings of the link's first subnet are used instead");
     }
     (names != NameSettings::from_scopes(&first.scopes[first.local_scopes().len()..]))
         .then(|| names.table("[link.names]"))
@@ -95,8 +103,19 @@ fn rule<'k>(scopes: &Scopes<'k>) -> Option<&'k str> {
     let hook = scopes.last()?.hook("ddns_tuning")?;
     hook.mark_converted();
     let context = scopes[0].get("subnet").and(scopes[0].get("user-context"));
-    let own = context.and_then(|context| context.get("ddns-tuning")).filter(|own| own.get(KEY).is_some());
-    if let (Some(context @ Node { value: Json::Map(members), .. }), Some(_)) = (context, own) {
+    let own = context
+        .and_then(|context| context.get("ddns-tuning"))
+        .filter(|own| own.get(KEY).is_some());
+    if let (
+        Some(
+            context @ Node {
+                value: Json::Map(members),
+                ..
+            },
+        ),
+        Some(_),
+    ) = (context, own)
+    {
         context.mark_converted();
         for (_, other) in members.iter().filter(|(key, _)| key != "ddns-tuning") {
             other.mark_unneeded("not used by the server");
@@ -105,15 +124,21 @@ fn rule<'k>(scopes: &Scopes<'k>) -> Option<&'k str> {
     let holder = own.or(hook.get("parameters"))?;
     let (text, node) = (holder.text(KEY)?, holder.get(KEY)?);
     ValueExpression::parse(text, &[]).map_or_else(|error| node.refuse(error.to_string()), Some)?;
-    node.mark_changed("converted to `rule`; unlike in Kea, a reservation's `hostname` takes precedence");
+    node.mark_changed(
+        "converted to `rule`; unlike in Kea, a reservation's `hostname` takes precedence",
+    );
     Some(text)
 }
 
 /// The innermost value of a parameter, which may be empty, and its node.
 fn setting<'k>(scopes: &Scopes<'k>, key: &str) -> Option<(&'k str, &'k Node)> {
-    let read = |scope: &'k Node, key: &str| Some((scope.text(key).unwrap_or_default(), scope.get(key)?));
+    let read =
+        |scope: &'k Node, key: &str| Some((scope.text(key).unwrap_or_default(), scope.get(key)?));
     // Older versions have these parameters in `dhcp-ddns`, without the prefix.
-    let old = scopes.last()?.get("dhcp-ddns").and_then(|node| read(node, key.trim_start_matches("ddns-")));
+    let old = scopes
+        .last()?
+        .get("dhcp-ddns")
+        .and_then(|node| read(node, key.trim_start_matches("ddns-")));
     inherited(scopes, key, read).map(|(found, _)| found).or(old)
 }
 
@@ -137,11 +162,13 @@ pub(super) fn hostname(host: &Node, scopes: &Scopes<'_>) -> Option<String> {
         }
         node.mark_changed("a subnet's `ddns-qualifying-suffix` is not appended to this name");
     }
-    let is_missing =
-        |domain: &String| !format!(".{}", name.trim_end_matches('.')).ends_with(&format!(".{domain}"));
+    let is_missing = |domain: &String| {
+        !format!(".{}", name.trim_end_matches('.')).ends_with(&format!(".{domain}"))
+    };
     match NameSettings::from_scopes(scopes).domain.filter(is_missing) {
-        Some(_) if name.ends_with('.') => node
-            .mark_changed("the final dot prevents qualification, whereas Kea 2.2 still appends the suffix"),
+        Some(_) if name.ends_with('.') => node.mark_changed(
+            "the final dot prevents qualification, whereas Kea 2.2 still appends the suffix",
+        ),
         Some(domain) => return Some(format!("{name}.{domain}")),
         None => {}
     }

@@ -32,8 +32,13 @@ impl HasVerdict for Node {
 
 impl Node {
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
-        let Json::Map(members) = &self.value else { return None };
-        members.iter().find(|(name, _)| name == key).map(|(_, node)| node)
+        let Json::Map(members) = &self.value else {
+            return None;
+        };
+        members
+            .iter()
+            .find(|(name, _)| name == key)
+            .map(|(_, node)| node)
     }
 
     /// Compares with a string, without marking the node as converted.
@@ -44,7 +49,10 @@ impl Node {
     /// The elements of the list under a key.
     pub(super) fn list(&self, key: &str) -> &[Self] {
         match self.get(key) {
-            Some(Self { value: Json::List(items), .. }) => items,
+            Some(Self {
+                value: Json::List(items),
+                ..
+            }) => items,
             Some(other) => other.refuse("expected a list").unwrap_or_default(),
             None => &[],
         }
@@ -55,11 +63,17 @@ impl Node {
         expected: &str,
         read: impl Fn(&'n serde_json::Value) -> Option<T>,
     ) -> Option<T> {
-        let found = if let Json::Scalar(value) = &self.value { read(value) } else { None };
+        let found = if let Json::Scalar(value) = &self.value {
+            read(value)
+        } else {
+            None
+        };
         self.add_verdict(if found.is_some() {
             Verdict::Converted
         } else if matches!(self.value, Json::Bytes(_)) {
-            Verdict::Skipped("the escaped bytes are not valid UTF-8; write them in hexadecimal".to_owned())
+            Verdict::Skipped(
+                "the escaped bytes are not valid UTF-8; write them in hexadecimal".to_owned(),
+            )
         } else {
             Verdict::Skipped(format!("expected {expected}"))
         });
@@ -68,19 +82,26 @@ impl Node {
 
     /// Returns the non-empty string under `key`. Like the accessors below, marks the parameter as converted.
     pub(super) fn text(&self, key: &str) -> Option<&str> {
-        self.get(key)?.scalar("a string", serde_json::Value::as_str).filter(|text| !text.is_empty())
+        self.get(key)?
+            .scalar("a string", serde_json::Value::as_str)
+            .filter(|text| !text.is_empty())
     }
 
     /// Like `text`, but the string need not be valid UTF-8.
     pub(super) fn bytes(&self, key: &str) -> Option<&[u8]> {
         let node = self.get(key)?;
-        let Json::Bytes(bytes) = &node.value else { return self.text(key).map(str::as_bytes) };
+        let Json::Bytes(bytes) = &node.value else {
+            return self.text(key).map(str::as_bytes);
+        };
         node.mark_converted();
         Some(bytes)
     }
 
     pub(super) fn number(&self, key: &str) -> Option<u32> {
-        self.get(key)?.scalar("an integer from 0 to 4294967295", |value| value.as_u64()?.try_into().ok())
+        self.get(key)?
+            .scalar("an integer from 0 to 4294967295", |value| {
+                value.as_u64()?.try_into().ok()
+            })
     }
 
     pub(super) fn float(&self, key: &str) -> Option<f64> {
@@ -88,14 +109,19 @@ impl Node {
     }
 
     pub(super) fn flag(&self, key: &str) -> Option<bool> {
-        self.get(key)?.scalar("true or false", serde_json::Value::as_bool)
+        self.get(key)?
+            .scalar("true or false", serde_json::Value::as_bool)
     }
 
     /// Collects the strings under `keys`. Each key may hold a string or a list.
     pub(super) fn strings(&self, keys: &[&str]) -> Vec<&str> {
         let mut strings = Vec::new();
         for node in keys.iter().filter_map(|key| self.get(key)) {
-            let items = if let Json::List(items) = &node.value { items } else { std::slice::from_ref(node) };
+            let items = if let Json::List(items) = &node.value {
+                items
+            } else {
+                std::slice::from_ref(node)
+            };
             for item in items {
                 let text = item.scalar("a string", serde_json::Value::as_str);
                 node.add_verdict(item.verdict().unwrap_or(Verdict::Converted));
@@ -109,7 +135,11 @@ impl Node {
     pub(super) fn peek_strings(&self, keys: &[&str]) -> Vec<&str> {
         let mut strings = Vec::new();
         for node in keys.iter().filter_map(|key| self.get(key)) {
-            let items = if let Json::List(items) = &node.value { items } else { std::slice::from_ref(node) };
+            let items = if let Json::List(items) = &node.value {
+                items
+            } else {
+                std::slice::from_ref(node)
+            };
             for item in items {
                 if let Json::Scalar(serde_json::Value::String(text)) = &item.value {
                     strings.push(text.as_str());
@@ -140,8 +170,14 @@ impl Node {
 
     /// The entry of the server's `hooks-libraries` whose file name contains `name`.
     pub(super) fn hook(&self, name: &str) -> Option<&Self> {
-        let is_named = |path: &str| path.rsplit('/').next().is_some_and(|file| file.contains(name));
-        self.list("hooks-libraries").iter().find(|hook| hook.text("library").is_some_and(is_named))
+        let is_named = |path: &str| {
+            path.rsplit('/')
+                .next()
+                .is_some_and(|file| file.contains(name))
+        };
+        self.list("hooks-libraries")
+            .iter()
+            .find(|hook| hook.text("library").is_some_and(is_named))
     }
 
     /// Takes the comments of this node and its descendants.
@@ -150,7 +186,9 @@ impl Node {
         match &self.value {
             Json::Scalar(_) | Json::Bytes(_) => {}
             Json::List(items) => comments.extend(items.iter().flat_map(Self::take_comments)),
-            Json::Map(members) => comments.extend(members.iter().flat_map(|(_, node)| node.take_comments())),
+            Json::Map(members) => {
+                comments.extend(members.iter().flat_map(|(_, node)| node.take_comments()))
+            }
         }
         comments
     }
@@ -179,7 +217,11 @@ pub(super) fn inherited<'k, T>(
 
 /// Finds the `Dhcp6` object in a configuration file or a `config-get` response.
 pub(super) fn server_of(root: &Node) -> Result<&Node, String> {
-    let top = if let Json::List(responses) = &root.value { responses.first().unwrap_or(root) } else { root };
+    let top = if let Json::List(responses) = &root.value {
+        responses.first().unwrap_or(root)
+    } else {
+        root
+    };
     let server = top.get("arguments").unwrap_or(top).get("Dhcp6");
     server.ok_or_else(|| {
         format!(

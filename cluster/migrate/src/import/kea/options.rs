@@ -50,14 +50,25 @@ impl<'k> Definitions<'k> {
     /// Returns the options of the first `own` scopes. In Kea, `always-send` and `never-send` in any scope apply to the
     /// option, whichever scope supplies its value.
     pub(super) fn options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<Setting<'k>> {
-        if scopes[..own].iter().all(|scope| scope.list("option-data").is_empty()) {
+        if scopes[..own]
+            .iter()
+            .all(|scope| scope.list("option-data").is_empty())
+        {
             return Vec::new();
         }
         let entries: Vec<Vec<Entry<'k>>> = scopes.iter().map(|scope| self.entries(scope)).collect();
         let keys = |has_flag: fn(&&Entry<'k>) -> bool| -> BTreeSet<OptionKey> {
-            entries.iter().flatten().filter(has_flag).filter_map(Entry::key).collect()
+            entries
+                .iter()
+                .flatten()
+                .filter(has_flag)
+                .filter_map(Entry::key)
+                .collect()
         };
-        let (forced, cancelled) = (keys(|entry| entry.is_forced), keys(|entry| entry.is_cancelled));
+        let (forced, cancelled) = (
+            keys(|entry| entry.is_forced),
+            keys(|entry| entry.is_cancelled),
+        );
         let mut settings: Vec<Setting<'k>> = Vec::new();
         for entries in &entries[..own] {
             let inner: BTreeSet<OptionKey> = settings.iter().map(|setting| setting.key).collect();
@@ -73,10 +84,21 @@ impl<'k> Definitions<'k> {
     }
 
     /// Writes options to `table`, with the `option-data` comments of `scopes`.
-    pub(super) fn write(&self, mut settings: Vec<Setting<'k>>, scopes: &Scopes<'k>, table: &mut Table) {
+    pub(super) fn write(
+        &self,
+        mut settings: Vec<Setting<'k>>,
+        scopes: &Scopes<'k>,
+        table: &mut Table,
+    ) {
         let (mut all, mut vendors) = (DhcpOptions::default(), BTreeMap::<_, DhcpOption>::new());
         settings.sort_by_key(|setting| setting.key.2);
-        for Setting { key: (code, enterprise, suboption), data, is_forced: forced, .. } in settings {
+        for Setting {
+            key: (code, enterprise, suboption),
+            data,
+            is_forced: forced,
+            ..
+        } in settings
+        {
             let Some(data) = data else {
                 all.unset.push(OptionPath {
                     code: code.into(),
@@ -85,11 +107,17 @@ impl<'k> Definitions<'k> {
                 });
                 continue;
             };
-            let option = DhcpOption { code: code.into(), data, forced };
+            let option = DhcpOption {
+                code: code.into(),
+                data,
+                forced,
+            };
             if code != VENDOR_OPTS {
                 all.options.push(option);
             } else if let Some(earlier) = vendors.get_mut(&enterprise) {
-                earlier.data.extend(option.data.iter().skip(size_of::<u32>()));
+                earlier
+                    .data
+                    .extend(option.data.iter().skip(size_of::<u32>()));
                 earlier.forced |= forced;
             } else {
                 vendors.insert(enterprise, option);
@@ -97,16 +125,24 @@ impl<'k> Definitions<'k> {
         }
         all.options.extend(vendors.into_values());
         table.options = options_table(&self.dictionary, &all);
-        table.option_comments = scopes.iter().flat_map(|scope| scope.comments_of("option-data")).collect();
+        table.option_comments = scopes
+            .iter()
+            .flat_map(|scope| scope.comments_of("option-data"))
+            .collect();
     }
 
     /// The Preference of the server or of a class.
     pub(super) fn preference(&self, scope: &'k Node) -> Option<u8> {
         let is_preference = |node: &&'k Node| {
-            space(node) == DHCP6_SPACE && self.resolve(node).is_ok_and(|known| known.code == PREFERENCE)
+            space(node) == DHCP6_SPACE
+                && self
+                    .resolve(node)
+                    .is_ok_and(|known| known.code == PREFERENCE)
         };
         let entry = self.entry(scope.list("option-data").iter().find(is_preference)?)?;
-        entry.node.mark_changed("converted to the `preference` key, which is sent in every Advertise");
+        entry
+            .node
+            .mark_changed("converted to the `preference` key, which is sent in every Advertise");
         entry.data.first().copied()
     }
 
@@ -115,7 +151,11 @@ impl<'k> Definitions<'k> {
         for node in nodes.iter().skip(ENTRIES_MAX) {
             node.mark_skipped("the list has too many options");
         }
-        nodes.iter().take(ENTRIES_MAX).filter_map(|node| self.entry(node)).collect()
+        nodes
+            .iter()
+            .take(ENTRIES_MAX)
+            .filter_map(|node| self.entry(node))
+            .collect()
     }
 
     fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
@@ -125,18 +165,26 @@ impl<'k> Definitions<'k> {
                  combines member() with link() or pool()",
             );
         }
-        let definition = self.resolve(node).map_or_else(|reason| node.refuse(reason), Some)?;
+        let definition = self
+            .resolve(node)
+            .map_or_else(|reason| node.refuse(reason), Some)?;
         let space = space(node);
         if let Some(reserved) = catalogue::reserved(definition.code)
             && space == DHCP6_SPACE
             && definition.code != PREFERENCE
         {
-            return node
-                .refuse(format!("cannot import option {} ({})", definition.code, reserved.description));
+            return node.refuse(format!(
+                "cannot import option {} ({})",
+                definition.code, reserved.description
+            ));
         }
         if node.flag("never-send") == Some(true) {
             // These have no effect, but must not be reported as unknown.
-            let _ = (node.bytes("data"), node.flag("csv-format"), node.flag("always-send"));
+            let _ = (
+                node.bytes("data"),
+                node.flag("csv-format"),
+                node.flag("always-send"),
+            );
             return Some(Entry {
                 node,
                 space,
@@ -182,10 +230,18 @@ impl<'k> Definitions<'k> {
     fn scope_settings(&self, entries: &[Entry<'k>]) -> Vec<Setting<'k>> {
         let mut settings: Vec<Setting<'k>> = Vec::new();
         for entry in entries {
-            let &Entry { node, is_forced, .. } = entry;
+            let &Entry {
+                node, is_forced, ..
+            } = entry;
             let Some(key @ (code, ..)) = entry.key() else {
-                if !entries.iter().any(|outer| outer.definition.encapsulates == Some(entry.space)) {
-                    node.mark_skipped(format!("no option in this list encapsulates space {}", entry.space));
+                if !entries
+                    .iter()
+                    .any(|outer| outer.definition.encapsulates == Some(entry.space))
+                {
+                    node.mark_skipped(format!(
+                        "no option in this list encapsulates space {}",
+                        entry.space
+                    ));
                 }
                 continue;
             };
@@ -199,7 +255,12 @@ impl<'k> Definitions<'k> {
                 continue;
             }
             if entry.is_cancelled {
-                settings.push(Setting { node, key, data: None, is_forced });
+                settings.push(Setting {
+                    node,
+                    key,
+                    data: None,
+                    is_forced,
+                });
                 continue;
             }
             if code == INFO_REFRESH_TIME && is_forced {
@@ -212,11 +273,25 @@ impl<'k> Definitions<'k> {
             let instances = match key {
                 (_, Some(vendor), Some(_)) => {
                     node.mark_changed(if is_forced { "all of this vendor's options are sent, even to clients that do not identify the vendor" } else { "sent if the client requests option 17, whereas Kea uses the vendor's own option request" });
-                    vec![[vendor.to_be_bytes().to_vec(), encode_tlv(entry, entries, budget)].concat()]
+                    vec![
+                        [
+                            vendor.to_be_bytes().to_vec(),
+                            encode_tlv(entry, entries, budget),
+                        ]
+                        .concat(),
+                    ]
                 }
                 // RFC 5908 allows one server per option.
-                (NTP_SERVER, ..) if entry.data.is_empty() => encode_suboptions(entry, entries, budget),
-                _ => vec![[entry.data.clone(), encode_suboptions(entry, entries, budget).concat()].concat()],
+                (NTP_SERVER, ..) if entry.data.is_empty() => {
+                    encode_suboptions(entry, entries, budget)
+                }
+                _ => vec![
+                    [
+                        entry.data.clone(),
+                        encode_suboptions(entry, entries, budget).concat(),
+                    ]
+                    .concat(),
+                ],
             };
             if settings.iter().any(|other| other.key == key) {
                 if key.1.is_some() || !self.dictionary.is_repeatable(code) {
@@ -227,10 +302,17 @@ impl<'k> Definitions<'k> {
             }
             for data in instances {
                 let checked = self.dictionary.check(code.into(), &data);
-                if let Err(error) = checked.and_then(|()| self.dictionary.check_new(code.into(), &data)) {
+                if let Err(error) =
+                    checked.and_then(|()| self.dictionary.check_new(code.into(), &data))
+                {
                     node.mark_skipped(error.to_string());
                 } else {
-                    settings.push(Setting { node, key, data: Some(data), is_forced });
+                    settings.push(Setting {
+                        node,
+                        key,
+                        data: Some(data),
+                        is_forced,
+                    });
                 }
             }
         }
@@ -257,12 +339,24 @@ fn encode_suboptions(outer: &Entry<'_>, entries: &[Entry<'_>], budget: &mut usiz
         .filter(|entry| !entry.is_cancelled && outer.definition.encapsulates == Some(entry.space))
         .collect();
     inner.sort_by_key(|entry| entry.definition.code);
-    inner.iter().map_while(|entry| (*budget > 0).then(|| encode_tlv(entry, entries, budget))).collect()
+    inner
+        .iter()
+        .map_while(|entry| (*budget > 0).then(|| encode_tlv(entry, entries, budget)))
+        .collect()
 }
 
 fn encode_tlv(entry: &Entry<'_>, entries: &[Entry<'_>], budget: &mut usize) -> Vec<u8> {
     *budget = budget.saturating_sub(4 + entry.data.len());
-    let data = [entry.data.clone(), encode_suboptions(entry, entries, budget).concat()].concat();
+    let data = [
+        entry.data.clone(),
+        encode_suboptions(entry, entries, budget).concat(),
+    ]
+    .concat();
     let len = u16::try_from(data.len()).unwrap_or(u16::MAX);
-    [&entry.definition.code.to_be_bytes(), &len.to_be_bytes(), &data[..]].concat()
+    [
+        &entry.definition.code.to_be_bytes(),
+        &len.to_be_bytes(),
+        &data[..],
+    ]
+    .concat()
 }

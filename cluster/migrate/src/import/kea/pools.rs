@@ -23,7 +23,13 @@ impl<'k> Conversion<'k> {
 
     pub(super) fn pools(
         &mut self,
-        SubnetContext { link, subnet, inherited_len, lifetimes_differ, .. }: SubnetContext<'_, 'k>,
+        SubnetContext {
+            link,
+            subnet,
+            inherited_len,
+            lifetimes_differ,
+            ..
+        }: SubnetContext<'_, 'k>,
         ranges: &[PoolRange<'k>],
     ) {
         let (node, lifetimes) = (subnet.scopes[0], Lifetimes::from_scopes(&subnet.scopes));
@@ -33,8 +39,10 @@ impl<'k> Conversion<'k> {
         let allocators = ["allocator", "pd-allocator"]
             .map(|key| inherited(&subnet.scopes, key, Node::text).map(|(name, _)| name));
         let cache_threshold = lifetimes.cache_threshold(&subnet.scopes);
-        let quarantine =
-            self.server.number("decline-probation-period").filter(|secs| *secs != DEFAULT_QUARANTINE_SECS);
+        let quarantine = self
+            .server
+            .number("decline-probation-period")
+            .filter(|secs| *secs != DEFAULT_QUARANTINE_SECS);
         let affinity = self.affinity();
         let (mut with_options, mut others) = (Vec::new(), Vec::new());
         for range in ranges {
@@ -43,7 +51,9 @@ impl<'k> Conversion<'k> {
                 None => ("pools", "pool", "addresses", allocators[0]),
                 Some(_) => ("pd-pools", "prefix", "prefixes", allocators[1]),
             };
-            let name = self.pool_names.allocate(&format!("{}-{key}", subnet.name()));
+            let name = self
+                .pool_names
+                .allocate(&format!("{}-{key}", subnet.name()));
             let mut table = self.origins.table("[[pool]]", pool);
             table.comments = [node.get(list), Some(pool)]
                 .into_iter()
@@ -53,8 +63,9 @@ impl<'k> Conversion<'k> {
             table.set("name", name.as_str());
             table.set("link", link);
             table.set_with_comments(key, range.text(), pool.comments_of(source));
-            if let Some(Err(reason)) =
-                range.delegated_length.map(|length| write_delegation(pool, length, &mut table))
+            if let Some(Err(reason)) = range
+                .delegated_length
+                .map(|length| write_delegation(pool, length, &mut table))
             {
                 pool.mark_skipped(reason);
                 continue;
@@ -79,18 +90,26 @@ impl<'k> Conversion<'k> {
             self.pools.push(name.clone());
             table.set("classes", self.classes.guard(own));
             let options = self.definitions.options(&scopes, own.len());
-            self.classes.record_scope(&format!("pool('{name}')"), own, &options);
+            self.classes
+                .record_scope(&format!("pool('{name}')"), own, &options);
             self.definitions.write(options, own, &mut table);
             table.comments.extend(pool.take_comments());
-            if pool.list("option-data").is_empty() { others.push(table) } else { with_options.push(table) }
+            if pool.list("option-data").is_empty() {
+                others.push(table)
+            } else {
+                with_options.push(table)
+            }
         }
-        for scope in
-            subnet.scopes[..inherited_len].iter().filter(|scope| !scope.list("option-data").is_empty())
+        for scope in subnet.scopes[..inherited_len]
+            .iter()
+            .filter(|scope| !scope.list("option-data").is_empty())
         {
             scope.mark_changed("the link has several subnets, so this subnet's options are copied to its pools and reservations; \
                  clients without a lease get the link's options");
             if with_options.len() > 1 {
-                scope.mark_changed("the copy in one of a client's pools can override an option of another");
+                scope.mark_changed(
+                    "the copy in one of a client's pools can override an option of another",
+                );
             }
         }
         // The first pool in the file wins, so a pool's own options must precede copies of the subnet's.
@@ -99,15 +118,23 @@ impl<'k> Conversion<'k> {
 }
 
 fn write_delegation(pool: &Node, length: u32, table: &mut Table) -> Result<(), &'static str> {
-    table.set_with_comments("delegated_length", length, pool.comments_of("delegated-len"));
-    if let Some(excluded) =
-        read_prefix(pool, "excluded-prefix", "excluded-prefix-len").filter(|part| part.len_bits() > 0)
+    table.set_with_comments(
+        "delegated_length",
+        length,
+        pool.comments_of("delegated-len"),
+    );
+    if let Some(excluded) = read_prefix(pool, "excluded-prefix", "excluded-prefix-len")
+        .filter(|part| part.len_bits() > 0)
     {
         // Like Kea, use only the bits after the delegated prefix.
         let inside = excluded.bits() & u128::MAX.checked_shr(length).unwrap_or(0);
         let number = i64::try_from(inside >> (128 - excluded.len_bits()))
             .map_err(|_| "the excluded prefix is too long")?;
-        table.set_with_comments("exclude_length", excluded.len_bits(), pool.comments_of("excluded-prefix"));
+        table.set_with_comments(
+            "exclude_length",
+            excluded.len_bits(),
+            pool.comments_of("excluded-prefix"),
+        );
         table.set("exclude_subnet", number);
         pool.mark_key_skipped(
             "excluded-prefix",

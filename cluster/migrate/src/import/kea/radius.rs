@@ -17,14 +17,23 @@ use crate::import::values;
 pub(super) const NAME: &str = "radius";
 
 const UNNEEDED: [(&str, &str); 8] = [
-    ("dictionary", "attributes without a built-in name are given by number"),
+    (
+        "dictionary",
+        "attributes without a built-in name are given by number",
+    ),
     ("bindaddr", "the system chooses the source address"),
     ("deadtime", "the server that answered last is asked first"),
-    ("session-history", "accounting sessions are kept in the store"),
+    (
+        "session-history",
+        "accounting sessions are kept in the store",
+    ),
     ("thread-pool-size", "Kea-specific tuning parameter"),
     ("identifier-type4", "DHCPv4 is not supported"),
     ("extract-duid", "DHCPv4 is not supported"),
-    ("use-message-authenticator", "Message-Authenticator is always sent"),
+    (
+        "use-message-authenticator",
+        "Message-Authenticator is always sent",
+    ),
 ];
 
 fn parameters(server: &Node) -> Option<&Node> {
@@ -48,27 +57,47 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
     }
     for key in ["reselect-subnet-pool", "reselect-subnet-address"] {
         if parameters.flag(key) == Some(true) {
-            parameters.mark_key_changed(key, "an answer can use every pool and prefix of the client's link");
+            parameters.mark_key_changed(
+                key,
+                "an answer can use every pool and prefix of the client's link",
+            );
         }
     }
     if parameters.text("realm").is_some() {
         parameters.mark_key_skipped("realm", "append the realm in `user_name`");
     }
     if !parameters.list("nas-ports").is_empty() {
-        parameters.mark_key_skipped("nas-ports", "set NAS-Port in `attributes`, with ifelse() and link()");
+        parameters.mark_key_skipped(
+            "nas-ports",
+            "set NAS-Port in `attributes`, with ifelse() and link()",
+        );
     }
     let mut lines = Vec::new();
-    for (key, header, port) in [("access", "[[lookup]]", 1812), ("accounting", "[[hook]]", 1813)] {
-        let Some(service) = parameters.get(key) else { continue };
+    for (key, header, port) in [
+        ("access", "[[lookup]]", 1812),
+        ("accounting", "[[hook]]", 1813),
+    ] {
+        let Some(service) = parameters.get(key) else {
+            continue;
+        };
         if service.list("servers").is_empty() {
             service.mark_unneeded("unused in Kea, because it has no servers");
             continue;
         }
-        service.mark_key_unneeded("max-pending-requests", "pending requests are always limited");
-        let servers = Vec::from_iter(service.list("servers").iter().map(|server| address(server, port)));
+        service.mark_key_unneeded(
+            "max-pending-requests",
+            "pending requests are always limited",
+        );
+        let servers = Vec::from_iter(
+            service
+                .list("servers")
+                .iter()
+                .map(|server| address(server, port)),
+        );
         // A sequence of three transmissions replaces `retries` of `timeout` each.
-        let timeout =
-            parameters.number("timeout").map(|secs| format!("timeout = \"{}s\"", secs.clamp(1, 60)));
+        let timeout = parameters
+            .number("timeout")
+            .map(|secs| format!("timeout = \"{}s\"", secs.clamp(1, 60)));
         parameters.mark_key_unneeded("retries", "a request is sent three times within `timeout`");
         lines.extend([
             header.to_owned(),
@@ -76,7 +105,10 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
             format!("radius = {}", Value::from(servers)),
         ]);
         lines.push(format!("secret_file = \"radius-{key}.secret\""));
-        lines.push(format!("user_name = {}", Value::from(user_name(server, parameters))));
+        lines.push(format!(
+            "user_name = {}",
+            Value::from(user_name(server, parameters))
+        ));
         lines.extend(timeout);
         lines.extend(attributes(service, parameters));
     }
@@ -91,13 +123,22 @@ pub(super) fn convert(server: &Node, notes: &mut Vec<String>) -> String {
             .to_owned(),
     );
     let lines = lines.iter().map(|line| format!("# {}\n", sanitize(line)));
-    format!("# Add these lines to every store node's file:\n{}\n", lines.collect::<String>())
+    format!(
+        "# Add these lines to every store node's file:\n{}\n",
+        lines.collect::<String>()
+    )
 }
 
 fn address(server: &Node, default_port: u16) -> String {
     let name = server.text("name").unwrap_or_default();
-    let port = server.number("port").and_then(|port| u16::try_from(port).ok()).unwrap_or(default_port);
-    server.mark_key_changed("secret", "not copied; put it in the `secret_file`, which all servers share");
+    let port = server
+        .number("port")
+        .and_then(|port| u16::try_from(port).ok())
+        .unwrap_or(default_port);
+    server.mark_key_changed(
+        "secret",
+        "not copied; put it in the `secret_file`, which all servers share",
+    );
     match name.parse::<IpAddr>() {
         Ok(ip) => SocketAddr::new(ip, port).to_string(),
         Err(_) => {
@@ -118,12 +159,16 @@ fn mac_expression(parameters: &Node) -> &'static str {
 fn user_name(server: &Node, parameters: &Node) -> String {
     let [drops_zeros, is_text] =
         ["client-id-pop0", "client-id-printable"].map(|key| parameters.flag(key) == Some(true));
-    let flex = server.hook("flex_id").and_then(|hook| hook.get("parameters"));
+    let flex = server
+        .hook("flex_id")
+        .and_then(|hook| hook.get("parameters"));
     let line = flex.and_then(|flex| flex.text("identifier-expression"));
     let replaces_duid = flex.is_some_and(|flex| flex.flag("replace-client-id") == Some(true));
     let name = match (parameters.text("identifier-type6").unwrap_or("duid"), line) {
         ("hw-address", _) => mac_expression(parameters).to_owned(),
-        ("duid", Some(line)) if replaces_duid && is_text => format!("ifelse({line} == '', duid, {line})"),
+        ("duid", Some(line)) if replaces_duid && is_text => {
+            format!("ifelse({line} == '', duid, {line})")
+        }
         ("duid", Some(line)) if replaces_duid => {
             let zeros = if drops_zeros { "" } else { "0x0000 + " };
             format!("hexstring(ifelse({line} == '', duid, {zeros}{line}), ':')")
@@ -139,8 +184,10 @@ fn user_name(server: &Node, parameters: &Node) -> String {
         }
         ("duid", _) => "duid".to_owned(),
         _ => {
-            parameters
-                .mark_key_skipped("identifier-type6", "expected duid, hw-address, or flex-id with its hook");
+            parameters.mark_key_skipped(
+                "identifier-type6",
+                "expected duid, hw-address, or flex-id with its hook",
+            );
             "duid".to_owned()
         }
     };
@@ -186,7 +233,10 @@ fn attribute(node: &Node) -> Result<Attribute, String> {
         (_, Some(name)) | (Some(name), _) => name,
         (None, None) => return Err("missing `name` or `type`".to_owned()),
     };
-    let (data, raw) = (node.text("data"), node.text("raw").and_then(values::parse_binary));
+    let (data, raw) = (
+        node.text("data"),
+        node.text("raw").and_then(values::parse_binary),
+    );
     let value = match (node.text("expr"), data, raw) {
         (Some(expression), ..) => AttributeValue::Expression(expression.to_owned()),
         _ if name == "User-Password" => {
@@ -194,7 +244,10 @@ fn attribute(node: &Node) -> Result<Attribute, String> {
             AttributeValue::Text("COPY THIS FROM KEA".to_owned())
         }
         (_, Some(text), _) => {
-            match text.parse().map(|number| Attribute::new(name, AttributeValue::Integer(number))) {
+            match text
+                .parse()
+                .map(|number| Attribute::new(name, AttributeValue::Integer(number)))
+            {
                 Ok(Ok(attribute)) => return Ok(attribute),
                 _ => AttributeValue::Text(text.to_owned()),
             }

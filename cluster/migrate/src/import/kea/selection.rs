@@ -44,8 +44,11 @@ impl<'k> LinkSelection<'k> {
     }
 
     pub(super) fn add(&mut self, link: usize, subnets: &[Subnet<'_>]) {
-        let usable = subnets.iter().filter(|subnet| !values::is_link_local(subnet.prefix));
-        self.prefixes.extend(usable.map(|subnet| (subnet.prefix, link)));
+        let usable = subnets
+            .iter()
+            .filter(|subnet| !values::is_link_local(subnet.prefix));
+        self.prefixes
+            .extend(usable.map(|subnet| (subnet.prefix, link)));
     }
 
     pub(super) fn link_of(&self, address: Prefix) -> Option<usize> {
@@ -54,17 +57,22 @@ impl<'k> LinkSelection<'k> {
 
     /// Relay addresses that must not select the link whose subnet contains them.
     pub(super) fn foreign_relays(&self) -> BTreeSet<Prefix> {
-        let foreign = self.selectors.iter().filter_map(|(selector, at)| match *selector {
-            Selector::Relay(relay) if self.link_of(relay) != Some(*at) => Some(relay),
-            _ => None,
-        });
+        let foreign = self
+            .selectors
+            .iter()
+            .filter_map(|(selector, at)| match *selector {
+                Selector::Relay(relay) if self.link_of(relay) != Some(*at) => Some(relay),
+                _ => None,
+            });
         foreign.chain(self.shared_relays.iter().copied()).collect()
     }
 
     /// Whether a link has a rule on a relay's source address, which must follow all rules on Interface-Ids.
     pub(super) fn is_fallback(&self, at: usize, subnets: &[Subnet<'_>]) -> bool {
         let mut relays = subnets.iter().flat_map(Subnet::relays);
-        relays.any(|(relay, _)| self.matches_source(relay) && self.selectors[&Selector::Relay(relay)] == at)
+        relays.any(|(relay, _)| {
+            self.matches_source(relay) && self.selectors[&Selector::Relay(relay)] == at
+        })
     }
 
     fn matches_source(&self, relay: Prefix) -> bool {
@@ -85,7 +93,10 @@ impl<'k> LinkSelection<'k> {
                     "this value alone selects another subnet, which has a lower ID".to_owned()
                 }
                 Selector::Interface(_) => {
-                    format!("set link = \"{}\" for this interface in each frontend's node file", table.name())
+                    format!(
+                        "set link = \"{}\" for this interface in each frontend's node file",
+                        table.name()
+                    )
                 }
                 Selector::InterfaceId(id) => {
                     rules.insert(("interface_id", format_bytes(id)));
@@ -100,7 +111,9 @@ impl<'k> LinkSelection<'k> {
                         relay.ip()
                     )
                 }
-                Selector::Relay(relay) if prefixes.iter().any(|prefix| prefix.contains(relay)) => continue,
+                Selector::Relay(relay) if prefixes.iter().any(|prefix| prefix.contains(relay)) => {
+                    continue;
+                }
                 Selector::Relay(relay) => {
                     prefixes.push(relay);
                     format!(
@@ -113,11 +126,19 @@ impl<'k> LinkSelection<'k> {
         }
         table.set_with_comments(
             "prefixes",
-            Vec::from_iter(prefixes.iter().map(|prefix| format!("{}/{}", prefix.ip(), prefix.len_bits()))),
-            subnets.iter().flat_map(|s| s.scopes[0].comments_of("subnet")).collect(),
+            Vec::from_iter(
+                prefixes
+                    .iter()
+                    .map(|prefix| format!("{}/{}", prefix.ip(), prefix.len_bits())),
+            ),
+            subnets
+                .iter()
+                .flat_map(|s| s.scopes[0].comments_of("subnet"))
+                .collect(),
         );
-        let rules =
-            rules.into_iter().map(|(key, value)| toml::Table::from_iter([(key.to_owned(), value.into())]));
+        let rules = rules
+            .into_iter()
+            .map(|(key, value)| toml::Table::from_iter([(key.to_owned(), value.into())]));
         table.set("select", Vec::from_iter(rules));
     }
 }

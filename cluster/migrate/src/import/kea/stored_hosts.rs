@@ -19,23 +19,44 @@ const IDENTIFIERS: [&str; 5] = ["hw-address", "duid", "circuit-id", "client-id",
 pub(super) fn add(root: &mut Node) -> Result<(), String> {
     let server = server_of(root)?;
     let mut by_subnet: BTreeMap<u32, Vec<Node>> = BTreeMap::new();
-    for node in server.get("hosts-database").into_iter().chain(server.list("hosts-databases")) {
-        let Some(database) = Database::from_node(node) else { continue };
-        let (name, hosts) = (Rc::from(format!("{}, host_id", database.name())), read(&database)?);
-        node.mark_changed(format!("read {} DHCPv6 host reservations for the CSV file", hosts.len()));
+    for node in server
+        .get("hosts-database")
+        .into_iter()
+        .chain(server.list("hosts-databases"))
+    {
+        let Some(database) = Database::from_node(node) else {
+            continue;
+        };
+        let (name, hosts) = (
+            Rc::from(format!("{}, host_id", database.name())),
+            read(&database)?,
+        );
+        node.mark_changed(format!(
+            "read {} DHCPv6 host reservations for the CSV file",
+            hosts.len()
+        ));
         for (id, (subnet, host)) in hosts {
-            by_subnet.entry(subnet).or_default().push(to_node(host, &name, id));
+            by_subnet
+                .entry(subnet)
+                .or_default()
+                .push(to_node(host, &name, id));
         }
     }
-    let targets = subnet_ids::with_ids(server).into_iter().chain([(0, server)]);
-    let mut targets: BTreeMap<*const Node, Vec<Node>> =
-        targets.filter_map(|(id, node)| Some((std::ptr::from_ref(node), by_subnet.remove(&id)?))).collect();
+    let targets = subnet_ids::with_ids(server)
+        .into_iter()
+        .chain([(0, server)]);
+    let mut targets: BTreeMap<*const Node, Vec<Node>> = targets
+        .filter_map(|(id, node)| Some((std::ptr::from_ref(node), by_subnet.remove(&id)?)))
+        .collect();
     // Hosts of an unknown subnet are attached globally and marked as skipped.
     for (id, hosts) in by_subnet {
         for host in hosts.iter() {
             host.mark_skipped(format!("subnet {id} is not in the Kea configuration"));
         }
-        targets.entry(std::ptr::from_ref(server)).or_default().extend(hosts);
+        targets
+            .entry(std::ptr::from_ref(server))
+            .or_default()
+            .extend(hosts);
     }
     insert_hosts(root, &mut targets);
     Ok(())
@@ -60,8 +81,10 @@ fn insert_hosts(node: &mut Node, targets: &mut BTreeMap<*const Node, Vec<Node>>)
             if !members.iter().any(|(key, _)| key == "reservations") {
                 members.push(("reservations".to_owned(), list));
             }
-            let list =
-                members.iter_mut().find(|(key, _)| key == "reservations").map(|(_, list)| &mut list.value);
+            let list = members
+                .iter_mut()
+                .find(|(key, _)| key == "reservations")
+                .map(|(_, list)| &mut list.value);
             if let Some(Json::List(items)) = list {
                 items.extend(hosts);
             }
@@ -71,13 +94,27 @@ fn insert_hosts(node: &mut Node, targets: &mut BTreeMap<*const Node, Vec<Node>>)
 
 fn to_node(value: Value, file: &Rc<str>, line: usize) -> Node {
     let value = match value {
-        Value::Array(items) => Json::List(items.into_iter().map(|item| to_node(item, file, line)).collect()),
-        Value::Object(members) => {
-            Json::Map(members.into_iter().map(|(key, value)| (key, to_node(value, file, line))).collect())
-        }
+        Value::Array(items) => Json::List(
+            items
+                .into_iter()
+                .map(|item| to_node(item, file, line))
+                .collect(),
+        ),
+        Value::Object(members) => Json::Map(
+            members
+                .into_iter()
+                .map(|(key, value)| (key, to_node(value, file, line)))
+                .collect(),
+        ),
         scalar => Json::Scalar(scalar),
     };
-    Node { file: Rc::clone(file), line, value, comments: RefCell::default(), verdict: RefCell::default() }
+    Node {
+        file: Rc::clone(file),
+        line,
+        value,
+        comments: RefCell::default(),
+        verdict: RefCell::default(),
+    }
 }
 
 fn decode_text(hex: &str) -> String {
@@ -96,12 +133,20 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
     let sql = database.dialect;
     let flag = |column| format!("CASE WHEN {column} THEN 1 ELSE 0 END");
     // Later releases of Kea have more columns.
-    let schema = if sql == Dialect::MySql { "DATABASE()" } else { "current_schema()" };
+    let schema = if sql == Dialect::MySql {
+        "DATABASE()"
+    } else {
+        "current_schema()"
+    };
     let optional_column = |table: &str, column: &str, selected: String| -> Result<String, String> {
         let found = database.query(&format!(
             "SELECT 1 FROM information_schema.columns WHERE table_name = '{table}' AND column_name = '{column}' AND table_schema = {schema}"
         ))?;
-        Ok(if found.is_empty() { "''".to_owned() } else { selected })
+        Ok(if found.is_empty() {
+            "''".to_owned()
+        } else {
+            selected
+        })
     };
     let host_rows = database.query(&format!(
         "SELECT host_id, dhcp6_subnet_id, dhcp_identifier_type, {}, {}, {} FROM hosts WHERE dhcp6_subnet_id IS NOT NULL",
@@ -112,7 +157,11 @@ fn read(database: &Database<'_>) -> Result<BTreeMap<usize, (u32, Value)>, String
     let reserved = database.query(&format!(
         "SELECT host_id, {}, prefix_len, type, {} FROM ipv6_reservations ORDER BY reservation_id",
         sql.address("ipv6_reservations"),
-        optional_column("ipv6_reservations", "excluded_prefix_len", flag("excluded_prefix_len > 0"))?
+        optional_column(
+            "ipv6_reservations",
+            "excluded_prefix_len",
+            flag("excluded_prefix_len > 0")
+        )?
     ))?;
     let options = database.query(&format!(
         "SELECT host_id, code, {}, {}, {}, {}, {}, {} FROM dhcp6_options WHERE host_id IS NOT NULL ORDER BY option_id",
@@ -125,21 +174,38 @@ optional_column("dhcp6_options", "client_classes", sql.hex_of_text("client_class
     ))?;
     let mut hosts = BTreeMap::new();
     for row in host_rows.lines() {
-        let [id, subnet, kind, identifier, name, classes] = row.split('\t').collect::<Vec<_>>()[..] else {
+        let [id, subnet, kind, identifier, name, classes] = row.split('\t').collect::<Vec<_>>()[..]
+        else {
             continue;
         };
-        let kind = kind.parse().ok().and_then(|kind: usize| IDENTIFIERS.get(kind)).unwrap_or(&"identifier");
+        let kind = kind
+            .parse()
+            .ok()
+            .and_then(|kind: usize| IDENTIFIERS.get(kind))
+            .unwrap_or(&"identifier");
         let mut host = json!({ *kind: identifier, "hostname": decode_text(name) });
-        for class in decode_text(classes).split(',').map(str::trim).filter(|class| !class.is_empty()) {
+        for class in decode_text(classes)
+            .split(',')
+            .map(str::trim)
+            .filter(|class| !class.is_empty())
+        {
             push(&mut host, "client-classes", class.into());
         }
         // The PostgreSQL column is signed in older schemas.
-        let subnet = subnet.parse().or_else(|_| subnet.parse().map(i32::cast_unsigned));
-        hosts.extend(id.parse().ok().zip(subnet.ok().map(|subnet| (subnet, host))));
+        let subnet = subnet
+            .parse()
+            .or_else(|_| subnet.parse().map(i32::cast_unsigned));
+        hosts.extend(
+            id.parse()
+                .ok()
+                .zip(subnet.ok().map(|subnet| (subnet, host))),
+        );
     }
     for row in reserved.lines().chain(options.lines()) {
         let cells: Vec<&str> = row.split('\t').collect();
-        let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) else { continue };
+        let Some((_, host)) = cells[0].parse().ok().and_then(|id| hosts.get_mut(&id)) else {
+            continue;
+        };
         match cells[1..] {
             [address, length, "2", excludes] => {
                 push(host, "prefixes", format!("{address}/{length}").into());
@@ -149,7 +215,11 @@ optional_column("dhcp6_options", "client_classes", sql.hex_of_text("client_class
             }
             [address, _, _, _] => push(host, "ip-addresses", address.into()),
             [code, bytes, formatted, space, always, never, classes] => {
-                let data = if formatted.is_empty() { bytes.to_owned() } else { decode_text(formatted) };
+                let data = if formatted.is_empty() {
+                    bytes.to_owned()
+                } else {
+                    decode_text(formatted)
+                };
                 let option = json!({
                     "code": code.parse::<u32>().unwrap_or(0), "space": decode_text(space), "csv-format": !formatted.is_empty(),
                     "data": data, "always-send": always == "1", "never-send": never == "1",

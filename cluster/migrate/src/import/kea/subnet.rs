@@ -21,7 +21,8 @@ impl<'k> Subnet<'k> {
     pub(super) fn read(id: u32, scopes: Vec<&'k Node>) -> Option<Self> {
         let prefix = scopes[0].text("subnet").and_then(values::prefix);
         Some(Self {
-            prefix: prefix.or_else(|| scopes[0].refuse("missing or invalid IPv6 prefix in `subnet`"))?,
+            prefix: prefix
+                .or_else(|| scopes[0].refuse("missing or invalid IPv6 prefix in `subnet`"))?,
             id,
             selectors: selectors(&scopes[..scopes.len() - 1]),
             scopes,
@@ -34,20 +35,27 @@ impl<'k> Subnet<'k> {
     }
 
     pub(super) fn has_interface_id(&self) -> bool {
-        self.selectors.iter().any(|(selector, _)| matches!(selector, Selector::InterfaceId(_)))
+        self.selectors
+            .iter()
+            .any(|(selector, _)| matches!(selector, Selector::InterfaceId(_)))
     }
 
     /// Each relay address with its `relay` node.
     pub(super) fn relays(&self) -> impl Iterator<Item = (Prefix, &'k Node)> {
-        self.selectors.iter().filter_map(|(selector, node)| match selector {
-            Selector::Relay(relay) => Some((*relay, *node)),
-            _ => None,
-        })
+        self.selectors
+            .iter()
+            .filter_map(|(selector, node)| match selector {
+                Selector::Relay(relay) => Some((*relay, *node)),
+                _ => None,
+            })
     }
 
     pub(super) fn name(&self) -> String {
         let id = self.scopes[0].number("id").filter(|id| *id > 0);
-        id.map_or_else(|| self.prefix.to_string().replace("::", ""), |id| format!("subnet-{id}"))
+        id.map_or_else(
+            || self.prefix.to_string().replace("::", ""),
+            |id| format!("subnet-{id}"),
+        )
     }
 }
 
@@ -64,23 +72,33 @@ fn selectors<'k>(scopes: &Scopes<'k>) -> Vec<(Selector<'k>, &'k Node)> {
     let read = |scope: &'k Node, key: &str| {
         let node = scope.get(key)?;
         let relay = |text: &str| match text.parse::<Ipv6Addr>() {
-            Ok(ip) => (!ip.is_unspecified()).then(|| Selector::Relay(Prefix::address(ip.to_bits()))),
+            Ok(ip) => {
+                (!ip.is_unspecified()).then(|| Selector::Relay(Prefix::address(ip.to_bits())))
+            }
             Err(_) => node.refuse(format!("`{text}` is not an IPv6 address")),
         };
         let found = match key {
             "interface" => vec![Selector::Interface(scope.text(key)?)],
             "interface-id" => vec![Selector::InterfaceId(scope.bytes(key)?)],
-            _ => node.strings(&["ip-address", "ip-addresses"]).into_iter().filter_map(relay).collect(),
+            _ => node
+                .strings(&["ip-address", "ip-addresses"])
+                .into_iter()
+                .filter_map(relay)
+                .collect(),
         };
         (!found.is_empty()).then(|| found.into_iter().map(move |selector| (selector, node)))
     };
     let keys = ["interface", "interface-id", "relay"].into_iter();
-    keys.filter_map(|key| inherited(scopes, key, read)).flat_map(|(found, _)| found).collect()
+    keys.filter_map(|key| inherited(scopes, key, read))
+        .flat_map(|(found, _)| found)
+        .collect()
 }
 
 /// A prefix and all those that contain it, longest first.
 pub(super) fn enclosing(prefix: Prefix) -> impl Iterator<Item = Prefix> {
-    (0..=prefix.len_bits()).rev().filter_map(move |bits| Prefix::containing(prefix.bits(), bits.into()).ok())
+    (0..=prefix.len_bits())
+        .rev()
+        .filter_map(move |bits| Prefix::containing(prefix.bits(), bits.into()).ok())
 }
 
 /// The prefixes that a subnet's pools and reservations delegate.

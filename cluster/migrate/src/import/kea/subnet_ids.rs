@@ -15,12 +15,24 @@ use crate::import::values;
 
 /// Pairs each subnet with its ID. Up to version 2.4, Kea assigns missing IDs from 1, shared networks first.
 pub(super) fn with_ids(server: &Node) -> Vec<(u32, &Node)> {
-    let shared = server.list("shared-networks").iter().flat_map(|network| network.list("subnet6"));
+    let shared = server
+        .list("shared-networks")
+        .iter()
+        .flat_map(|network| network.list("subnet6"));
     let mut auto_ids = 1..;
-    let number =
-        |subnet: &Node| subnet.number("id").filter(|id| *id > 0).or_else(|| auto_ids.next()).unwrap_or(0);
+    let number = |subnet: &Node| {
+        subnet
+            .number("id")
+            .filter(|id| *id > 0)
+            .or_else(|| auto_ids.next())
+            .unwrap_or(0)
+    };
     let all: Vec<&Node> = shared.chain(server.list("subnet6")).collect();
-    all.iter().copied().map(number).zip(all.iter().copied()).collect()
+    all.iter()
+        .copied()
+        .map(number)
+        .zip(all.iter().copied())
+        .collect()
 }
 
 /// The parts of a Kea configuration that an export needs.
@@ -39,8 +51,10 @@ impl Subnets {
     pub(crate) fn read(file: &Path) -> Result<Self, String> {
         let root = json::read(file)?;
         let server = server_of(&root)?;
-        let database =
-            server.get("lease-database").and_then(Database::from_node).map(|database| database.dialect);
+        let database = server
+            .get("lease-database")
+            .and_then(Database::from_node)
+            .map(|database| database.dialect);
         let mut subnets = Self {
             on_link: BTreeMap::new(),
             delegated: BTreeMap::new(),
@@ -50,8 +64,15 @@ impl Subnets {
         };
         for (id, subnet) in with_ids(server) {
             subnets.ids.push(id);
-            subnets.on_link.extend(subnet.text("subnet").and_then(values::prefix).map(|prefix| (prefix, id)));
-            subnets.delegated.extend(delegated_in(subnet).map(|prefix| (prefix, id)));
+            subnets.on_link.extend(
+                subnet
+                    .text("subnet")
+                    .and_then(values::prefix)
+                    .map(|prefix| (prefix, id)),
+            );
+            subnets
+                .delegated
+                .extend(delegated_in(subnet).map(|prefix| (prefix, id)));
         }
         Ok(subnets)
     }
@@ -63,10 +84,26 @@ impl Subnets {
 
     /// The IDs of the subnets of a link. A single address in its prefixes is a relay, which may be in any subnet.
     pub(crate) fn ids_for_link(&self, link: &v1::Link) -> BTreeSet<u32> {
-        let prefixes = link.prefixes.iter().flat_map(convert::prefix).filter(|prefix| !prefix.is_address());
-        let ids: BTreeSet<u32> = prefixes.filter_map(|prefix| self.id_for_address(prefix)).collect();
-        let named = || link.name.strip_prefix("subnet-")?.parse().ok().filter(|id| self.ids.contains(id));
-        if ids.is_empty() { named().into_iter().collect() } else { ids }
+        let prefixes = link
+            .prefixes
+            .iter()
+            .flat_map(convert::prefix)
+            .filter(|prefix| !prefix.is_address());
+        let ids: BTreeSet<u32> = prefixes
+            .filter_map(|prefix| self.id_for_address(prefix))
+            .collect();
+        let named = || {
+            link.name
+                .strip_prefix("subnet-")?
+                .parse()
+                .ok()
+                .filter(|id| self.ids.contains(id))
+        };
+        if ids.is_empty() {
+            named().into_iter().collect()
+        } else {
+            ids
+        }
     }
 
     /// The ID of the subnet that delegates `prefix`, through a pool or a reservation in the file.
@@ -82,14 +119,18 @@ fn to_value(node: &Node) -> Value {
         Json::Bytes(bytes) => text(bytes).into(),
         Json::Scalar(other) => other.clone(),
         Json::List(items) => items.iter().map(to_value).collect(),
-        Json::Map(members) => {
-            members.iter().map(|(key, node)| (text(key.as_bytes()), to_value(node))).collect()
-        }
+        Json::Map(members) => members
+            .iter()
+            .map(|(key, node)| (text(key.as_bytes()), to_value(node)))
+            .collect(),
     }
 }
 
 fn find_containing(subnets: &BTreeMap<Prefix, u32>, inner: Prefix) -> Option<u32> {
-    let nearest = subnets.range(..=inner).next_back().filter(|(outer, _)| outer.contains(inner));
+    let nearest = subnets
+        .range(..=inner)
+        .next_back()
+        .filter(|(outer, _)| outer.contains(inner));
     let any = || {
         (0..inner.len_bits())
             .rev()

@@ -19,20 +19,38 @@ const UNNEEDED: &[(&str, &str)] = &[
          max-reclaim-leases max-reclaim-time unwarned-reclaim-cycles",
         "the store expires leases automatically",
     ),
-    ("control-socket control-sockets Control-agent", "use the `leasehold` command instead"),
+    (
+        "control-socket control-sockets Control-agent",
+        "use the `leasehold` command instead",
+    ),
     ("loggers Logging", "configure [log] in each node file"),
-    ("statistic-default-*", "configure [metrics] in each node file to export Prometheus metrics"),
+    (
+        "statistic-default-*",
+        "configure [metrics] in each node file to export Prometheus metrics",
+    ),
     (
         "multi-threading dhcp-queue-control parked-packet-limit reservations-lookup-first",
         "Kea-specific tuning parameter",
     ),
     ("sanity-checks", "the store always validates leases"),
     ("Dhcp4", "DHCPv4 is not supported"),
-    ("store-extended-info", "relay information is always stored with the lease"),
-    ("ip-reservations-unique", "an address can be reserved for only one host"),
-    ("compatibility", "options that the server does not need never cause a message to be dropped"),
+    (
+        "store-extended-info",
+        "relay information is always stored with the lease",
+    ),
+    (
+        "ip-reservations-unique",
+        "an address can be reserved for only one host",
+    ),
+    (
+        "compatibility",
+        "options that the server does not need never cause a message to be dropped",
+    ),
     ("pool-id metadata server-tag", "used only internally by Kea"),
-    ("user-context", "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually"),
+    (
+        "user-context",
+        "only `comment` is kept; copy any settings for Kea's limits hook to [limits] manually",
+    ),
     (
         "allocator pd-allocator cache-threshold cache-max-age decline-probation-period reservation-mode \
          reservations-global reservations-in-subnet reservations-out-of-pool",
@@ -42,26 +60,46 @@ const UNNEEDED: &[(&str, &str)] = &[
 
 /// Parameters whose omission affects clients.
 const SKIPPED: &[(&str, &str)] = &[
-    ("hosts-database hosts-databases", "pass --hosts FILE to convert the host reservations in a database"),
+    (
+        "hosts-database hosts-databases",
+        "pass --hosts FILE to convert the host reservations in a database",
+    ),
     (
         "config-control",
         "the configuration backend is not read; import the output of Kea's config-write command instead",
     ),
     ("dhcp4o6-port", "DHCPv4 is not supported"),
-    ("adaptive-lease-time-threshold", "lifetimes do not shrink as a pool fills"),
+    (
+        "adaptive-lease-time-threshold",
+        "lifetimes do not shrink as a pool fills",
+    ),
     (
         "min-preferred-lifetime max-preferred-lifetime min-valid-lifetime max-valid-lifetime",
         "lifetimes requested by clients are ignored",
     ),
-    ("mac-sources", "the sources of the hardware address cannot be configured"),
-    ("excluded-prefixes", "prefix exclusion is supported only on pools, with `exclude_length`"),
+    (
+        "mac-sources",
+        "the sources of the hardware address cannot be configured",
+    ),
+    (
+        "excluded-prefixes",
+        "prefix exclusion is supported only on pools, with `exclude_length`",
+    ),
 ];
 
 /// Substrings of hook library file names, whether clients are affected, and what to use instead.
 const HOOKS: &[(&str, bool, &str)] = &[
-    ("libdhcp_ha", false, "failover between the relationship's two frontends is built in"),
+    (
+        "libdhcp_ha",
+        false,
+        "failover between the relationship's two frontends is built in",
+    ),
     ("_cmds", false, "use the equivalent `leasehold` commands"),
-    ("lease_query", false, "configure [leasequery] in each frontend's node file"),
+    (
+        "lease_query",
+        false,
+        "configure [leasequery] in each frontend's node file",
+    ),
     ("legal_log", false, "configure [history] on the store nodes"),
     (
         "run_script",
@@ -69,8 +107,16 @@ const HOOKS: &[(&str, bool, &str)] = &[
         "add a [[hook]] with `program`, `kea = true` and all `events` to each store node's file. The script runs on the \
          store leader, without root and without the interface's name, so it cannot install routes: use `leasehold routes`",
     ),
-    ("sql", false, "leases and host reservations are kept in the store"),
-    ("host_cache", false, "the store keeps the answers to lookups"),
+    (
+        "sql",
+        false,
+        "leases and host reservations are kept in the store",
+    ),
+    (
+        "host_cache",
+        false,
+        "the store keeps the answers to lookups",
+    ),
     ("limits", true, "configure [limits] for links and classes"),
     (
         "flex_id",
@@ -89,8 +135,7 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
             verdict,
         });
     };
-    let is_only_comment =
-        matches!(&node.value, Json::Map(members) if members.iter().all(|(key, _)| key == "comment"));
+    let is_only_comment = matches!(&node.value, Json::Map(members) if members.iter().all(|(key, _)| key == "comment"));
     let verdict = node.verdict().or_else(|| match &node.value {
         Json::List(items) if items.is_empty() => Some(Verdict::Converted),
         _ if is_only_comment || is_default(node, key) => Some(Verdict::Converted),
@@ -100,17 +145,24 @@ pub(super) fn collect(node: &Node, key: &str, path: &str, entries: &mut Vec<Entr
         _ if is_only_comment || verdict.as_ref().is_some_and(Verdict::is_omitted) => Vec::new(),
         Json::Map(members) => {
             let dot = if path.is_empty() { "" } else { "." };
-            members.iter().map(|(key, node)| (key.as_str(), format!("{path}{dot}{key}"), node)).collect()
+            members
+                .iter()
+                .map(|(key, node)| (key.as_str(), format!("{path}{dot}{key}"), node))
+                .collect()
         }
-        Json::List(items) if verdict.is_none() => {
-            items.iter().enumerate().map(|(at, node)| (key, format!("{path}[{}]", at + 1), node)).collect()
-        }
+        Json::List(items) if verdict.is_none() => items
+            .iter()
+            .enumerate()
+            .map(|(at, node)| (key, format!("{path}[{}]", at + 1), node))
+            .collect(),
         _ => Vec::new(),
     };
     match verdict {
         Some(Verdict::Converted) | None if !children.is_empty() => {}
         Some(verdict) => add(verdict),
-        None => add(Verdict::Skipped("unknown parameter, or not supported in this scope".to_owned())),
+        None => add(Verdict::Skipped(
+            "unknown parameter, or not supported in this scope".to_owned(),
+        )),
     }
     for (key, path, node) in children {
         collect(node, key, &path, entries);
@@ -130,17 +182,25 @@ fn is_default(node: &Node, key: &str) -> bool {
 fn omission(node: &Node, key: &str) -> Option<Verdict> {
     if key == "hooks-libraries" && matches!(node.value, Json::Map(_)) {
         let library = node.text("library").unwrap_or_default();
-        let &(_, affects_clients, instead) = HOOKS.iter().find(|(part, ..)| library.contains(part))?;
+        let &(_, affects_clients, instead) =
+            HOOKS.iter().find(|(part, ..)| library.contains(part))?;
         return Some(if affects_clients {
             Verdict::Skipped(instead.into())
         } else {
             Verdict::Unneeded(instead.into())
         });
     }
-    let matches_key =
-        |name: &str| name.strip_suffix('*').map_or(name == key, |prefix| key.starts_with(prefix));
-    let find = |reasons: &[(&str, &str)]| {
-        reasons.iter().find(|(names, _)| names.split(' ').any(matches_key)).map(|(_, why)| (*why).to_owned())
+    let matches_key = |name: &str| {
+        name.strip_suffix('*')
+            .map_or(name == key, |prefix| key.starts_with(prefix))
     };
-    find(UNNEEDED).map(Verdict::Unneeded).or_else(|| find(SKIPPED).map(Verdict::Skipped))
+    let find = |reasons: &[(&str, &str)]| {
+        reasons
+            .iter()
+            .find(|(names, _)| names.split(' ').any(matches_key))
+            .map(|(_, why)| (*why).to_owned())
+    };
+    find(UNNEEDED)
+        .map(Verdict::Unneeded)
+        .or_else(|| find(SKIPPED).map(Verdict::Skipped))
 }

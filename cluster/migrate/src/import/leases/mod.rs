@@ -78,9 +78,12 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
             .map_err(|reason| format!("neither an existing file nor a valid DUID: {reason}"));
     }
     parse_duid(&read_text(Path::new(text))?).or_else(|_| {
-        let duid = read_leases(Path::new(text), false).ok().and_then(|set| Duid::new(&set.server_duid?).ok());
+        let duid = read_leases(Path::new(text), false)
+            .ok()
+            .and_then(|set| Duid::new(&set.server_duid?).ok());
         duid.ok_or_else(|| {
-            "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases".to_owned()
+            "no server DUID found in the file; specify kea-dhcp6-serverid or dhcpd6.leases"
+                .to_owned()
         })
     })
 }
@@ -88,10 +91,12 @@ pub(super) fn server_duid(text: &str) -> Result<Duid, String> {
 pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let access = arguments.store.access()?.wait_for_start().sticky();
     arguments.store.print_context();
-    let set =
-        read_leases(&arguments.file, true).map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
+    let set = read_leases(&arguments.file, true)
+        .map_err(|reason| Failure::new(ExitKind::Configuration, reason))?;
     if set.leases.is_empty() && set.error_count == 0 {
-        output::eprint("warning: no leases found; check that you copied all of the old server's lease files");
+        output::eprint(
+            "warning: no leases found; check that you copied all of the old server's lease files",
+        );
     }
     let summary = runtime()?.block_on(send(arguments, &access, &set))?;
     output::print(arguments.output.render(&summary, Summary::text)?)?;
@@ -102,10 +107,20 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Result<Summary, Failure> {
-    let network =
-        access.call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await).await?;
-    let is_ours = |duid: &&Vec<u8>| network.relationships.iter().any(|ours| ours.server_duid == **duid);
+async fn send(
+    arguments: &Arguments,
+    access: &StoreAccess,
+    set: &LeaseSet,
+) -> Result<Summary, Failure> {
+    let network = access
+        .call(async |mut store| store.show_network(v1::ShowNetworkRequest::default()).await)
+        .await?;
+    let is_ours = |duid: &&Vec<u8>| {
+        network
+            .relationships
+            .iter()
+            .any(|ours| ours.server_duid == **duid)
+    };
     if let Some(duid) = set.server_duid.as_ref().filter(|duid| !is_ours(duid)) {
         output::eprint(format_args!(
             "warning: these leases were assigned under a different server DUID, so their clients will get \
@@ -116,14 +131,20 @@ async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Re
     let is_by_line = |(_, lease): &(_, Lease)| {
         lease.duid.starts_with(&PSEUDO_DUID_TYPE) && lease.duid.iter().any(|byte| *byte != 0)
     };
-    if network.links.iter().all(|link| link.identify_by.is_empty()) && set.leases.values().any(is_by_line) {
+    if network.links.iter().all(|link| link.identify_by.is_empty())
+        && set.leases.values().any(is_by_line)
+    {
         output::eprint(
             "warning: Kea assigned some of these leases to lines, with flex_id's `replace-client-id`. Their clients will \
              be renumbered unless you set `identify_by` on their links",
         );
     }
     let (dry_run, replace) = (arguments.dry_run, arguments.replace);
-    let mut summary = Summary { sources: set.sources.clone(), dry_run, ..Summary::default() };
+    let mut summary = Summary {
+        sources: set.sources.clone(),
+        dry_run,
+        ..Summary::default()
+    };
     let location = |(source, line): Location| format!("{}:{line}", set.sources[source]);
     let to_refusal = |(at, reason): &(Location, String)| Refusal {
         place: location(*at),
@@ -149,8 +170,14 @@ async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Re
                 None => summary.ended += 1,
             }
         }
-        let request = v1::ImportLeasesRequest { leases, replace, dry_run };
-        let response = access.call(async |mut store| store.import_leases(request.clone()).await).await;
+        let request = v1::ImportLeasesRequest {
+            leases,
+            replace,
+            dry_run,
+        };
+        let response = access
+            .call(async |mut store| store.import_leases(request.clone()).await)
+            .await;
         if response.is_err() && summary.taken > 0 && !dry_run {
             output::eprint(format_args!(
                 "{} leases were imported before the error. Run the import again to add the rest.",
@@ -167,7 +194,11 @@ async fn send(arguments: &Arguments, access: &StoreAccess, set: &LeaseSet) -> Re
                 ImportChange::Ended => summary.ended += 1,
                 ImportChange::Refused | ImportChange::Unspecified => {
                     let lease = Some(lease.prefix.to_string());
-                    summary.refused.push(Refusal { place: location(*at), lease, reason: result.refusal });
+                    summary.refused.push(Refusal {
+                        place: location(*at),
+                        lease,
+                        reason: result.refusal,
+                    });
                 }
             }
         }
@@ -197,15 +228,32 @@ impl Summary {
             .filter(|(count, _)| *count > 0)
             .map(|(count, label)| format!(", {count} {label}"))
             .collect();
-        let sources: Vec<&str> = self.sources.iter().map(|source| source.trim_end_matches(", row")).collect();
-        let verb = if self.dry_run { "would be imported" } else { "imported" };
-        format!("Read {}.\nLeases: {} {verb}{others}.", sources.join(", "), self.taken)
+        let sources: Vec<&str> = self
+            .sources
+            .iter()
+            .map(|source| source.trim_end_matches(", row"))
+            .collect();
+        let verb = if self.dry_run {
+            "would be imported"
+        } else {
+            "imported"
+        };
+        format!(
+            "Read {}.\nLeases: {} {verb}{others}.",
+            sources.join(", "),
+            self.taken
+        )
     }
 
     fn refusals(&self) -> String {
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         let mut lines = Vec::new();
-        for Refusal { place, lease, reason } in &self.refused {
+        for Refusal {
+            place,
+            lease,
+            reason,
+        } in &self.refused
+        {
             // Unreadable rows were printed while reading.
             let Some(lease) = lease else { continue };
             let count = counts.entry(reason).or_default();
@@ -228,16 +276,31 @@ fn read_leases(file: &Path, prints_errors: bool) -> Result<LeaseSet, String> {
     let mut text = kea::leases::read_memfile_text(file)?;
     let is_memfile = kea::leases::is_memfile(&text);
     // Blank any title above dhcpd's first statement, keeping the line numbers.
-    let head = if is_memfile { "" } else { text.split('{').next().unwrap_or_default() };
+    let head = if is_memfile {
+        ""
+    } else {
+        text.split('{').next().unwrap_or_default()
+    };
     let statements = ["authoring-byte-order ", "server-duid ", "ia-na ", "ia-pd "];
-    let found = statements.iter().flat_map(|statement| head.match_indices(*statement)).map(|(at, _)| at);
-    let start = found.filter(|at| *at == 0 || head[..*at].ends_with('\n')).min();
+    let found = statements
+        .iter()
+        .flat_map(|statement| head.match_indices(*statement))
+        .map(|(at, _)| at);
+    let start = found
+        .filter(|at| *at == 0 || head[..*at].ends_with('\n'))
+        .min();
     if let Some(start) = start {
         let blank = "\n".repeat(head[..start].lines().count());
         text.replace_range(..start, &blank);
     }
-    let mut set = LeaseSet { prints_errors, ..LeaseSet::default() };
-    let first = text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut set = LeaseSet {
+        prints_errors,
+        ..LeaseSet::default()
+    };
+    let first = text
+        .lines()
+        .map(str::trim)
+        .find(|line| !line.is_empty() && !line.starts_with('#'));
     // A title row may start like either of the other formats.
     match first {
         Some(line) if !is_memfile && line.starts_with(['{', '[', '/', '<']) => {

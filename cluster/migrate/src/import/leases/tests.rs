@@ -19,7 +19,13 @@ fn sent(set: &LeaseSet) -> Vec<String> {
     let line = |(_, lease): &(Location, Lease)| {
         let sent = lease.to_wire(1000).filter(|sent| sent.left_secs > 0)?;
         let declined = if sent.declined { " declined" } else { "" };
-        Some(format!("{} {} {} {}{declined}", lease.prefix, hex(&sent.duid), sent.iaid, sent.left_secs))
+        Some(format!(
+            "{} {} {} {}{declined}",
+            lease.prefix,
+            hex(&sent.duid),
+            sent.iaid,
+            sent.left_secs
+        ))
     };
     set.leases.values().filter_map(line).collect()
 }
@@ -32,19 +38,29 @@ fn row(address: &str, client: u8, valid: u32, state: u8) -> String {
 
 #[test]
 fn later_rows_and_later_files_replace_earlier_ones() {
-    let oldest = HEADER.to_owned() + &row("::1", 1, 900, 0) + &row("::2", 1, 900, 0) + &row("::3", 1, 900, 0);
+    let oldest = HEADER.to_owned()
+        + &row("::1", 1, 900, 0)
+        + &row("::2", 1, 900, 0)
+        + &row("::3", 1, 900, 0);
     let older = HEADER.to_owned() + &row("::1", 2, 900, 0) + &row("::2", 1, 0, 0);
     let newest = HEADER.to_owned()
         + &row("::3", 1, 900, 2)
         + "::4,00,900,1600,1,0,0,0,128,0,0,,,1,,,\n"
         + "2001:db8::,00:03:05,4294967295,1,1,9,2,4294967295,56,0,0,,,0,,,\n"
         + "::6,00:03:06,900,999,1,9,0,1,128,0,0,,,0,,,\n::7,00:03:07,90";
-    let mut files =
-        vec![("l.csv", newest.as_bytes()), ("l.csv.1", older.as_bytes()), ("l.csv.2", oldest.as_bytes())];
+    let mut files = vec![
+        ("l.csv", newest.as_bytes()),
+        ("l.csv.1", older.as_bytes()),
+        ("l.csv.2", oldest.as_bytes()),
+    ];
     let set = read(&files).unwrap();
     assert_eq!(
         sent(&set),
-        ["::1 000302 7 600", "::4 000000 0 600 declined", "2001:db8::/56 000305 4294967295 4294967295"]
+        [
+            "::1 000302 7 600",
+            "::4 000000 0 600 declined",
+            "2001:db8::/56 000305 4294967295 4294967295"
+        ]
     );
     assert!(
         matches!(&set.errors[..], [((2, 6), reason)] if reason.contains("truncated")),
@@ -52,21 +68,49 @@ fn later_rows_and_later_files_replace_earlier_ones() {
         set.errors
     );
     files.push(("l.csv.completed", HEADER.as_bytes()));
-    assert_eq!(sent(&read(&files).unwrap()).len(), 2, ".completed supersedes .1 and .2");
+    assert_eq!(
+        sent(&read(&files).unwrap()).len(),
+        2,
+        ".completed supersedes .1 and .2"
+    );
 }
 
 #[test]
 fn accepts_spreadsheet_exports_but_rejects_rounded_numbers() {
     let plain = HEADER.to_owned() + &row("::1", 1, 900, 0);
-    let utf_16: Vec<u8> =
-        format!("\u{feff}{}", plain.replace(',', "\t")).encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let german = format!("\u{feff}sep=;\r\n{};;;\r\n", plain.replace(',', ";").replace('\n', "\r\n"));
-    let quoted = format!("\"{}\"", plain.trim_end().replace(',', "\",\"").replace('\n', "\"\n\""));
+    let utf_16: Vec<u8> = format!("\u{feff}{}", plain.replace(',', "\t"))
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    let german = format!(
+        "\u{feff}sep=;\r\n{};;;\r\n",
+        plain.replace(',', ";").replace('\n', "\r\n")
+    );
+    let quoted = format!(
+        "\"{}\"",
+        plain
+            .trim_end()
+            .replace(',', "\",\"")
+            .replace('\n', "\"\n\"")
+    );
     for bytes in [&utf_16[..], german.as_bytes(), quoted.as_bytes()] {
-        assert_eq!(sent(&read(&[("l.csv", bytes)]).unwrap()), ["::1 000301 7 600"]);
+        assert_eq!(
+            sent(&read(&[("l.csv", bytes)]).unwrap()),
+            ["::1 000301 7 600"]
+        );
     }
-    assert_eq!(read(&[("l.csv", plain.replace("1600", "1.6E+03").as_bytes())]).unwrap().errors.len(), 1);
-    assert!(read(&[("l.csv", b"address,hwaddr,client_id\n")]).unwrap_err().contains("missing column `duid`"));
+    assert_eq!(
+        read(&[("l.csv", plain.replace("1600", "1.6E+03").as_bytes())])
+            .unwrap()
+            .errors
+            .len(),
+        1
+    );
+    assert!(
+        read(&[("l.csv", b"address,hwaddr,client_id\n")])
+            .unwrap_err()
+            .contains("missing column `duid`")
+    );
 }
 
 #[test]
@@ -87,12 +131,21 @@ ia-na "\002\001\000\000\000\003#" { iaaddr ::2 { binding state released; preferr
 ia-na 02:01:00:00:00:03:08 { iaaddr ::1 { binding state released; preferred-life 1; max-life 1; ends never; } }
 ia-na "\002\001\000\000\000\003\005" { iaaddr ::3 { binding sta"#;
     let set = read(&[("dhcpd6.leases", text.as_bytes())]).unwrap();
-    assert_eq!(sent(&set), ["::1 000323 258 200", "2001:db8::/56 000309 258 100"]);
-    assert_eq!((set.server_duid.as_deref(), set.errors.len()), (Some(&b"\0\x01\0\x01a\"\\"[..]), 1));
+    assert_eq!(
+        sent(&set),
+        ["::1 000323 258 200", "2001:db8::/56 000309 258 100"]
+    );
+    assert_eq!(
+        (set.server_duid.as_deref(), set.errors.len()),
+        (Some(&b"\0\x01\0\x01a\"\\"[..]), 1)
+    );
     assert_eq!(
         sent(
-            &read(&[("l", format!("Leases, March\n# authoring-byte-order entry\n{text}").as_bytes())])
-                .unwrap()
+            &read(&[(
+                "l",
+                format!("Leases, March\n# authoring-byte-order entry\n{text}").as_bytes()
+            )])
+            .unwrap()
         ),
         sent(&set)
     );
@@ -103,10 +156,20 @@ ia-na "\002\001\000\000\000\003\005" { iaaddr ::3 { binding sta"#;
 #[test]
 fn empty_file_is_an_error_unless_kea_lfc_files_have_the_leases() {
     for empty in ["", "\u{feff}", " \r\n,,\n", "# The format of this file\n"] {
-        assert!(read(&[("l", empty.as_bytes()), ("l.1", b"")]).unwrap_err().contains("the file is empty"));
+        assert!(
+            read(&[("l", empty.as_bytes()), ("l.1", b"")])
+                .unwrap_err()
+                .contains("the file is empty")
+        );
     }
     let earlier = HEADER.to_owned() + &row("::1", 1, 900, 0);
-    assert_eq!(read(&[("l", b""), ("l.2", earlier.as_bytes())]).unwrap().leases.len(), 1);
+    assert_eq!(
+        read(&[("l", b""), ("l.2", earlier.as_bytes())])
+            .unwrap()
+            .leases
+            .len(),
+        1
+    );
     assert!(read(&[("l", HEADER.as_bytes())]).is_ok());
 }
 
@@ -114,21 +177,37 @@ fn empty_file_is_an_error_unless_kea_lfc_files_have_the_leases() {
 fn title_rows_are_skipped_but_leases_above_the_header_are_not() {
     let lease = row("::1", 1, 900, 0);
     let below = |title: &str| read(&[("l", format!("{title}\n{HEADER}{lease}").as_bytes())]);
-    for title in ["Leases; March,,\n\naddress", "lease export", "[site 1]", "/var/lib/kea/kea-leases6.csv"] {
+    for title in [
+        "Leases; March,,\n\naddress",
+        "lease export",
+        "[site 1]",
+        "/var/lib/kea/kea-leases6.csv",
+    ] {
         let set = below(title).unwrap();
         assert_eq!((set.leases.len(), set.error_count), (1, 0), "{title}");
     }
-    assert!(below(&lease).unwrap_err().contains(":1: found a lease above the header"));
+    assert!(
+        below(&lease)
+            .unwrap_err()
+            .contains(":1: found a lease above the header")
+    );
 }
 
 #[test]
 fn many_bad_rows_are_counted_but_not_kept() {
     let set = read(&[("l", (HEADER.to_owned() + &"x\n".repeat(10_005)).as_bytes())]).unwrap();
-    assert_eq!((set.errors.len(), set.error_count), (output::LISTED_MAX, 10_005));
+    assert_eq!(
+        (set.errors.len(), set.error_count),
+        (output::LISTED_MAX, 10_005)
+    );
 }
 
 #[test]
 fn huge_list_in_a_kea_configuration_is_refused() {
     let text = format!("{{\"Dhcp6\": {{\"x\": [{}]}}}}", "1,".repeat(100_001));
-    assert!(read(&[("kea.conf", text.as_bytes())]).unwrap_err().contains(":1: the list or object exceeds"));
+    assert!(
+        read(&[("kea.conf", text.as_bytes())])
+            .unwrap_err()
+            .contains(":1: the list or object exceeds")
+    );
 }

@@ -28,41 +28,78 @@ fn decodes_all_solicit_fields() {
     assert!(message.oro.contains(24) && !message.oro.contains(25));
     assert_eq!(message.oro.iter().collect::<Vec<_>>(), [23, 24, 82]);
     assert!(message.rapid_commit && message.reconfigure_accept);
-    assert_eq!(message.options.first(opt::CLIENT_FQDN), Some(&[1, 1, b'h', 0][..]));
+    assert_eq!(
+        message.options.first(opt::CLIENT_FQDN),
+        Some(&[1, 1, b'h', 0][..])
+    );
     assert_eq!(message.options.iter().count(), 14);
     assert_eq!((message.repeated_options, message.repeated_iaids), (0, 0));
 
-    let na: Vec<_> = message.ias_of(IaKind::Na).flat_map(|ia| ia.leases()).collect();
+    let na: Vec<_> = message
+        .ias_of(IaKind::Na)
+        .flat_map(|ia| ia.leases())
+        .collect();
     assert_eq!(
         na.iter().map(|l| (l.bits, l.len_bits)).collect::<Vec<_>>(),
         [(ADDRESS, 128), (ADDRESS + 1, 128)]
     );
     assert_eq!((na[0].preferred_secs, na[0].valid_secs), (3_600, 7_200));
-    let pd: Vec<_> = message.ias_of(IaKind::Pd).flat_map(|ia| ia.leases()).collect();
-    assert_eq!(pd.iter().map(|l| (l.bits, l.len_bits)).collect::<Vec<_>>(), [(PREFIX, 56), (0, 60)]);
+    let pd: Vec<_> = message
+        .ias_of(IaKind::Pd)
+        .flat_map(|ia| ia.leases())
+        .collect();
+    assert_eq!(
+        pd.iter().map(|l| (l.bits, l.len_bits)).collect::<Vec<_>>(),
+        [(PREFIX, 56), (0, 60)]
+    );
 }
 
 #[test]
 fn sv_106_duid_is_opaque_and_3_to_130_bytes() {
-    for (len, valid) in [(0, false), (2, false), (3, true), (130, true), (131, false), (500, false)] {
+    for (len, valid) in [
+        (0, false),
+        (2, false),
+        (3, true),
+        (130, true),
+        (131, false),
+        (500, false),
+    ] {
         for code in [opt::CLIENT_ID, opt::SERVER_ID] {
             let bytes = message_of(msg::RENEW, &[tlv(code, &vec![0xff; len])]);
             let outcome = decode(&bytes).map(|_| ());
-            assert_eq!(outcome, if valid { Ok(()) } else { Err(Discard::BadDuidLength) }, "{code} {len}");
+            assert_eq!(
+                outcome,
+                if valid {
+                    Ok(())
+                } else {
+                    Err(Discard::BadDuidLength)
+                },
+                "{code} {len}"
+            );
         }
     }
 }
 
 #[test]
 fn sv_107_one_iaid_may_name_an_ia_na_and_an_ia_pd() {
-    let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 5, &[]), ia(IaKind::Pd, 5, &[])]);
+    let bytes = message_of(
+        msg::SOLICIT,
+        &[ia(IaKind::Na, 5, &[]), ia(IaKind::Pd, 5, &[])],
+    );
     let message = decode_direct(&bytes);
     assert_eq!((message.ias.len(), message.repeated_iaids), (2, 0));
 }
 
 #[test]
 fn sv_108_unknown_options_are_ignored_and_unknown_messages_dropped() {
-    let bytes = message_of(msg::SOLICIT, &[tlv(0, &[]), tlv(40_000, &[1]), tlv(opt::CLIENT_ID, CLIENT_DUID)]);
+    let bytes = message_of(
+        msg::SOLICIT,
+        &[
+            tlv(0, &[]),
+            tlv(40_000, &[1]),
+            tlv(opt::CLIENT_ID, CLIENT_DUID),
+        ],
+    );
     assert_eq!(decode_direct(&bytes).client_id, Some(CLIENT_DUID));
     for kind in 0..=u8::MAX {
         let outcome = decode(&message_of(kind, &[])).map(|_| ());
@@ -106,10 +143,17 @@ fn sv_109_first_instance_of_a_singleton_counts() {
 fn sv_110_first_ia_of_an_iaid_counts() {
     let bytes = message_of(
         msg::SOLICIT,
-        &[ia(IaKind::Na, 7, &[ia_addr(1)]), ia(IaKind::Na, 7, &[ia_addr(2)]), ia(IaKind::Na, 8, &[])],
+        &[
+            ia(IaKind::Na, 7, &[ia_addr(1)]),
+            ia(IaKind::Na, 7, &[ia_addr(2)]),
+            ia(IaKind::Na, 8, &[]),
+        ],
     );
     let message = decode_direct(&bytes);
-    assert_eq!(message.ias.iter().map(|ia| ia.iaid).collect::<Vec<_>>(), [7, 8]);
+    assert_eq!(
+        message.ias.iter().map(|ia| ia.iaid).collect::<Vec<_>>(),
+        [7, 8]
+    );
     assert_eq!(message.ias[0].leases().next().unwrap().bits, 1);
     assert_eq!(message.repeated_iaids, 1);
 }
@@ -129,7 +173,10 @@ fn sv_111_truncated_known_option_drops_message() {
     const UNKNOWN: u16 = 0xfff0;
     for len in 0..=whole.len() {
         let outcome = decode(&whole[..len]).map(|_| ());
-        let partial_option = boundaries.iter().rfind(|start| **start <= len).map(|start| &whole[*start..len]);
+        let partial_option = boundaries
+            .iter()
+            .rfind(|start| **start <= len)
+            .map(|start| &whole[*start..len]);
         let expected = match partial_option {
             None => Err(Discard::TruncatedHeader),
             Some([a, b, _, _, ..]) if u16::from_be_bytes([*a, *b]) != UNKNOWN => {
@@ -145,12 +192,29 @@ fn sv_111_truncated_known_option_drops_message() {
 /// memory.
 #[test]
 fn sv_111_trailing_garbage_is_ignored() {
-    let valid = message_of(msg::REQUEST, &[tlv(opt::CLIENT_ID, CLIENT_DUID), ia(IaKind::Na, 7, &[])]);
-    for tail in [&[0][..], &[0, 3], &[0, 0, 0], &[0x20, 0x5b, 0x8c, 0x55, 0x55, 0x55, 0, 0], &[0; 7]] {
+    let valid = message_of(
+        msg::REQUEST,
+        &[tlv(opt::CLIENT_ID, CLIENT_DUID), ia(IaKind::Na, 7, &[])],
+    );
+    for tail in [
+        &[0][..],
+        &[0, 3],
+        &[0, 0, 0],
+        &[0x20, 0x5b, 0x8c, 0x55, 0x55, 0x55, 0, 0],
+        &[0; 7],
+    ] {
         let bytes = [&valid, tail].concat();
         let message = decode_direct(&bytes);
-        assert_eq!((message.client_id, message.ias.len()), (Some(CLIENT_DUID), 1), "{tail:?}");
-        let whole = message.options.iter().filter(|option| option.code != 0).count();
+        assert_eq!(
+            (message.client_id, message.ias.len()),
+            (Some(CLIENT_DUID), 1),
+            "{tail:?}"
+        );
+        let whole = message
+            .options
+            .iter()
+            .filter(|option| option.code != 0)
+            .count();
         assert_eq!(whole, 2, "{tail:?}");
     }
 }
@@ -176,7 +240,11 @@ fn sv_111_every_option_with_every_length_up_to_140() {
     for code in 0..=150u16 {
         for len in 0..=140usize {
             let bytes = message_of(msg::SOLICIT, &[tlv(code, &vec![0; len])]);
-            assert_eq!(decode(&bytes).is_ok(), length_is_legal(code, len), "option {code} of {len} bytes");
+            assert_eq!(
+                decode(&bytes).is_ok(),
+                length_is_legal(code, len),
+                "option {code} of {len} bytes"
+            );
         }
     }
 }
@@ -184,17 +252,26 @@ fn sv_111_every_option_with_every_length_up_to_140() {
 #[test]
 fn sv_111_lease_options_too_short_or_running_past_their_ia() {
     for len in 0..24 {
-        let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[tlv(opt::IA_ADDR, &vec![0; len])])]);
+        let bytes = message_of(
+            msg::SOLICIT,
+            &[ia(IaKind::Na, 1, &[tlv(opt::IA_ADDR, &vec![0; len])])],
+        );
         assert_eq!(discard_reason(&bytes), Discard::BadOptionLength, "{len}");
     }
     for len in 0..25 {
-        let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Pd, 1, &[tlv(opt::IA_PREFIX, &vec![0; len])])]);
+        let bytes = message_of(
+            msg::SOLICIT,
+            &[ia(IaKind::Pd, 1, &[tlv(opt::IA_PREFIX, &vec![0; len])])],
+        );
         assert_eq!(discard_reason(&bytes), Discard::BadOptionLength, "{len}");
     }
     // The inner option claims 25 bytes, but only 24 remain in its IA, although the message continues.
     let mut overlong = ia_addr(1);
     overlong[3] = 25;
-    let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &[overlong]), tlv(0xfff0, &[0; 8])]);
+    let bytes = message_of(
+        msg::SOLICIT,
+        &[ia(IaKind::Na, 1, &[overlong]), tlv(0xfff0, &[0; 8])],
+    );
     assert_eq!(discard_reason(&bytes), Discard::TruncatedOption);
     // The same one level further down, inside the lease.
     let lease = tlv(opt::IA_ADDR, &[&[0; 24][..], &[0, 13, 0, 9, 0, 0]].concat());
@@ -205,9 +282,16 @@ fn sv_111_lease_options_too_short_or_running_past_their_ia() {
 #[test]
 fn pd_02_prefix_length_is_at_most_128_and_host_bits_are_cleared() {
     for len_bits in 0..=u8::MAX {
-        let bytes = message_of(msg::SOLICIT, &[ia(IaKind::Pd, 1, &[ia_prefix(u128::MAX, len_bits)])]);
+        let bytes = message_of(
+            msg::SOLICIT,
+            &[ia(IaKind::Pd, 1, &[ia_prefix(u128::MAX, len_bits)])],
+        );
         if len_bits > 128 {
-            assert_eq!(discard_reason(&bytes), Discard::BadPrefixLength, "{len_bits}");
+            assert_eq!(
+                discard_reason(&bytes),
+                Discard::BadPrefixLength,
+                "{len_bits}"
+            );
             continue;
         }
         let lease = decode_direct(&bytes).ias[0].leases().next().unwrap();
@@ -225,19 +309,34 @@ fn op_01_misplaced_options_are_skipped() {
             ia_addr(1),
             tlv(opt::RELAY_MESSAGE, &[1]),
             tlv(opt::CLIENT_LINKLAYER_ADDR, &[]),
-            ia(IaKind::Na, 1, &[ia_prefix(PREFIX, 200), ia(IaKind::Na, 2, &[ia_addr(3)]), ia_addr(4)]),
+            ia(
+                IaKind::Na,
+                1,
+                &[
+                    ia_prefix(PREFIX, 200),
+                    ia(IaKind::Na, 2, &[ia_addr(3)]),
+                    ia_addr(4),
+                ],
+            ),
         ],
     );
     let message = decode_direct(&bytes);
     assert_eq!(message.ias.len(), 1);
-    assert_eq!(message.ias[0].leases().map(|l| l.bits).collect::<Vec<_>>(), [4]);
+    assert_eq!(
+        message.ias[0].leases().map(|l| l.bits).collect::<Vec<_>>(),
+        [4]
+    );
 }
 
 #[test]
 fn v_01_ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
     let bytes = message_of(
         msg::INFORMATION_REQUEST,
-        &[tlv(opt::IA_TA, &[1]), tlv(opt::SERVER_UNICAST, &[]), tlv(opt::IA_TA, &[0; 9])],
+        &[
+            tlv(opt::IA_TA, &[1]),
+            tlv(opt::SERVER_UNICAST, &[]),
+            tlv(opt::IA_TA, &[0; 9]),
+        ],
     );
     let message = decode_direct(&bytes);
     assert!(message.ias.is_empty());
@@ -248,7 +347,10 @@ fn v_01_ia_ta_and_server_unicast_are_ignored_whatever_they_hold() {
 fn sec_06_option_limit_includes_nested_options() {
     let many = |count: u16| vec![tlv(0xfff0, &[]); usize::from(count)];
     assert!(decode(&message_of(msg::SOLICIT, &many(OPTIONS_MAX))).is_ok());
-    assert_eq!(discard_reason(&message_of(msg::SOLICIT, &many(OPTIONS_MAX + 1))), Discard::TooManyOptions);
+    assert_eq!(
+        discard_reason(&message_of(msg::SOLICIT, &many(OPTIONS_MAX + 1))),
+        Discard::TooManyOptions
+    );
     let in_ia = message_of(msg::SOLICIT, &[ia(IaKind::Na, 1, &many(OPTIONS_MAX))]);
     assert_eq!(discard_reason(&in_ia), Discard::TooManyOptions);
 }
@@ -256,12 +358,23 @@ fn sec_06_option_limit_includes_nested_options() {
 /// User Class, Vendor Class and architectures, well formed and malformed in each way.
 #[test]
 fn sv_108_malformed_optional_options_count_as_absent() {
-    let with_option =
-        |code, data: &[u8]| message_of(msg::SOLICIT, &[tlv(opt::CLIENT_ID, CLIENT_DUID), tlv(code, data)]);
-    let user_class =
-        |data: &[u8]| decode_direct(&with_option(opt::USER_CLASS, data)).has_user_class(|item| item == b"ab");
+    let with_option = |code, data: &[u8]| {
+        message_of(
+            msg::SOLICIT,
+            &[tlv(opt::CLIENT_ID, CLIENT_DUID), tlv(code, data)],
+        )
+    };
+    let user_class = |data: &[u8]| {
+        decode_direct(&with_option(opt::USER_CLASS, data)).has_user_class(|item| item == b"ab")
+    };
     assert!(user_class(b"\0\x01x\0\x02ab"));
-    for data in [&b""[..], b"ab", b"\0\x02ab\0", b"\0\x02ab\0\x09x", b"\0\x02ab\xff"] {
+    for data in [
+        &b""[..],
+        b"ab",
+        b"\0\x02ab\0",
+        b"\0\x02ab\0\x09x",
+        b"\0\x02ab\xff",
+    ] {
         assert!(!user_class(data), "{data:?}");
     }
     let vendor_class = |data: &[u8]| {
@@ -270,19 +383,36 @@ fn sv_108_malformed_optional_options_count_as_absent() {
             .has_vendor_class(|enterprise, item| *enterprise == [0, 0, 0, 9] && item == b"ab")
     };
     assert!(vendor_class(b"\0\0\0\x09\0\x02ab"));
-    for data in [&b""[..], b"\0\0\x09", b"\0\0\0\x09\0\x02ab\0", b"\0\0\0\x09\0\x02ab\0\x09x"] {
+    for data in [
+        &b""[..],
+        b"\0\0\x09",
+        b"\0\0\0\x09\0\x02ab\0",
+        b"\0\0\0\x09\0\x02ab\0\x09x",
+    ] {
         assert!(!vendor_class(data), "{data:?}");
     }
     // A malformed one does not hide another.
-    let both = [tlv(opt::VENDOR_CLASS, b"\0\0"), tlv(opt::VENDOR_CLASS, b"\0\0\0\x09\0\x02ab")];
-    assert!(decode_direct(&message_of(msg::SOLICIT, &both)).has_vendor_class(|_, item| item == b"ab"));
+    let both = [
+        tlv(opt::VENDOR_CLASS, b"\0\0"),
+        tlv(opt::VENDOR_CLASS, b"\0\0\0\x09\0\x02ab"),
+    ];
+    assert!(
+        decode_direct(&message_of(msg::SOLICIT, &both)).has_vendor_class(|_, item| item == b"ab")
+    );
     assert_eq!(
         decode_direct(&with_option(opt::CLIENT_ARCH_TYPE, &[0, 7, 0, 9])).architectures(),
         [[0, 7], [0, 9]]
     );
-    assert!(decode_direct(&with_option(opt::CLIENT_ARCH_TYPE, &[0, 7, 0])).architectures().is_empty());
+    assert!(
+        decode_direct(&with_option(opt::CLIENT_ARCH_TYPE, &[0, 7, 0]))
+            .architectures()
+            .is_empty()
+    );
     for data in [&[][..], &[0, 0], &[0, 0, 9, 191, 0, 1, 0, 9, 1]] {
-        assert_eq!(decode_direct(&with_option(opt::VENDOR_OPTS, data)).client_id, Some(CLIENT_DUID));
+        assert_eq!(
+            decode_direct(&with_option(opt::VENDOR_OPTS, data)).client_id,
+            Some(CLIENT_DUID)
+        );
     }
 }
 
@@ -299,10 +429,22 @@ fn sec_06_class_items_are_bounded() {
 
 #[test]
 fn sec_06_ias_and_code_lists_are_bounded() {
-    let ias = |count: u32| (0..count).map(|iaid| ia(IaKind::Na, iaid, &[])).collect::<Vec<_>>();
+    let ias = |count: u32| {
+        (0..count)
+            .map(|iaid| ia(IaKind::Na, iaid, &[]))
+            .collect::<Vec<_>>()
+    };
     let most = u32::try_from(IAS_MAX).unwrap();
-    assert_eq!(decode_direct(&message_of(msg::SOLICIT, &ias(most))).ias.len(), IAS_MAX);
-    assert_eq!(discard_reason(&message_of(msg::SOLICIT, &ias(most + 1))), Discard::TooManyIas);
+    assert_eq!(
+        decode_direct(&message_of(msg::SOLICIT, &ias(most)))
+            .ias
+            .len(),
+        IAS_MAX
+    );
+    assert_eq!(
+        discard_reason(&message_of(msg::SOLICIT, &ias(most + 1))),
+        Discard::TooManyIas
+    );
     let oro = |codes: usize| message_of(msg::SOLICIT, &[tlv(opt::ORO, &vec![0; codes * 2])]);
     assert_eq!(decode_direct(&oro(256)).oro.len(), 256);
     assert_eq!(discard_reason(&oro(257)), Discard::TooManyCodes);
@@ -315,7 +457,10 @@ fn sec_06_a_bomb_of_nested_ias_is_read_without_recursion() {
     let mut bomb = Vec::new();
     while bomb.len() + 16 + 4 <= 65_535 {
         let len = u16::try_from(12 + bomb.len()).unwrap();
-        bomb.splice(0..0, [&[0, 3][..], &len.to_be_bytes()[..], &[0; 12]].concat());
+        bomb.splice(
+            0..0,
+            [&[0, 3][..], &len.to_be_bytes()[..], &[0; 12]].concat(),
+        );
     }
     let bytes = message_of(msg::SOLICIT, &[bomb]);
     assert_eq!(decode_direct(&bytes).ias.len(), 1);
@@ -346,7 +491,9 @@ fn validation_table_of_requirements_3_2() {
                         (AddrRegInform, true, Some(_)) => Err(Discard::UnexpectedServerId),
                         (_, false, _) => Err(Discard::NoClientId),
                         (Solicit | Confirm | Rebind, true, None) => Ok(()),
-                        (Solicit | Confirm | Rebind, true, Some(_)) => Err(Discard::UnexpectedServerId),
+                        (Solicit | Confirm | Rebind, true, Some(_)) => {
+                            Err(Discard::UnexpectedServerId)
+                        }
                         (_, true, None) => Err(Discard::NoServerId),
                         (_, true, Some(_)) => Ok(()),
                     };

@@ -44,14 +44,30 @@ fn content() -> impl Strategy<Value = Content> {
     let duid = || prop::option::of(prop::collection::vec(any::<u8>(), 3..=130));
     let addresses = prop::collection::btree_set((any::<u128>(), any::<u32>(), any::<u32>()), 0..4);
     let prefixes = prop::collection::btree_set(
-        (any::<u128>(), 0u8..=128, any::<u32>(), any::<u32>()).prop_map(|(bits, len, preferred, valid)| {
-            (bits & u128::MAX.checked_shl(128 - u32::from(len)).unwrap_or(0), len, preferred, valid)
-        }),
+        (any::<u128>(), 0u8..=128, any::<u32>(), any::<u32>()).prop_map(
+            |(bits, len, preferred, valid)| {
+                (
+                    bits & u128::MAX.checked_shl(128 - u32::from(len)).unwrap_or(0),
+                    len,
+                    preferred,
+                    valid,
+                )
+            },
+        ),
         0..4,
     );
     (
-        (prop::sample::select(MessageKind::ALL.to_vec()).prop_map(MessageKind::to_wire), any::<[u8; 3]>()),
-        (duid(), duid(), any::<Option<u16>>(), any::<bool>(), any::<bool>()),
+        (
+            prop::sample::select(MessageKind::ALL.to_vec()).prop_map(MessageKind::to_wire),
+            any::<[u8; 3]>(),
+        ),
+        (
+            duid(),
+            duid(),
+            any::<Option<u16>>(),
+            any::<bool>(),
+            any::<bool>(),
+        ),
         prop::option::of(prop::collection::vec(any::<u16>(), 0..20)),
         prop::collection::btree_map(any::<u32>(), addresses, 0..5),
         prop::collection::btree_map(any::<u32>(), prefixes, 0..5),
@@ -92,24 +108,47 @@ fn dhcproto_encode(content: &Content) -> Vec<u8> {
     if content.reconfigure_accept {
         options.insert(DhcpOption::ReconfAccept);
     }
-    options.extend_with(
-        content.oro.as_ref().map(|codes| {
-            DhcpOption::ORO(ORO { opts: codes.iter().copied().map(OptionCode::from).collect() })
-        }),
-    );
+    options.extend_with(content.oro.as_ref().map(|codes| {
+        DhcpOption::ORO(ORO {
+            opts: codes.iter().copied().map(OptionCode::from).collect(),
+        })
+    }));
     options.extend_with(content.na.iter().map(|(id, leases)| {
         let opts = leases.iter().map(|&(bits, preferred_life, valid_life)| {
             let opts = DhcpOptions::new();
-            DhcpOption::IAAddr(IAAddr { addr: bits.into(), preferred_life, valid_life, opts })
+            DhcpOption::IAAddr(IAAddr {
+                addr: bits.into(),
+                preferred_life,
+                valid_life,
+                opts,
+            })
         });
-        DhcpOption::IANA(IANA { id: *id, t1: 1, t2: 2, opts: opts.collect() })
+        DhcpOption::IANA(IANA {
+            id: *id,
+            t1: 1,
+            t2: 2,
+            opts: opts.collect(),
+        })
     }));
     options.extend_with(content.pd.iter().map(|(id, leases)| {
-        let opts = leases.iter().map(|&(bits, prefix_len, preferred_lifetime, valid_lifetime)| {
-            let (prefix_ip, opts) = (bits.into(), DhcpOptions::new());
-            DhcpOption::IAPrefix(IAPrefix { preferred_lifetime, valid_lifetime, prefix_len, prefix_ip, opts })
-        });
-        DhcpOption::IAPD(IAPD { id: *id, t1: 1, t2: 2, opts: opts.collect() })
+        let opts = leases
+            .iter()
+            .map(|&(bits, prefix_len, preferred_lifetime, valid_lifetime)| {
+                let (prefix_ip, opts) = (bits.into(), DhcpOptions::new());
+                DhcpOption::IAPrefix(IAPrefix {
+                    preferred_lifetime,
+                    valid_lifetime,
+                    prefix_len,
+                    prefix_ip,
+                    opts,
+                })
+            });
+        DhcpOption::IAPD(IAPD {
+            id: *id,
+            t1: 1,
+            t2: 2,
+            opts: opts.collect(),
+        })
     }));
     message.to_vec().unwrap()
 }
@@ -147,10 +186,14 @@ fn dhcproto_decode(bytes: &[u8]) -> Content {
             DhcpOption::ElapsedTime(elapsed) => content.elapsed = Some(*elapsed),
             DhcpOption::RapidCommit => content.rapid_commit = true,
             DhcpOption::ReconfAccept => content.reconfigure_accept = true,
-            DhcpOption::ORO(oro) => content.oro = Some(oro.opts.iter().copied().map(u16::from).collect()),
+            DhcpOption::ORO(oro) => {
+                content.oro = Some(oro.opts.iter().copied().map(u16::from).collect())
+            }
             DhcpOption::IANA(ia) => {
                 let leases = ia.opts.iter().map(|option| match option {
-                    DhcpOption::IAAddr(lease) => (lease.addr.into(), lease.preferred_life, lease.valid_life),
+                    DhcpOption::IAAddr(lease) => {
+                        (lease.addr.into(), lease.preferred_life, lease.valid_life)
+                    }
                     other => panic!("{other:?}"),
                 });
                 content.na.insert((ia.id, leases.collect()));
@@ -186,45 +229,82 @@ fn to_content(message: &ClientMessage<'_>) -> Content {
         reconfigure_accept: message.reconfigure_accept,
         oro: present(opt::ORO).then(|| message.oro.iter().collect()),
         na: leases_of(IaKind::Na)
-            .map(|(id, leases)| (id, leases.map(|l| (l.bits, l.preferred_secs, l.valid_secs)).collect()))
+            .map(|(id, leases)| {
+                (
+                    id,
+                    leases
+                        .map(|l| (l.bits, l.preferred_secs, l.valid_secs))
+                        .collect(),
+                )
+            })
             .collect(),
         pd: leases_of(IaKind::Pd)
             .map(|(id, leases)| {
-                (id, leases.map(|l| (l.bits, l.len_bits, l.preferred_secs, l.valid_secs)).collect())
+                (
+                    id,
+                    leases
+                        .map(|l| (l.bits, l.len_bits, l.preferred_secs, l.valid_secs))
+                        .collect(),
+                )
             })
             .collect(),
     }
 }
 
 fn encode_content(content: &Content) -> Vec<u8> {
-    let timers = Timers { t1_secs: 1, t2_secs: 2 };
+    let timers = Timers {
+        t1_secs: 1,
+        t2_secs: 2,
+    };
     let mut out = Vec::new();
     let mut w = Writer::new(&mut out, 65_535);
     let write = |w: &mut Writer<'_>| {
         w.message(content.kind, TransactionId(content.xid))?;
-        for (code, duid) in [(opt::CLIENT_ID, &content.client_id), (opt::SERVER_ID, &content.server_id)] {
+        for (code, duid) in [
+            (opt::CLIENT_ID, &content.client_id),
+            (opt::SERVER_ID, &content.server_id),
+        ] {
             duid.as_ref().map_or(Ok(()), |duid| w.option(code, duid))?;
         }
-        content.elapsed.map_or(Ok(()), |elapsed| w.option_u16(opt::ELAPSED_TIME, elapsed))?;
-        for (code, set) in
-            [(opt::RAPID_COMMIT, content.rapid_commit), (opt::RECONF_ACCEPT, content.reconfigure_accept)]
-        {
+        content
+            .elapsed
+            .map_or(Ok(()), |elapsed| w.option_u16(opt::ELAPSED_TIME, elapsed))?;
+        for (code, set) in [
+            (opt::RAPID_COMMIT, content.rapid_commit),
+            (opt::RECONF_ACCEPT, content.reconfigure_accept),
+        ] {
             if set {
                 w.option(code, &[])?;
             }
         }
-        content.oro.as_ref().map_or(Ok(()), |codes| w.code_list(opt::ORO, codes))?;
+        content
+            .oro
+            .as_ref()
+            .map_or(Ok(()), |codes| w.code_list(opt::ORO, codes))?;
         for (iaid, leases) in &content.na {
             w.begin_ia(IaKind::Na, *iaid, timers)?;
             for &(bits, preferred_secs, valid_secs) in leases {
-                w.ia_address(bits, LeaseTimes { preferred_secs, valid_secs })?;
+                w.ia_address(
+                    bits,
+                    LeaseTimes {
+                        preferred_secs,
+                        valid_secs,
+                    },
+                )?;
             }
             w.end_option()?;
         }
         for (iaid, leases) in &content.pd {
             w.begin_ia(IaKind::Pd, *iaid, timers)?;
             for &(bits, len_bits, preferred_secs, valid_secs) in leases {
-                w.ia_prefix(bits, len_bits, LeaseTimes { preferred_secs, valid_secs })?;
+                w.ia_prefix(
+                    bits,
+                    len_bits,
+                    LeaseTimes {
+                        preferred_secs,
+                        valid_secs,
+                    },
+                )?;
             }
             w.end_option()?;
         }

@@ -15,14 +15,32 @@ fn header_and_simple_options_match_rfc() {
         w.option_u16(opt::ELAPSED_TIME, 3_600)?;
         w.option(opt::RAPID_COMMIT, &[])
     });
-    assert_eq!(bytes, [7, 0xab, 0xcd, 0xef, 0, 7, 0, 1, 255, 0, 8, 0, 2, 14, 16, 0, 14, 0, 0]);
+    assert_eq!(
+        bytes,
+        [
+            7, 0xab, 0xcd, 0xef, 0, 7, 0, 1, 255, 0, 8, 0, 2, 14, 16, 0, 14, 0, 0
+        ]
+    );
 }
 
 #[test]
 fn nested_options_get_their_lengths_when_they_end() {
     let bytes = options_of(|w| {
-        w.begin_ia(IaKind::Na, 0x0102_0304, Timers { t1_secs: 5, t2_secs: 8 })?;
-        w.begin_ia_address(ADDRESS, LeaseTimes { preferred_secs: 10, valid_secs: 20 })?;
+        w.begin_ia(
+            IaKind::Na,
+            0x0102_0304,
+            Timers {
+                t1_secs: 5,
+                t2_secs: 8,
+            },
+        )?;
+        w.begin_ia_address(
+            ADDRESS,
+            LeaseTimes {
+                preferred_secs: 10,
+                valid_secs: 20,
+            },
+        )?;
         w.status_code(status::SUCCESS, "hi")?;
         w.end_option()?;
         w.end_option()
@@ -41,7 +59,10 @@ fn pd_02_prefix_is_written_without_host_bits_and_never_longer_than_128() {
     assert_eq!(bytes[13..29], (u128::MAX << 69).to_be_bytes());
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, 100);
-    assert_eq!(writer.ia_prefix(0, 129, TIMES), Err(EncodeError::BadPrefixLength { len_bits: 129 }));
+    assert_eq!(
+        writer.ia_prefix(0, 129, TIMES),
+        Err(EncodeError::BadPrefixLength { len_bits: 129 })
+    );
 }
 
 #[test]
@@ -64,8 +85,14 @@ fn size_limit_is_never_exceeded() {
         let mut out = Vec::new();
         let mut writer = Writer::new(&mut out, limit);
         let outcome = writer.option(1, &[0; 8]);
-        assert_eq!(outcome, Err(EncodeError::MessageTooLong { limit_bytes: limit }));
-        assert!(writer.is_empty(), "an option is written whole or not at all");
+        assert_eq!(
+            outcome,
+            Err(EncodeError::MessageTooLong { limit_bytes: limit })
+        );
+        assert!(
+            writer.is_empty(),
+            "an option is written whole or not at all"
+        );
     }
 }
 
@@ -73,7 +100,10 @@ fn size_limit_is_never_exceeded() {
 fn option_longer_than_its_length_field_is_an_error() {
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, 1_000_000);
-    let error = EncodeError::OptionTooLong { code: 9, len_bytes: 65_536 };
+    let error = EncodeError::OptionTooLong {
+        code: 9,
+        len_bytes: 65_536,
+    };
     assert_eq!(writer.option(9, &[0; 65_536]), Err(error));
     writer.begin_option(9).unwrap();
     writer.raw(&[0; 65_536]).unwrap();
@@ -91,7 +121,9 @@ fn unbalanced_options_are_errors() {
     writer.begin_option(1).unwrap();
     assert_eq!(writer.finish(), Err(EncodeError::OpenOption { open: 1 }));
     let mut writer = Writer::new(&mut out, 1_000);
-    let depth = (0..100).take_while(|_| writer.begin_option(1).is_ok()).count();
+    let depth = (0..100)
+        .take_while(|_| writer.begin_option(1).is_ok())
+        .count();
     assert_eq!(depth, 40);
     assert_eq!(writer.begin_option(1), Err(EncodeError::NestedTooDeep));
 }

@@ -20,7 +20,10 @@ const CLIENT_DUID: &[u8] = &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1];
 const SERVER_DUID: &[u8] = &[0, 4, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16];
 const ADDRESS: u128 = 0x2001_0db8_0000_0001_0000_0000_0000_00aa;
 const PREFIX: u128 = 0x2001_0db8_1234_5600_0000_0000_0000_0000;
-const TIMES: LeaseTimes = LeaseTimes { preferred_secs: 3_600, valid_secs: 7_200 };
+const TIMES: LeaseTimes = LeaseTimes {
+    preferred_secs: 3_600,
+    valid_secs: 7_200,
+};
 
 /// Encodes a message whose options are written by `fill`.
 fn build(kind: u8, fill: impl FnOnce(&mut Writer<'_>) -> Result<(), EncodeError>) -> Vec<u8> {
@@ -45,15 +48,24 @@ fn message_of(kind: u8, options: &[Vec<u8>]) -> Vec<u8> {
 
 /// A raw IA option.
 fn ia(kind: IaKind, iaid: u32, options: &[Vec<u8>]) -> Vec<u8> {
-    tlv(ia_option_code(kind), &[&iaid.to_be_bytes()[..], &[0; 8], &options.concat()[..]].concat())
+    tlv(
+        ia_option_code(kind),
+        &[&iaid.to_be_bytes()[..], &[0; 8], &options.concat()[..]].concat(),
+    )
 }
 
 fn ia_addr(address: u128) -> Vec<u8> {
-    tlv(opt::IA_ADDR, &[&address.to_be_bytes()[..], &[0; 8]].concat())
+    tlv(
+        opt::IA_ADDR,
+        &[&address.to_be_bytes()[..], &[0; 8]].concat(),
+    )
 }
 
 fn ia_prefix(prefix: u128, len_bits: u8) -> Vec<u8> {
-    tlv(opt::IA_PREFIX, &[&[0; 8][..], &[len_bits], &prefix.to_be_bytes()].concat())
+    tlv(
+        opt::IA_PREFIX,
+        &[&[0; 8][..], &[len_bits], &prefix.to_be_bytes()].concat(),
+    )
 }
 
 /// A relay header whose addresses are derived from `hop_count`.
@@ -77,7 +89,9 @@ fn forward(header: RelayHeader, options: &[Vec<u8>], inner: &[u8]) -> Vec<u8> {
 
 /// `levels` Relay-forward levels around `inner`; the outermost has the highest hop-count.
 fn nest(levels: u8, inner: &[u8]) -> Vec<u8> {
-    (0..levels).fold(inner.to_vec(), |inner, hop_count| forward(relay_header(hop_count), &[], &inner))
+    (0..levels).fold(inner.to_vec(), |inner, hop_count| {
+        forward(relay_header(hop_count), &[], &inner)
+    })
 }
 
 /// A valid Solicit that exercises the decoder's option rules.
@@ -94,7 +108,14 @@ fn rich_solicit() -> Vec<u8> {
         w.option(opt::CLIENT_FQDN, &[1, 1, b'h', 0])?;
         w.option(opt::CLIENT_ARCH_TYPE, &[0, 7])?;
         w.option(opt::CLIENT_NII, &[1, 3, 16])?;
-        w.begin_ia(IaKind::Na, 1, Timers { t1_secs: 11, t2_secs: 22 })?;
+        w.begin_ia(
+            IaKind::Na,
+            1,
+            Timers {
+                t1_secs: 11,
+                t2_secs: 22,
+            },
+        )?;
         w.begin_ia_address(ADDRESS, TIMES)?;
         w.status_code(0, "ok")?;
         w.end_option()?;

@@ -12,7 +12,10 @@ fn check_within(bytes: &[u8], options: &Options<'_>, count: &mut usize) {
     let whole = bytes.as_ptr_range();
     for option in options.iter() {
         let data = option.data.as_ptr_range();
-        assert!(whole.start <= data.start && data.end <= whole.end, "a view leaves the datagram");
+        assert!(
+            whole.start <= data.start && data.end <= whole.end,
+            "a view leaves the datagram"
+        );
         *count += 1;
     }
 }
@@ -32,7 +35,11 @@ fn exercise(bytes: &[u8]) {
             }
         }
         let _ = validate(message);
-        let _ = message.oro.iter().filter(|code| message.oro.contains(*code)).count();
+        let _ = message
+            .oro
+            .iter()
+            .filter(|code| message.oro.contains(*code))
+            .count();
         if let Some(chain) = &decoded.relay {
             assert!((1..=RELAY_LEVELS_MAX).contains(&chain.levels().len()));
             for level in chain.levels() {
@@ -63,22 +70,32 @@ fn exercise(bytes: &[u8]) {
 fn likely_message() -> impl Strategy<Value = Vec<u8>> {
     let code = prop_oneof![4 => 0u16..=150, 1 => any::<u16>()];
     let data = prop::collection::vec(prop_oneof![3 => Just(0u8), 1 => any::<u8>()], 0..64);
-    let option =
-        (code, data, prop::option::weighted(0.05, any::<u16>())).prop_map(|(code, data, bad_length)| {
+    let option = (code, data, prop::option::weighted(0.05, any::<u16>())).prop_map(
+        |(code, data, bad_length)| {
             let mut option = tlv(code, &data);
             if let Some(bad_length) = bad_length {
                 option[2..4].copy_from_slice(&bad_length.to_be_bytes());
             }
             option
-        });
-    let ia = (any::<bool>(), 0u32..4, prop::collection::vec(option.clone(), 0..4), 0u8..140).prop_map(
-        |(na, iaid, mut inner, len_bits)| {
-            inner.push(if na { ia_addr(ADDRESS) } else { ia_prefix(PREFIX, len_bits) });
-            ia(if na { IaKind::Na } else { IaKind::Pd }, iaid, &inner)
         },
     );
+    let ia = (
+        any::<bool>(),
+        0u32..4,
+        prop::collection::vec(option.clone(), 0..4),
+        0u8..140,
+    )
+        .prop_map(|(na, iaid, mut inner, len_bits)| {
+            inner.push(if na {
+                ia_addr(ADDRESS)
+            } else {
+                ia_prefix(PREFIX, len_bits)
+            });
+            ia(if na { IaKind::Na } else { IaKind::Pd }, iaid, &inner)
+        });
     let options = prop::collection::vec(prop_oneof![option, ia], 0..12);
-    (0u8..16, options, 0u8..12).prop_map(|(kind, options, levels)| nest(levels, &message_of(kind, &options)))
+    (0u8..16, options, 0u8..12)
+        .prop_map(|(kind, options, levels)| nest(levels, &message_of(kind, &options)))
 }
 
 proptest! {
@@ -137,7 +154,10 @@ fn sec_06_relay_bomb_of_64_kib_hits_depth_limit() {
         level = level.wrapping_add(1);
     }
     exercise(&bytes);
-    assert_eq!(decode(&bytes).map(|_| ()).unwrap_err(), super::super::Discard::RelayTooDeep);
+    assert_eq!(
+        decode(&bytes).map(|_| ()).unwrap_err(),
+        super::super::Discard::RelayTooDeep
+    );
 }
 
 #[test]

@@ -42,7 +42,10 @@ fn sv_175_zero_to_forty_levels_are_unwrapped_up_to_the_bound() {
             .as_ref()
             .map(|chain| chain.levels().iter().map(|l| l.header).collect())
             .unwrap_or_default();
-        assert_eq!(headers, (0..levels).rev().map(relay_header).collect::<Vec<_>>());
+        assert_eq!(
+            headers,
+            (0..levels).rev().map(relay_header).collect::<Vec<_>>()
+        );
     }
 }
 
@@ -63,7 +66,11 @@ fn sv_171_relay_reply_mirrors_every_level() {
 
 #[test]
 fn sv_171_relay_reply_bytes_of_one_level() {
-    let bytes = forward(relay_header(3), &[tlv(opt::INTERFACE_ID, b"if")], &rich_solicit());
+    let bytes = forward(
+        relay_header(3),
+        &[tlv(opt::INTERFACE_ID, b"if")],
+        &rich_solicit(),
+    );
     let mut expected = vec![13, 3];
     expected.extend(relay_header(3).link_address.octets());
     expected.extend(relay_header(3).peer_address.octets());
@@ -92,20 +99,37 @@ fn sv_174_echo_request_copies_options_without_duplicates() {
     let unwrapped = unwrap_relay_reply(&reply).unwrap();
     let inner = unwrapped.levels[1].options;
     assert_eq!(inner.first(opt::REMOTE_ID), Some(&[0, 0, 0, 9, 7][..]));
-    assert_eq!(inner.first(0xfff0), Some(&b"echo me"[..]), "even an unknown one");
+    assert_eq!(
+        inner.first(0xfff0),
+        Some(&b"echo me"[..]),
+        "even an unknown one"
+    );
     assert_eq!(inner.all(opt::INTERFACE_ID).count(), 1);
     assert_eq!(inner.all(opt::RELAY_MESSAGE).count(), 1);
     assert_eq!(inner.first(opt::SUBSCRIBER_ID), None, "not asked for");
-    assert_eq!(inner.first(opt::CLIENT_LINKLAYER_ADDR), None, "not asked for");
+    assert_eq!(
+        inner.first(opt::CLIENT_LINKLAYER_ADDR),
+        None,
+        "not asked for"
+    );
 }
 
 #[test]
 fn sv_152_innermost_nonzero_link_address_wins() {
-    let zero = |hop_count| RelayHeader { link_address: Ipv6Addr::UNSPECIFIED, ..relay_header(hop_count) };
+    let zero = |hop_count| RelayHeader {
+        link_address: Ipv6Addr::UNSPECIFIED,
+        ..relay_header(hop_count)
+    };
     let solicit = rich_solicit();
-    let bytes =
-        forward(relay_header(2), &[], &forward(relay_header(1), &[], &forward(zero(0), &[], &solicit)));
-    assert_eq!(relayed(&bytes).link_level().unwrap().header, relay_header(1));
+    let bytes = forward(
+        relay_header(2),
+        &[],
+        &forward(relay_header(1), &[], &forward(zero(0), &[], &solicit)),
+    );
+    assert_eq!(
+        relayed(&bytes).link_level().unwrap().header,
+        relay_header(1)
+    );
     assert_eq!(relayed(&forward(zero(0), &[], &solicit)).link_level(), None);
 }
 
@@ -113,9 +137,15 @@ fn sv_152_innermost_nonzero_link_address_wins() {
 fn sv_156_client_link_layer_address_is_read_at_the_innermost_level_only() {
     let address = tlv(opt::CLIENT_LINKLAYER_ADDR, &[0, 1, 2, 3, 4, 5, 6, 7]);
     let inner = forward(relay_header(0), &[], &rich_solicit());
-    assert_eq!(relayed(&forward(relay_header(1), &[address], &inner)).client_link_layer(), None);
+    assert_eq!(
+        relayed(&forward(relay_header(1), &[address], &inner)).client_link_layer(),
+        None
+    );
     let bytes = rich_relayed(&rich_solicit());
-    assert_eq!(relayed(&bytes).client_link_layer(), Some(&[0, 1, 2, 0, 0, 0, 0, 1][..]));
+    assert_eq!(
+        relayed(&bytes).client_link_layer(),
+        Some(&[0, 1, 2, 0, 0, 0, 0, 1][..])
+    );
 }
 
 #[test]
@@ -125,7 +155,10 @@ fn sv_157_relay_identifiers_are_kept_per_level() {
     assert_eq!(chain.innermost().remote_id, Some(&[0, 0, 0, 9, 7][..]));
     assert_eq!(chain.innermost().subscriber_id, Some(&b"subscriber"[..]));
     assert_eq!(chain.outermost().relay_id, Some(&[0, 3, 0, 1, 9][..]));
-    assert_eq!(chain.innermost().header.peer_address, relay_header(0).peer_address);
+    assert_eq!(
+        chain.innermost().header.peer_address,
+        relay_header(0).peer_address
+    );
     assert_eq!(chain.payload(), rich_solicit());
 }
 
@@ -133,7 +166,11 @@ fn sv_157_relay_identifiers_are_kept_per_level() {
 fn sv_103_reply_port_follows_the_outermost_level() {
     let bytes = rich_relayed(&rich_solicit());
     assert_eq!(relayed(&bytes).reply_port(40_000), 40_000);
-    let inner = forward(relay_header(0), &[tlv(opt::RELAY_SOURCE_PORT, &[1, 2])], &rich_solicit());
+    let inner = forward(
+        relay_header(0),
+        &[tlv(opt::RELAY_SOURCE_PORT, &[1, 2])],
+        &rich_solicit(),
+    );
     assert_eq!(relayed(&inner).innermost().relay_source_port, Some(0x102));
     let bytes = forward(relay_header(1), &[], &inner);
     assert_eq!(relayed(&bytes).reply_port(40_000), 547);
@@ -141,9 +178,12 @@ fn sv_103_reply_port_follows_the_outermost_level() {
 
 #[test]
 fn sv_109_first_of_repeated_relay_options_counts() {
-    let level = [tlv(opt::INTERFACE_ID, b"a"), tlv(opt::INTERFACE_ID, b"b"), tlv(opt::ECHO_REQUEST, &[]), {
-        tlv(opt::ECHO_REQUEST, &[0, 1])
-    }];
+    let level = [
+        tlv(opt::INTERFACE_ID, b"a"),
+        tlv(opt::INTERFACE_ID, b"b"),
+        tlv(opt::ECHO_REQUEST, &[]),
+        { tlv(opt::ECHO_REQUEST, &[0, 1]) },
+    ];
     let mut bytes = forward(relay_header(0), &level, &rich_solicit());
     bytes.extend(tlv(opt::RELAY_MESSAGE, &[99]));
     let chain = relayed(&bytes);
@@ -156,7 +196,10 @@ fn sv_109_first_of_repeated_relay_options_counts() {
 #[test]
 fn sv_111_relay_options_of_wrong_length() {
     for (code, good) in [
-        (opt::RELAY_SOURCE_PORT, (|len| len == 2) as fn(usize) -> bool),
+        (
+            opt::RELAY_SOURCE_PORT,
+            (|len| len == 2) as fn(usize) -> bool,
+        ),
         (opt::ECHO_REQUEST, |len| len % 2 == 0),
         (opt::INTERFACE_ID, |_| true),
         (opt::SUBSCRIBER_ID, |_| true),
@@ -165,9 +208,21 @@ fn sv_111_relay_options_of_wrong_length() {
         (opt::CLIENT_LINKLAYER_ADDR, |_| true),
     ] {
         for len in 0..10 {
-            let bytes = forward(relay_header(0), &[tlv(code, &vec![0; len])], &rich_solicit());
-            let expected = if good(len) { Ok(()) } else { Err(Discard::BadOptionLength) };
-            assert_eq!(decode(&bytes).map(|_| ()), expected, "option {code} of {len} bytes");
+            let bytes = forward(
+                relay_header(0),
+                &[tlv(code, &vec![0; len])],
+                &rich_solicit(),
+            );
+            let expected = if good(len) {
+                Ok(())
+            } else {
+                Err(Discard::BadOptionLength)
+            };
+            assert_eq!(
+                decode(&bytes).map(|_| ()),
+                expected,
+                "option {code} of {len} bytes"
+            );
         }
     }
 }
@@ -190,10 +245,22 @@ fn sv_108_malformed_client_identifying_options_count_as_absent() {
 fn relay_forward_without_client_message_is_dropped() {
     let bytes = &forward(relay_header(0), &[], &[])[..34];
     assert_eq!(discard_reason(bytes), Discard::RelayWithoutMessage);
-    assert_eq!(discard_reason(&forward(relay_header(0), &[], &[])), Discard::TruncatedHeader);
-    assert_eq!(discard_reason(&nest(2, &message_of(msg::REPLY, &[]))), Discard::ServerMessage);
-    assert_eq!(discard_reason(&nest(1, &message_of(msg::RELAY_REPLY, &[]))), Discard::ServerMessage);
-    assert_eq!(discard_reason(&nest(1, &message_of(200, &[]))), Discard::UnknownMessage);
+    assert_eq!(
+        discard_reason(&forward(relay_header(0), &[], &[])),
+        Discard::TruncatedHeader
+    );
+    assert_eq!(
+        discard_reason(&nest(2, &message_of(msg::REPLY, &[]))),
+        Discard::ServerMessage
+    );
+    assert_eq!(
+        discard_reason(&nest(1, &message_of(msg::RELAY_REPLY, &[]))),
+        Discard::ServerMessage
+    );
+    assert_eq!(
+        discard_reason(&nest(1, &message_of(200, &[]))),
+        Discard::UnknownMessage
+    );
 }
 
 #[test]
@@ -221,15 +288,28 @@ fn sv_113_relay_levels_count_against_the_limit() {
 
 #[test]
 fn relay_forward_writer_agrees_with_the_reader() {
-    let options = [RawOption { code: opt::INTERFACE_ID, data: b"if" }];
+    let options = [RawOption {
+        code: opt::INTERFACE_ID,
+        data: b"if",
+    }];
     let levels = [
-        ForwardLevel { header: relay_header(1), options: &[] },
-        ForwardLevel { header: relay_header(0), options: &options },
+        ForwardLevel {
+            header: relay_header(1),
+            options: &[],
+        },
+        ForwardLevel {
+            header: relay_header(0),
+            options: &options,
+        },
     ];
     let mut out = Vec::new();
     let mut writer = Writer::new(&mut out, 1_500);
     encode_relay_forward(&levels, &mut writer, |w| w.raw(&rich_solicit())).unwrap();
     writer.finish().unwrap();
-    let inner = forward(relay_header(0), &[tlv(opt::INTERFACE_ID, b"if")], &rich_solicit());
+    let inner = forward(
+        relay_header(0),
+        &[tlv(opt::INTERFACE_ID, b"if")],
+        &rich_solicit(),
+    );
     assert_eq!(out, forward(relay_header(1), &[], &inner));
 }

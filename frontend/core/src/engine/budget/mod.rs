@@ -88,10 +88,18 @@ impl PoolBudget {
         }
         self.rate
             .time_to_exhaust(self.new_leases)
-            .map_or(self.autonomy_left, |duration| duration.min(self.autonomy_left))
+            .map_or(self.autonomy_left, |duration| {
+                duration.min(self.autonomy_left)
+            })
     }
 
-    fn new(now: LocalTime, leases: &Leases, pool: &Pool, status: &PoolStatus, may_assign: bool) -> Self {
+    fn new(
+        now: LocalTime,
+        leases: &Leases,
+        pool: &Pool,
+        status: &PoolStatus,
+        may_assign: bool,
+    ) -> Self {
         let link = leases.network().and_then(|network| network.link(pool.link));
         let may_assign = may_assign && !status.autonomy_left.is_zero();
         Self {
@@ -126,8 +134,17 @@ impl PoolFigures {
         let statuses = leases.pool_statuses(now);
         let mut budgets = Vec::with_capacity(statuses.len());
         for status in statuses.iter() {
-            if let Some(pool) = leases.network().and_then(|network| network.pool(status.pool)) {
-                budgets.push(PoolBudget::new(now, leases, pool, status, leases.session().may_assign()));
+            if let Some(pool) = leases
+                .network()
+                .and_then(|network| network.pool(status.pool))
+            {
+                budgets.push(PoolBudget::new(
+                    now,
+                    leases,
+                    pool,
+                    status,
+                    leases.session().may_assign(),
+                ));
             }
         }
         Self {
@@ -170,7 +187,9 @@ impl SurvivalBudget {
     pub fn unreachable_for(&self) -> Option<Duration> {
         match self.store {
             StoreReachability::Reachable => None,
-            StoreReachability::Unreachable { since, .. } => Some(self.as_of.saturating_since(since)),
+            StoreReachability::Unreachable { since, .. } => {
+                Some(self.as_of.saturating_since(since))
+            }
         }
     }
 }

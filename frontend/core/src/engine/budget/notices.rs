@@ -62,7 +62,10 @@ impl Levels {
                 0
             } else {
                 let (left, all) = (pool.autonomy_left.as_millis(), pool.autonomy.as_millis());
-                AUTONOMY_BELOW_PERCENT.iter().filter(|share| is_below(left, all, **share)).count()
+                AUTONOMY_BELOW_PERCENT
+                    .iter()
+                    .filter(|share| is_below(left, all, **share))
+                    .count()
             },
             free: free_levels
                 .filter(|share| is_below(pool.slots_free.into(), pool.slots_owned.into(), *share))
@@ -99,17 +102,30 @@ impl Notices {
             StoreReachability::Reachable => None,
             StoreReachability::Unreachable { since, .. } => Some(since),
         };
-        if let Some(outage) = self.outage.take_if(|outage| outage_start != Some(outage.since)) {
+        if let Some(outage) = self
+            .outage
+            .take_if(|outage| outage_start != Some(outage.since))
+        {
             // The store may have recovered and failed again since the last call.
             let end = outage_start.unwrap_or(now);
-            notices.push(Notice::Recovered { lasted: end.saturating_since(outage.since) });
+            notices.push(Notice::Recovered {
+                lasted: end.saturating_since(outage.since),
+            });
         }
         let Some(since) = outage_start.filter(|since| now.saturating_since(*since) >= GRACE) else {
             return notices;
         };
-        let levels = budget.pools.iter().map(|pool| (pool.pool, Levels::of(pool))).collect();
+        let levels = budget
+            .pools
+            .iter()
+            .map(|pool| (pool.pool, Levels::of(pool)))
+            .collect();
         let Some(outage) = &mut self.outage else {
-            self.outage = Some(Outage { since, reported_at: now, levels });
+            self.outage = Some(Outage {
+                since,
+                reported_at: now,
+                levels,
+            });
             notices.push(Notice::Unreachable);
             return notices;
         };
@@ -132,7 +148,8 @@ impl Notices {
 }
 
 fn crossed(pool: &PoolBudget, reported: Levels, now: Levels) -> impl Iterator<Item = Notice> {
-    let lowest = |shares: &[u8], level: usize| shares.get(level.wrapping_sub(1)).copied().unwrap_or(0);
+    let lowest =
+        |shares: &[u8], level: usize| shares.get(level.wrapping_sub(1)).copied().unwrap_or(0);
     let autonomy = (now.autonomy > reported.autonomy).then(|| Notice::AutonomyBelow {
         pool: pool.name.clone(),
         percent: lowest(&AUTONOMY_BELOW_PERCENT, now.autonomy),

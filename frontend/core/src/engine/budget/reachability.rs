@@ -32,7 +32,10 @@ impl ReachabilityTracker {
             (Some(StoreReachability::Unreachable { .. }), false) => {}
             (_, false) => {
                 let was_reached = before.is_some();
-                self.state = Some(StoreReachability::Unreachable { since: now, was_reached });
+                self.state = Some(StoreReachability::Unreachable {
+                    since: now,
+                    was_reached,
+                });
                 return was_reached;
             }
         }
@@ -42,6 +45,9 @@ impl ReachabilityTracker {
     /// The latest state. Initially unreachable since time zero.
     #[must_use]
     pub fn state(&self) -> StoreReachability {
-        self.state.unwrap_or(StoreReachability::Unreachable { since: LocalTime::ZERO, was_reached: false })
+        self.state.unwrap_or(StoreReachability::Unreachable {
+            since: LocalTime::ZERO,
+            was_reached: false,
+        })
     }
 }

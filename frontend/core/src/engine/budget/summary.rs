@@ -24,16 +24,26 @@ impl SurvivalBudget {
     /// Describes the store's reachability, which clients can be served and for how long, and what happens afterwards.
     #[must_use]
     pub fn summary(&self) -> String {
-        let reason = self.store_problem.as_ref().map_or_else(String::new, |problem| format!(": {problem}"));
+        let reason = self
+            .store_problem
+            .as_ref()
+            .map_or_else(String::new, |problem| format!(": {problem}"));
         let mut parts = vec![match (self.store, self.unreachable_for()) {
-            (StoreReachability::Unreachable { was_reached: true, .. }, Some(duration)) => {
+            (
+                StoreReachability::Unreachable {
+                    was_reached: true, ..
+                },
+                Some(duration),
+            ) => {
                 format!(
                     "This frontend has been disconnected from the store for {}{reason}.",
                     duration_text(duration)
                 )
             }
             // A node may have refused the session, so do not claim that the store was never reached.
-            (StoreReachability::Unreachable { .. }, Some(duration)) if self.store_problem.is_some() => {
+            (StoreReachability::Unreachable { .. }, Some(duration))
+                if self.store_problem.is_some() =>
+            {
                 format!(
                     "This frontend has had no store session since it started {} ago{reason}.",
                     duration_text(duration)
@@ -49,7 +59,8 @@ impl SurvivalBudget {
         }];
         if self.pools.is_empty() {
             parts.push(if self.serves_without_pools {
-                "This frontend has no pools and serves only options and host reservations.".to_owned()
+                "This frontend has no pools and serves only options and host reservations."
+                    .to_owned()
             } else if self.is_draining || self.is_stopping || self.is_superseded {
                 self.why_no_new_clients()
             } else {
@@ -62,26 +73,56 @@ impl SurvivalBudget {
         match self.unreported_leases {
             0 => {}
             1 => parts.push("1 lease has not been reported to the store yet.".to_owned()),
-            n => parts.push(format!("{n} leases have not been reported to the store yet.")),
+            n => parts.push(format!(
+                "{n} leases have not been reported to the store yet."
+            )),
         }
-        parts.extend(self.crowded.iter().take(LINKS_LISTED_MAX).map(|link| link.summary()));
+        parts.extend(
+            self.crowded
+                .iter()
+                .take(LINKS_LISTED_MAX)
+                .map(|link| link.summary()),
+        );
         parts.join(" ")
     }
 
     fn describe_new_clients(&self) -> String {
-        let serving: Vec<&PoolBudget> = self.pools.iter().filter(|pool| pool.new_leases > 0).collect();
+        let serving: Vec<&PoolBudget> = self
+            .pools
+            .iter()
+            .filter(|pool| pool.new_leases > 0)
+            .collect();
         // The shortest autonomy, and the pool that runs out first (the lowest ID on a tie).
         let shortest = serving.iter().map(|pool| pool.autonomy_left).min();
-        let lowest = serving.iter().min_by_key(|pool| (pool.time_left(), pool.new_leases));
-        let (Some(shortest), Some(lowest)) = (shortest, lowest) else { return self.why_no_new_clients() };
+        let lowest = serving
+            .iter()
+            .min_by_key(|pool| (pool.time_left(), pool.new_leases));
+        let (Some(shortest), Some(lowest)) = (shortest, lowest) else {
+            return self.why_no_new_clients();
+        };
         let (k, n) = (serving.len(), self.pools.len());
         let noun = if n == 1 { "pool" } else { "pools" };
-        let verb = if self.unreachable_for().is_some() { "can be" } else { "could be" };
-        let without = if self.unreachable_for().is_some() { "" } else { " without the store" };
-        let at_least = if k > 1 && shortest != Duration::MAX { "at least " } else { "" };
+        let verb = if self.unreachable_for().is_some() {
+            "can be"
+        } else {
+            "could be"
+        };
+        let without = if self.unreachable_for().is_some() {
+            ""
+        } else {
+            " without the store"
+        };
+        let at_least = if k > 1 && shortest != Duration::MAX {
+            "at least "
+        } else {
+            ""
+        };
         let duration = duration_text(shortest);
         let estimate = match lowest.rate.time_to_exhaust(lowest.new_leases) {
-            Some(duration) => format!(" (enough for {} at the current rate)", duration_text(duration)),
+            Some(duration) => format!(
+                " (enough for {} at the current rate)",
+                duration_text(duration)
+            ),
             None => String::new(),
         };
         format!(
@@ -112,9 +153,9 @@ impl SurvivalBudget {
             );
         } else if self.pools.iter().all(|pool| pool.autonomy_left.is_zero()) {
             match self.store {
-                StoreReachability::Unreachable { was_reached: true, .. } => {
-                    "this frontend's `autonomy` has expired"
-                }
+                StoreReachability::Unreachable {
+                    was_reached: true, ..
+                } => "this frontend's `autonomy` has expired",
                 _ => "the store has not authorised this frontend to assign leases yet",
             }
         } else if self.has_no_ranges() {
@@ -131,8 +172,11 @@ impl SurvivalBudget {
         if self.is_stopping {
             return None;
         }
-        let with_leases =
-            || self.pools.iter().filter(|pool| pool.known.is_some_and(|known| known.active > 0));
+        let with_leases = || {
+            self.pools
+                .iter()
+                .filter(|pool| pool.known.is_some_and(|known| known.active > 0))
+        };
         let first = with_leases().min_by_key(|pool| pool.autonomy_left)?;
         let all_equal = with_leases().all(|pool| pool.autonomy_left == first.autonomy_left);
         let leases = if all_equal {
@@ -140,10 +184,15 @@ impl SurvivalBudget {
         } else {
             format!("Existing leases in {}", first.name)
         };
-        let left = with_leases().filter_map(|pool| pool.known).map(|known| known.acknowledged_left).max()?;
+        let left = with_leases()
+            .filter_map(|pool| pool.known)
+            .map(|known| known.acknowledged_left)
+            .max()?;
         let rest = match left {
             Duration::ZERO => "the lifetimes acknowledged by the store have run out".to_owned(),
-            Duration::MAX => "renewals are limited to the lifetime acknowledged by the store".to_owned(),
+            Duration::MAX => {
+                "renewals are limited to the lifetime acknowledged by the store".to_owned()
+            }
             left => format!(
                 "renewals are limited to the remaining lifetime acknowledged by the store (at most {})",
                 duration_text(left)
@@ -164,7 +213,10 @@ impl SurvivalBudget {
     pub fn pool_summary(&self) -> String {
         let mut pools: Vec<&PoolBudget> = self.pools.iter().collect();
         pools.sort_by_key(|pool| (pool.time_left(), pool.new_leases, pool.pool));
-        let listed = pools.iter().take(POOLS_LISTED_MAX).map(|pool| pool.summary());
+        let listed = pools
+            .iter()
+            .take(POOLS_LISTED_MAX)
+            .map(|pool| pool.summary());
         let rest = pools.len().saturating_sub(POOLS_LISTED_MAX);
         let more = (rest > 0).then(|| format!("{rest} more"));
         listed.chain(more).collect::<Vec<_>>().join("; ")

@@ -23,14 +23,19 @@ fn pool(id: u32, name: &str, free: u64, autonomy_left: Duration) -> PoolBudget {
         autonomy: HOUR * 24,
         autonomy_left,
         mclt: Lifetime::from_wire(3600),
-        known: Some(LeaseTotals { active: 100 - free, acknowledged_left: HOUR * 30 }),
+        known: Some(LeaseTotals {
+            active: 100 - free,
+            acknowledged_left: HOUR * 30,
+        }),
     }
 }
 
 fn budget(as_of: u64, lost_at: Option<u64>, pools: Vec<PoolBudget>) -> SurvivalBudget {
-    let store = lost_at.map_or(StoreReachability::Reachable, |lost| StoreReachability::Unreachable {
-        since: at(lost),
-        was_reached: true,
+    let store = lost_at.map_or(StoreReachability::Reachable, |lost| {
+        StoreReachability::Unreachable {
+            since: at(lost),
+            was_reached: true,
+        }
     });
     SurvivalBudget {
         serves_without_pools: false,
@@ -50,13 +55,21 @@ fn budget(as_of: u64, lost_at: Option<u64>, pools: Vec<PoolBudget>) -> SurvivalB
 
 /// One pool, `hours` into an outage, with `free` slots left.
 fn pools_after(hours: u32, free: u64) -> Vec<PoolBudget> {
-    vec![pool(1, "lan", free, (HOUR * 24).saturating_sub(HOUR * hours))]
+    vec![pool(
+        1,
+        "lan",
+        free,
+        (HOUR * 24).saturating_sub(HOUR * hours),
+    )]
 }
 
 #[test]
 fn fo_904_summary_shows_time_left_and_lowest_reserve() {
     let mut busy = pool(2, "homes", 30, HOUR * 4);
-    busy.rate = LeaseRate { leases: 60, period: Duration::from_secs(600) };
+    busy.rate = LeaseRate {
+        leases: 60,
+        period: Duration::from_secs(600),
+    };
     let mut budget = budget(1000, Some(280), vec![pool(1, "lan", 90, HOUR * 23), busy]);
     budget.unreported_leases = 7;
     assert_eq!(
@@ -86,7 +99,11 @@ fn fo_904_summary_is_hypothetical_while_store_is_reachable() {
 
 #[test]
 fn fo_911_summary_explains_expired_autonomy() {
-    let mut budget = budget(100_000, Some(10_000), vec![pool(1, "lan", 90, Duration::ZERO)]);
+    let mut budget = budget(
+        100_000,
+        Some(10_000),
+        vec![pool(1, "lan", 90, Duration::ZERO)],
+    );
     assert_eq!(
         budget.summary(),
         "This frontend has been disconnected from the store for 1d 1h. New clients cannot be served: this \
@@ -94,10 +111,20 @@ fn fo_911_summary_explains_expired_autonomy() {
          remaining lifetime acknowledged by the store (at most 1d 6h)."
     );
     budget.is_superseded = true;
-    assert!(budget.summary().contains("a newer process is running"), "{}", budget.summary());
-    Arc::make_mut(&mut budget.pools)[0].known =
-        Some(LeaseTotals { active: 3, acknowledged_left: Duration::ZERO });
-    assert!(budget.summary().contains("have run out"), "{}", budget.summary());
+    assert!(
+        budget.summary().contains("a newer process is running"),
+        "{}",
+        budget.summary()
+    );
+    Arc::make_mut(&mut budget.pools)[0].known = Some(LeaseTotals {
+        active: 3,
+        acknowledged_left: Duration::ZERO,
+    });
+    assert!(
+        budget.summary().contains("have run out"),
+        "{}",
+        budget.summary()
+    );
 }
 
 #[test]
@@ -105,14 +132,20 @@ fn summary_explains_how_to_undrain() {
     let mut budget = budget(10, None, vec![pool(1, "lan", 0, HOUR)]);
     budget.is_draining = true;
     let text = budget.summary();
-    assert!(text.contains("fe-a is drained; run `leasehold frontend undrain fe-a` to resume."), "{text}");
+    assert!(
+        text.contains("fe-a is drained; run `leasehold frontend undrain fe-a` to resume."),
+        "{text}"
+    );
     assert!(!text.contains("exhausted"), "{text}");
 }
 
 #[test]
 fn fo_904_summary_shows_store_was_never_reached() {
     let mut budget = budget(70, Some(10), vec![]);
-    budget.store = StoreReachability::Unreachable { since: at(10), was_reached: false };
+    budget.store = StoreReachability::Unreachable {
+        since: at(10),
+        was_reached: false,
+    };
     assert_eq!(
         budget.summary(),
         "The store has not been reached since this frontend started 1m ago. This frontend has no pools and \
@@ -133,7 +166,10 @@ fn fo_904_summary_shows_store_was_never_reached() {
 fn fo_904_pool_summary_is_truncated() {
     let pools = (0..1000).map(|n| pool(n, "p", 50, HOUR)).collect();
     let text = budget(10, Some(1), pools).pool_summary();
-    assert!(text.ends_with("; 984 more") && text.matches("addresses available").count() == 16, "{text}");
+    assert!(
+        text.ends_with("; 984 more") && text.matches("addresses available").count() == 16,
+        "{text}"
+    );
 }
 
 #[test]
@@ -162,18 +198,39 @@ fn fo_904_outage_is_reported_at_start_every_minute_and_at_end() {
 #[test]
 fn outage_within_grace_period_is_not_reported() {
     let mut notices = Notices::default();
-    for (second, lost_at) in [(0, None), (1, Some(1)), (2, Some(1)), (3, None), (4, Some(4)), (5, None)] {
-        assert_eq!(notices.poll(&budget(second, lost_at, pools_after(0, 90))), []);
+    for (second, lost_at) in [
+        (0, None),
+        (1, Some(1)),
+        (2, Some(1)),
+        (3, None),
+        (4, Some(4)),
+        (5, None),
+    ] {
+        assert_eq!(
+            notices.poll(&budget(second, lost_at, pools_after(0, 90))),
+            []
+        );
     }
 }
 
 #[test]
 fn recovery_between_polls_is_reported() {
     let mut notices = Notices::default();
-    assert_eq!(notices.poll(&budget(10, Some(1), pools_after(0, 90))), [Notice::Unreachable]);
-    let back = Notice::Recovered { lasted: Duration::from_secs(19) };
-    assert_eq!(notices.poll(&budget(21, Some(20), pools_after(0, 90))), [back]);
-    assert_eq!(notices.poll(&budget(22, Some(20), pools_after(0, 90))), [Notice::Unreachable]);
+    assert_eq!(
+        notices.poll(&budget(10, Some(1), pools_after(0, 90))),
+        [Notice::Unreachable]
+    );
+    let back = Notice::Recovered {
+        lasted: Duration::from_secs(19),
+    };
+    assert_eq!(
+        notices.poll(&budget(21, Some(20), pools_after(0, 90))),
+        [back]
+    );
+    assert_eq!(
+        notices.poll(&budget(22, Some(20), pools_after(0, 90))),
+        [Notice::Unreachable]
+    );
 }
 
 #[test]
@@ -182,7 +239,11 @@ fn fo_904_each_autonomy_threshold_is_reported_once() {
     let mut reported = Vec::new();
     for hour in 0..30 {
         for second in [0, 1] {
-            let budget = budget(u64::from(hour) * 3600 + second + 10, Some(0), pools_after(hour, 90));
+            let budget = budget(
+                u64::from(hour) * 3600 + second + 10,
+                Some(0),
+                pools_after(hour, 90),
+            );
             for notice in notices.poll(&budget) {
                 if let Notice::AutonomyBelow { percent, left, .. } = notice {
                     reported.push((hour, percent, left));
@@ -190,17 +251,25 @@ fn fo_904_each_autonomy_threshold_is_reported_once() {
             }
         }
     }
-    assert_eq!(reported, [(13, 50, HOUR * 11), (20, 20, HOUR * 4), (23, 5, HOUR)]);
+    assert_eq!(
+        reported,
+        [(13, 50, HOUR * 11), (20, 20, HOUR * 4), (23, 5, HOUR)]
+    );
 }
 
 #[test]
 fn fo_904_free_slot_thresholds_and_exhaustion_are_reported() {
     let mut notices = Notices::default();
-    assert_eq!(notices.poll(&budget(10, Some(0), pools_after(0, 26))), [Notice::Unreachable]);
+    assert_eq!(
+        notices.poll(&budget(10, Some(0), pools_after(0, 26))),
+        [Notice::Unreachable]
+    );
     let mut reported = Vec::new();
     for free in [26, 25, 24, 25, 24, 10, 5, 4, 1, 0, 0] {
         for notice in notices.poll(&budget(20, Some(0), pools_after(0, free))) {
-            let Notice::FreeBelow { percent, free, .. } = notice else { panic!("{notice:?}") };
+            let Notice::FreeBelow { percent, free, .. } = notice else {
+                panic!("{notice:?}")
+            };
             reported.push((percent, free));
         }
     }
@@ -215,8 +284,16 @@ fn fo_904_only_lowest_crossed_threshold_is_reported() {
     assert_eq!(
         notices.poll(&budget(11, Some(0), pools_after(24, 0))),
         [
-            Notice::AutonomyBelow { pool: pool.clone(), percent: 5, left },
-            Notice::FreeBelow { pool, percent: 0, free: 0 }
+            Notice::AutonomyBelow {
+                pool: pool.clone(),
+                percent: 5,
+                left
+            },
+            Notice::FreeBelow {
+                pool,
+                percent: 0,
+                free: 0
+            }
         ]
     );
 }
@@ -224,7 +301,10 @@ fn fo_904_only_lowest_crossed_threshold_is_reported() {
 #[test]
 fn thresholds_crossed_before_outage_get_no_extra_notice() {
     let mut notices = Notices::default();
-    assert_eq!(notices.poll(&budget(10, Some(0), pools_after(20, 3))), [Notice::Unreachable]);
+    assert_eq!(
+        notices.poll(&budget(10, Some(0), pools_after(20, 3))),
+        [Notice::Unreachable]
+    );
     assert_eq!(notices.poll(&budget(11, Some(0), pools_after(20, 3))), []);
 }
 
@@ -233,7 +313,10 @@ fn unlimited_autonomy_crosses_nothing() {
     let mut unlimited = pool(1, "lan", 90, Duration::MAX);
     unlimited.autonomy = Duration::MAX;
     let mut notices = Notices::default();
-    assert_eq!(notices.poll(&budget(10, Some(0), vec![unlimited.clone()])), [Notice::Unreachable]);
+    assert_eq!(
+        notices.poll(&budget(10, Some(0), vec![unlimited.clone()])),
+        [Notice::Unreachable]
+    );
     assert_eq!(notices.poll(&budget(11, Some(0), vec![unlimited])), []);
 }
 
@@ -241,12 +324,30 @@ fn unlimited_autonomy_crosses_nothing() {
 fn tracker_records_outage_start_and_prior_reachability() {
     let mut tracker = ReachabilityTracker::default();
     assert!(!tracker.update(at(5), false));
-    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(5), was_reached: false });
+    assert_eq!(
+        tracker.state(),
+        StoreReachability::Unreachable {
+            since: at(5),
+            was_reached: false
+        }
+    );
     assert!(!tracker.update(at(6), false));
-    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(5), was_reached: false });
+    assert_eq!(
+        tracker.state(),
+        StoreReachability::Unreachable {
+            since: at(5),
+            was_reached: false
+        }
+    );
     assert!(!tracker.update(at(7), true));
     assert_eq!(tracker.state(), StoreReachability::Reachable);
     assert!(tracker.update(at(8), false));
     assert!(!tracker.update(at(9), false));
-    assert_eq!(tracker.state(), StoreReachability::Unreachable { since: at(8), was_reached: true });
+    assert_eq!(
+        tracker.state(),
+        StoreReachability::Unreachable {
+            since: at(8),
+            was_reached: true
+        }
+    );
 }

@@ -74,7 +74,9 @@ pub(super) fn choose(
         // Unicast gets at most a UseMulticast response. The source address determines the link.
         None => {
             let by_source = topology.link_of_address(packet.source.to_bits());
-            by_source.map(|link| (link, LinkSource::SourceAddress)).or(received_on)
+            by_source
+                .map(|link| (link, LinkSource::SourceAddress))
+                .or(received_on)
         }
     }
 }
@@ -83,7 +85,8 @@ pub(super) fn choose(
 /// source. Routers forward neither.
 pub(super) fn comes_from_neighbour(packet: &Packet<'_>) -> bool {
     let [first, flags_and_scope, ..] = packet.destination.octets();
-    (first == 0xff && flags_and_scope & 0x0f == LINK_LOCAL_SCOPE) || packet.source.is_unicast_link_local()
+    (first == 0xff && flags_and_scope & 0x0f == LINK_LOCAL_SCOPE)
+        || packet.source.is_unicast_link_local()
 }
 
 /// The innermost level that identifies a link decides (SV-152). If every link-address is `::`, the relays are bridges
@@ -135,6 +138,10 @@ impl LinkTraffic {
     }
 
     fn report_mut(&mut self, link: LinkId) -> &mut LinkReport {
-        self.0.entry(link).or_insert(LinkReport { link, received: 0, unanswered: 0 })
+        self.0.entry(link).or_insert(LinkReport {
+            link,
+            received: 0,
+            unanswered: 0,
+        })
     }
 }

@@ -58,11 +58,16 @@ pub(super) fn distinct_prefixes(ia: &Ia<'_>) -> Prefixes {
 
 /// The first length-only hint in an IA_PD (PD-04). It is read from each message and never stored (PD-07).
 pub(super) fn length_hint(ia: &Ia<'_>) -> Option<u8> {
-    let bare = ia.leases().find(|lease| ia.kind == IaKind::Pd && lease.bits == 0 && lease.len_bits > 0);
+    let bare = ia
+        .leases()
+        .find(|lease| ia.kind == IaKind::Pd && lease.bits == 0 && lease.len_bits > 0);
     bare.map(|lease| lease.len_bits)
 }
 
-pub(super) fn ias_of<'m>(link: LinkId, message: &'m ClientMessage<'_>) -> impl Iterator<Item = IaRef<'m>> {
+pub(super) fn ias_of<'m>(
+    link: LinkId,
+    message: &'m ClientMessage<'_>,
+) -> impl Iterator<Item = IaRef<'m>> {
     let duid = message.client_id.unwrap_or_default();
     message.ias.iter().map(move |ia| IaRef {
         link,

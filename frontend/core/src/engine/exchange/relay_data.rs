@@ -27,12 +27,19 @@ pub(super) fn extra_of(
     // An oversized chain is not stored, so Reconfigure cannot reach the client.
     let mut relay_chain = ChainBuf::new();
     let fits = relay.is_none_or(|chain| write_chain(chain, &mut relay_chain).is_some());
-    let relay = RelayData { relay_chain: &relay_chain, ..endpoints(relay, source) };
+    let relay = RelayData {
+        relay_chain: &relay_chain,
+        ..endpoints(relay, source)
+    };
     LeaseExtra::new(Some(relay), reconfigure && fits, None)
 }
 
 /// Whether [`extra_of`] would store `known`. This is the allocation-free fast path for most renewals.
-pub(super) fn is_same(known: RelayData<'_>, relay: Option<&RelayChain<'_>>, source: (Ipv6Addr, u16)) -> bool {
+pub(super) fn is_same(
+    known: RelayData<'_>,
+    relay: Option<&RelayChain<'_>>,
+    source: (Ipv6Addr, u16),
+) -> bool {
     read(relay, source, |data| data == known) == Some(true)
 }
 
@@ -46,11 +53,17 @@ pub(super) fn read<T>(
     if let Some(chain) = relay {
         write_chain(chain, &mut relay_chain)?;
     }
-    Some(read(RelayData { relay_chain: &relay_chain, ..endpoints(relay, source) }))
+    Some(read(RelayData {
+        relay_chain: &relay_chain,
+        ..endpoints(relay, source)
+    }))
 }
 
 /// The client's address and that of the outermost relay, without the chain between them.
-fn endpoints(relay: Option<&RelayChain<'_>>, (address, port): (Ipv6Addr, u16)) -> RelayData<'static> {
+fn endpoints(
+    relay: Option<&RelayChain<'_>>,
+    (address, port): (Ipv6Addr, u16),
+) -> RelayData<'static> {
     RelayData {
         peer_address: relay.map_or(address, |chain| chain.innermost().header.peer_address),
         relay_chain: &[],
@@ -71,15 +84,21 @@ fn kept_options<'a>(level: &RelayLevel<'a>) -> impl Iterator<Item = (u16, &'a [u
 fn write_chain(chain: &RelayChain<'_>, out: &mut ChainBuf) -> Option<()> {
     const OPTION_HEADER_LEN: usize = 4;
     let inner_levels = chain.levels().len() - 1;
-    let options =
-        chain.levels().iter().flat_map(kept_options).map(|(_, data)| OPTION_HEADER_LEN + data.len());
-    let len =
-        RELAY_HEADER_LEN + inner_levels * (OPTION_HEADER_LEN + RELAY_HEADER_LEN) + options.sum::<usize>();
+    let options = chain
+        .levels()
+        .iter()
+        .flat_map(kept_options)
+        .map(|(_, data)| OPTION_HEADER_LEN + data.len());
+    let len = RELAY_HEADER_LEN
+        + inner_levels * (OPTION_HEADER_LEN + RELAY_HEADER_LEN)
+        + options.sum::<usize>();
     if len > CHAIN_LEN_MAX {
         return None;
     }
     let begin_option = |out: &mut ChainBuf, code: u16, len: usize| {
-        out.extend_from_slice([code.to_be_bytes(), u16::try_from(len).ok()?.to_be_bytes()].as_flattened());
+        out.extend_from_slice(
+            [code.to_be_bytes(), u16::try_from(len).ok()?.to_be_bytes()].as_flattened(),
+        );
         Some(())
     };
     for (depth, level) in chain.levels().iter().enumerate() {

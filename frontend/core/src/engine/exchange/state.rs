@@ -58,7 +58,12 @@ impl Exchange {
     }
 
     /// Appends the queries for the store that are due.
-    pub(crate) fn drain_queries(&mut self, now: LocalTime, is_connected: bool, out: &mut Vec<ToStore>) {
+    pub(crate) fn drain_queries(
+        &mut self,
+        now: LocalTime,
+        is_connected: bool,
+        out: &mut Vec<ToStore>,
+    ) {
         self.queries.drain(now, is_connected, out);
     }
 

@@ -61,23 +61,36 @@ impl Allocator<'_> {
         wanted: &LeaseRequest<'_>,
         effects: &mut ReplyEffects,
     ) -> Result<NewLease, NoLease> {
-        if !wanted.pools.iter().any(|id| self.matching_pool(ia, *id).is_some()) {
+        if !wanted
+            .pools
+            .iter()
+            .any(|id| self.matching_pool(ia, *id).is_some())
+        {
             return Err(NoLease::NoPool);
         }
         if new_lease_exceeds_limits(self.table.network(), self.table.records(), ia, wanted) {
             return Err(NoLease::TooMany);
         }
         let search = Search { now, ia, wanted };
-        if !self.session.may_assign() || !self.knows_reservations || search.is_awaiting_range(effects) {
+        if !self.session.may_assign()
+            || !self.knows_reservations
+            || search.is_awaiting_range(effects)
+        {
             return Err(NoLease::Unavailable);
         }
         // A lookup finds a client's leases, but not those of its line.
         if ia.line.is_some() && !self.session.is_loaded() {
             return Err(NoLease::Unavailable);
         }
-        let found = self.try_hint(search, effects).or_else(|| self.try_pools(search, effects));
+        let found = self
+            .try_hint(search, effects)
+            .or_else(|| self.try_pools(search, effects));
         if found.is_none()
-            && (self.is_handing_over || wanted.pools.iter().any(|id| self.is_grant_pending(search, *id)))
+            && (self.is_handing_over
+                || wanted
+                    .pools
+                    .iter()
+                    .any(|id| self.is_grant_pending(search, *id)))
         {
             effects.set_grant_pending();
         }
@@ -86,15 +99,24 @@ impl Allocator<'_> {
 
     /// The pool with this id, if it matches the IA's kind and link.
     fn matching_pool(&self, ia: IaRef<'_>, id: PoolId) -> Option<&Pool> {
-        self.table.network().pool(id).filter(|pool| pool.kind == ia.kind && pool.link == ia.link)
+        self.table
+            .network()
+            .pool(id)
+            .filter(|pool| pool.kind == ia.kind && pool.link == ia.link)
     }
 
     /// The pool with this id and what it can promise now, if anything. Pools are checked lazily because a link may
     /// have hundreds.
-    fn usable_pool(&self, Search { now, ia, wanted }: Search<'_>, id: PoolId) -> Option<(&Pool, Promise)> {
+    fn usable_pool(
+        &self,
+        Search { now, ia, wanted }: Search<'_>,
+        id: PoolId,
+    ) -> Option<(&Pool, Promise)> {
         let pool = self.matching_pool(ia, id)?;
         // A new lease has no acknowledged time, so it gets at most MCLT, and only before the autonomy deadline.
-        let promise = self.session.bounded_promise(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
+        let promise =
+            self.session
+                .bounded_promise(now, pool, ClusterTime::ZERO, wanted.lifetimes)?;
         Some((pool, promise))
     }
 
@@ -103,7 +125,10 @@ impl Allocator<'_> {
         let is_usable = |id: &PoolId| self.usable_pool(search, *id).is_some();
         let is_exhausted = |id: &PoolId| {
             self.matching_pool(search.ia, *id).is_none_or(|pool| {
-                self.table.ranges().pool(pool.id).is_some_and(|ranges| ranges.demand.is_exhausted())
+                self.table
+                    .ranges()
+                    .pool(pool.id)
+                    .is_some_and(|ranges| ranges.demand.is_exhausted())
             })
         };
         let pools = search.wanted.pools;
@@ -139,8 +164,14 @@ impl Allocator<'_> {
     /// Requests the unowned range that contains a free hinted address, so that clients of a replaced server keep
     /// their addresses.
     fn request_range_of(&self, search: Search<'_>, hint: Prefix, effects: &mut ReplyEffects) {
-        let pool = self.table.network().pool_of(hint).filter(|pool| search.wanted.pools.contains(&pool.id));
-        let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else { return };
+        let pool = self
+            .table
+            .network()
+            .pool_of(hint)
+            .filter(|pool| search.wanted.pools.contains(&pool.id));
+        let Some((pool, range)) = pool.and_then(|pool| Some((pool, pool.range_of(hint)?))) else {
+            return;
+        };
         if search.wanted.may_wait
             && self.table.records().is_free(hint)
             && self.table.owner_of(self.session, hint) == Owner::Nobody
@@ -158,13 +189,21 @@ impl Allocator<'_> {
 
     /// Searches the pools in order, one prefix length at a time if the client asked for a length.
     fn try_pools(&self, search: Search<'_>, effects: &mut ReplyEffects) -> Option<NewLease> {
-        let length = |id: &PoolId| self.table.network().pool(*id).map(|pool| pool.geometry.length_bits());
-        let same_group = |a: &PoolId, b: &PoolId| !search.wanted.by_length || length(a) == length(b);
+        let length = |id: &PoolId| {
+            self.table
+                .network()
+                .pool(*id)
+                .map(|pool| pool.geometry.length_bits())
+        };
+        let same_group =
+            |a: &PoolId, b: &PoolId| !search.wanted.by_length || length(a) == length(b);
         for pools in search.wanted.pools.chunk_by(same_group) {
             if search.is_awaiting_range(effects) {
                 return None;
             }
-            let found = self.try_previous(search, pools).or_else(|| self.allocate(search, pools, effects));
+            let found = self
+                .try_previous(search, pools)
+                .or_else(|| self.allocate(search, pools, effects));
             if found.is_some() {
                 return found;
             }
@@ -174,36 +213,63 @@ impl Allocator<'_> {
 
     /// The IA's previous lease, if it is free.
     fn try_previous(&self, search: Search<'_>, pools: &[PoolId]) -> Option<NewLease> {
-        let mut previous = self.table.records().free(search.ia).map(|record| record.prefix());
+        let mut previous = self
+            .table
+            .records()
+            .free(search.ia)
+            .map(|record| record.prefix());
         previous.find_map(|prefix| self.try_prefix(search, pools, prefix))
     }
 
     /// A lease on exactly this prefix, if this session may assign it.
     fn try_prefix(&self, search: Search<'_>, pools: &[PoolId], prefix: Prefix) -> Option<NewLease> {
-        let pool = self.table.network().pool_of(prefix).filter(|pool| pools.contains(&pool.id))?;
+        let pool = self
+            .table
+            .network()
+            .pool_of(prefix)
+            .filter(|pool| pools.contains(&pool.id))?;
         let (pool, promise) = self.usable_pool(search, pool.id)?;
         let ranges = self.table.ranges().pool(pool.id)?;
         let is_ours = ranges.may_create(prefix) || is_off(Mechanism::ExclusiveRanges);
-        let is_free = self.table.records().is_free(prefix) && !search.wanted.offered.contains(&prefix);
+        let is_free =
+            self.table.records().is_free(prefix) && !search.wanted.offered.contains(&prefix);
         if !is_ours || !is_free {
             return None;
         }
         ranges.record_offer(search.now, prefix);
-        Some(NewLease { pool: pool.id, prefix, promise })
+        Some(NewLease {
+            pool: pool.id,
+            prefix,
+            promise,
+        })
     }
 
     /// Allocates a slot, preferring those without affinity. Records demand for more ranges if there is none.
-    fn allocate(&self, search: Search<'_>, pools: &[PoolId], effects: &mut ReplyEffects) -> Option<NewLease> {
+    fn allocate(
+        &self,
+        search: Search<'_>,
+        pools: &[PoolId],
+        effects: &mut ReplyEffects,
+    ) -> Option<NewLease> {
         let Search { ia, wanted, .. } = search;
         let relay = match wanted.relay {
             Some(relay) if ia.kind == IaKind::Pd => Some(self.table.records().key().relay(relay)),
             _ => None,
         };
-        let leases = if ia.kind == IaKind::Na { self.table.records().counts_of_client(ia) } else { None };
+        let leases = if ia.kind == IaKind::Na {
+            self.table.records().counts_of_client(ia)
+        } else {
+            None
+        };
         // Each declined address moves the start of the search.
         let declines = leases.map_or(0, |leases| leases.total_declined());
         let client = self.table.records().search_start(ia, declines);
-        let start = SearchStart { client, relay, has_declined: declines > 0, preferred: None };
+        let start = SearchStart {
+            client,
+            relay,
+            has_declined: declines > 0,
+            preferred: None,
+        };
         let mut tried: SmallVec<[(&Pool, Promise); 8]> = SmallVec::new();
         for (pool, promise) in pools.iter().filter_map(|id| self.usable_pool(search, *id)) {
             if let Some(new) = self.pick(search, SlotKind::Common, start, (pool, promise)) {
@@ -219,15 +285,24 @@ impl Allocator<'_> {
                 return None;
             }
             if !self.session.is_connected()
-                && self.table.ranges().pool(pool.id).is_some_and(|ranges| !ranges.demand.is_exhausted())
+                && self
+                    .table
+                    .ranges()
+                    .pool(pool.id)
+                    .is_some_and(|ranges| !ranges.demand.is_exhausted())
             {
                 effects.skip_pool();
             }
             tried.push((pool, promise));
         }
-        let kept = tried.iter().find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
+        let kept = tried
+            .iter()
+            .find_map(|pool| self.pick(search, SlotKind::Kept, start, *pool));
         if kept.is_none() {
-            for ranges in tried.iter().filter_map(|(pool, _)| self.table.ranges().pool_in_demand(pool.id)) {
+            for ranges in tried
+                .iter()
+                .filter_map(|(pool, _)| self.table.ranges().pool_in_demand(pool.id))
+            {
                 ranges.demand.missed(search.now);
             }
         }
@@ -238,14 +313,22 @@ impl Allocator<'_> {
     fn may_be_granted(&self, now: LocalTime, pool: PoolId) -> bool {
         self.session.is_connected()
             && self.session.is_in_service()
-            && self.table.ranges().pool(pool).is_some_and(|ranges| ranges.demand.may_be_granted(now))
+            && self
+                .table
+                .ranges()
+                .pool(pool)
+                .is_some_and(|ranges| ranges.demand.may_be_granted(now))
     }
 
     /// Whether a lease from this pool depends only on the store's response to a request for ranges.
     fn is_grant_pending(&self, search: Search<'_>, pool: PoolId) -> bool {
         self.usable_pool(search, pool).is_some()
             && self.may_be_granted(search.now, pool)
-            && self.table.ranges().pool(pool).is_some_and(|ranges| ranges.demand.is_grant_pending())
+            && self
+                .table
+                .ranges()
+                .pool(pool)
+                .is_some_and(|ranges| ranges.demand.is_grant_pending())
     }
 
     fn pick(
@@ -262,20 +345,34 @@ impl Allocator<'_> {
             _ if search.wanted.offered.contains(&prefix) => Vacancy::Taken,
             vacancy => vacancy,
         };
-        let check =
-            SlotCheck { vacancy: &vacancy, is_kept: &|vacancy| self.has_affinity(search.now, pool, vacancy) };
+        let check = SlotCheck {
+            vacancy: &vacancy,
+            is_kept: &|vacancy| self.has_affinity(search.now, pool, vacancy),
+        };
         let ranges = self.table.ranges().pool(pool.id)?;
         let preferred = self.working_ranges.borrow().preferred(pool.id);
         let prefix = ranges.pick(search.now, kind, SearchStart { preferred, ..start }, &check);
         if prefix.is_none() && (kind == SlotKind::Kept || ranges.next_due().is_none()) {
-            self.table.ranges().pool_in_demand(pool.id)?.demand.starved();
+            self.table
+                .ranges()
+                .pool_in_demand(pool.id)?
+                .demand
+                .starved();
         }
-        Some(NewLease { pool: pool.id, prefix: prefix?, promise })
+        Some(NewLease {
+            pool: pool.id,
+            prefix: prefix?,
+            promise,
+        })
     }
 
     /// Whether a free lease of a pool is still kept for its last client.
     pub(super) fn has_affinity(&self, now: LocalTime, pool: &Pool, vacancy: Vacancy) -> bool {
         let until = vacancy.kept_until(pool.affinity);
-        until.is_some_and(|until| self.session.cluster_time_at_most(now).is_some_and(|now| now < until))
+        until.is_some_and(|until| {
+            self.session
+                .cluster_time_at_most(now)
+                .is_some_and(|now| now < until)
+        })
     }
 }

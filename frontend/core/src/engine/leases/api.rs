@@ -50,7 +50,8 @@ pub struct ClientLine {
 
 impl PartialEq for IaRef<'_> {
     fn eq(&self, other: &Self) -> bool {
-        (self.link, self.duid, self.kind, self.iaid) == (other.link, other.duid, other.kind, other.iaid)
+        (self.link, self.duid, self.kind, self.iaid)
+            == (other.link, other.duid, other.kind, other.iaid)
     }
 }
 
@@ -128,7 +129,8 @@ pub struct LimitCorrection {
 impl LimitCorrection {
     /// Converts the limit `max` into a limit on recorded leases.
     pub(super) fn apply(self, max: u32) -> u32 {
-        max.saturating_add(self.replaces).saturating_sub(self.unrecorded)
+        max.saturating_add(self.replaces)
+            .saturating_sub(self.unrecorded)
     }
 }
 

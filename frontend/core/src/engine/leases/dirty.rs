@@ -35,12 +35,23 @@ pub(super) struct QueuedUpdate {
 impl QueuedUpdate {
     /// The Release or Decline that follows this promise.
     fn following(self) -> Option<Self> {
-        Some(Self { kind: self.then?, then: None, with_extra: false, ack_until: ClusterTime::ZERO, ..self })
+        Some(Self {
+            kind: self.then?,
+            then: None,
+            with_extra: false,
+            ack_until: ClusterTime::ZERO,
+            ..self
+        })
     }
 
     fn complete(self, update: LeaseUpdate) -> LeaseUpdate {
         let requested = self.requested && self.kind == UpdateKind::Promise;
-        LeaseUpdate { ack_until: self.ack_until, base_version: self.base_version, requested, ..update }
+        LeaseUpdate {
+            ack_until: self.ack_until,
+            base_version: self.base_version,
+            requested,
+            ..update
+        }
     }
 }
 
@@ -90,7 +101,10 @@ impl DirtyQueue {
 
     /// The records with a queued update.
     pub(super) fn records(&self) -> impl Iterator<Item = u32> {
-        self.queue.iter().map(|d| d.record).filter(|record| *record != NONE)
+        self.queue
+            .iter()
+            .map(|d| d.record)
+            .filter(|record| *record != NONE)
     }
 
     /// The record whose update is queued at this position.
@@ -151,7 +165,11 @@ impl DirtyQueue {
     pub(super) fn acknowledgeable(&mut self) -> Option<LogIndex> {
         self.skip_withdrawn();
         let mut passed = None;
-        while let Some((_, index)) = self.marks.front().filter(|(position, _)| *position <= self.first) {
+        while let Some((_, index)) = self
+            .marks
+            .front()
+            .filter(|(position, _)| *position <= self.first)
+        {
             passed = Some(*index);
             self.marks.pop_front();
         }
@@ -166,7 +184,10 @@ impl DirtyQueue {
     /// Drops all updates at the end of a session. Positions are not reused, so an old one never refers to a new
     /// entry.
     pub(super) fn clear(&mut self) {
-        *self = Self { first: self.end(), ..Self::default() };
+        *self = Self {
+            first: self.end(),
+            ..Self::default()
+        };
     }
 
     /// The position of the next update.
@@ -193,9 +214,15 @@ impl DirtyQueue {
         ack_until: ClusterTime,
         with_extra: bool,
     ) {
-        let Some(record) = records.get_mut(at) else { return };
+        let Some(record) = records.get_mut(at) else {
+            return;
+        };
         self.changed.add(record.prefix());
-        let base_version = if kind == UpdateKind::Promise { LogIndex(0) } else { record.version() };
+        let base_version = if kind == UpdateKind::Promise {
+            LogIndex(0)
+        } else {
+            record.version()
+        };
         match self.get_mut(record.dirty_at()) {
             // The store must receive the lease before its end.
             Some(queued) if queued.kind == UpdateKind::Promise && kind != UpdateKind::Promise => {
@@ -232,7 +259,10 @@ impl DirtyQueue {
 
     /// Bases a record's queued Release on a later log index, as of which the record was the same.
     pub(super) fn raise_base_version(&mut self, records: &Records, at: u32, index: LogIndex) {
-        if let Some(queued) = records.get(at).and_then(|record| self.get_mut(record.dirty_at())) {
+        if let Some(queued) = records
+            .get(at)
+            .and_then(|record| self.get_mut(record.dirty_at()))
+        {
             queued.base_version = queued.base_version.max(index);
         }
     }
@@ -240,7 +270,9 @@ impl DirtyQueue {
     /// What will be sent for a record, in order.
     pub(super) fn updates_of(&self, record: &Record) -> impl Iterator<Item = LeaseUpdate> {
         let queued = self.get(record.dirty_at()).copied();
-        let entries = queued.into_iter().chain(queued.and_then(QueuedUpdate::following));
+        let entries = queued
+            .into_iter()
+            .chain(queued.and_then(QueuedUpdate::following));
         entries.map(|entry| entry.complete(record.update(entry.kind, entry.with_extra)))
     }
 
@@ -258,28 +290,44 @@ impl DirtyQueue {
     /// Whether a promise of this session is dirty or in flight.
     pub(super) fn has_pending_promise(&self, records: &Records, at: u32) -> bool {
         records.get(at).is_some_and(|r| {
-            r.has_promise_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind == UpdateKind::Promise)
+            r.has_promise_in_flight()
+                || self
+                    .get(r.dirty_at())
+                    .is_some_and(|d| d.kind == UpdateKind::Promise)
         })
     }
 
     /// Whether a Release or Decline of this session is dirty or in flight.
     pub(super) fn has_pending_end(&self, records: &Records, at: u32) -> bool {
         records.get(at).is_some_and(|r| {
-            r.has_end_in_flight() || self.get(r.dirty_at()).is_some_and(|d| d.kind != UpdateKind::Promise)
+            r.has_end_in_flight()
+                || self
+                    .get(r.dirty_at())
+                    .is_some_and(|d| d.kind != UpdateKind::Promise)
         })
     }
 
     /// Whether a change to the record's extra fields is queued.
     pub(super) fn has_unreported_extra(&self, records: &Records, at: u32) -> bool {
-        let queued = records.get(at).and_then(|record| self.get(record.dirty_at()));
+        let queued = records
+            .get(at)
+            .and_then(|record| self.get(record.dirty_at()));
         queued.is_some_and(|dirty| dirty.with_extra)
     }
 
     /// Converts a dequeued entry into an update for the next batch.
-    pub(super) fn update_of(&mut self, records: &mut Records, entry: QueuedUpdate) -> Option<LeaseUpdate> {
+    pub(super) fn update_of(
+        &mut self,
+        records: &mut Records,
+        entry: QueuedUpdate,
+    ) -> Option<LeaseUpdate> {
         let record = records.get_mut(entry.record)?;
         self.changed.add(record.prefix());
-        record.set_dirty_at(entry.following().map_or(0, |following| self.push(following)));
+        record.set_dirty_at(
+            entry
+                .following()
+                .map_or(0, |following| self.push(following)),
+        );
         Some(entry.complete(record.start_update(entry.kind, entry.with_extra)))
     }
 }

@@ -44,12 +44,19 @@ impl ReplyEffects {
     /// The commit, if any, that the Reply must wait for.
     pub(crate) fn commit_wait(&self) -> Option<CommitWait> {
         let deadline = self.deadline.unwrap_or(LocalTime::NEVER);
-        Some(CommitWait { deadline, ..self.commit_wait? })
+        Some(CommitWait {
+            deadline,
+            ..self.commit_wait?
+        })
     }
 
     /// The address pool and prefix pool from which the message awaits a range; `None` if it awaits neither.
     pub(crate) fn awaited_ranges(&self) -> Option<[Option<PoolId>; 2]> {
-        if self.awaited == [None; 2] { None } else { Some(self.awaited) }
+        if self.awaited == [None; 2] {
+            None
+        } else {
+            Some(self.awaited)
+        }
     }
 
     /// Whether a pool had no free slot locally while the store was unreachable. The partner may have a reserve in it.
@@ -84,8 +91,15 @@ impl ReplyEffects {
 
     /// Makes the Reply wait up to `wait` for the commit of the update at `position`.
     pub(super) fn await_commit(&mut self, epoch: Epoch, position: u64, wait: Duration) {
-        let before = self.commit_wait.map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
+        let before = self
+            .commit_wait
+            .map_or((0, Duration::ZERO), |wait| (wait.position, wait.wait));
         let (position, wait) = (position.max(before.0), wait.max(before.1));
-        self.commit_wait = Some(CommitWait { epoch, position, wait, deadline: LocalTime::NEVER });
+        self.commit_wait = Some(CommitWait {
+            epoch,
+            position,
+            wait,
+            deadline: LocalTime::NEVER,
+        });
     }
 }

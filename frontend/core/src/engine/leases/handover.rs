@@ -73,13 +73,19 @@ struct Progress {
 impl Progress {
     /// The number of the message that carried a lease, if it has been sent.
     fn message_of(&self, position: Position) -> Option<usize> {
-        self.sent_ahead.get(&position).or(self.sent_parts.get(position.0)).copied()
+        self.sent_ahead
+            .get(&position)
+            .or(self.sent_parts.get(position.0))
+            .copied()
     }
 }
 
 impl Transfer {
     fn leases_of(&self, client: u64) -> impl Iterator<Item = Position> {
-        self.by_client.candidates(client).filter(move |entry| entry.0 == client).map(|entry| entry.1)
+        self.by_client
+            .candidates(client)
+            .filter(move |entry| entry.0 == client)
+            .map(|entry| entry.1)
     }
 
     fn lease(&self, (part, at): Position) -> &LeaseUpdate {
@@ -92,7 +98,9 @@ impl Transfer {
 
     fn has_arrived(&self, client: u64) -> bool {
         self.is_applied(self.progress.sent_parts.get(self.after_hosts).copied())
-            && self.leases_of(client).all(|position| self.is_applied(self.progress.message_of(position)))
+            && self
+                .leases_of(client)
+                .all(|position| self.is_applied(self.progress.message_of(position)))
     }
 
     /// A part with urgent leases, if one is due. They alternate with the others, which would otherwise starve.
@@ -108,15 +116,31 @@ impl Transfer {
         let mut leases = Vec::new();
         progress.urgent.retain(|&(part, at)| {
             let source = &self.snapshot.parts[part];
-            let fits = source.confirmation == first.confirmation && leases.len() < first.leases.len();
+            let fits =
+                source.confirmation == first.confirmation && leases.len() < first.leases.len();
             if fits {
                 leases.push(source.leases[at].clone());
                 progress.sent_ahead.insert((part, at), progress.sent);
             }
             !fits
         });
-        let Handover { cluster, epoch, index, network_version, confirmation, .. } = *first;
-        Some(Handover { cluster, epoch, index, network_version, confirmation, leases, ..Handover::default() })
+        let Handover {
+            cluster,
+            epoch,
+            index,
+            network_version,
+            confirmation,
+            ..
+        } = *first;
+        Some(Handover {
+            cluster,
+            epoch,
+            index,
+            network_version,
+            confirmation,
+            leases,
+            ..Handover::default()
+        })
     }
 
     /// The next part of the snapshot, without the leases that went ahead.
@@ -124,7 +148,11 @@ impl Transfer {
         let progress = &mut self.progress;
         let number = progress.sent_parts.len();
         let mut part = self.snapshot.parts[number].clone();
-        for ((_, at), _) in progress.sent_ahead.range((number, 0)..(number + 1, 0)).rev() {
+        for ((_, at), _) in progress
+            .sent_ahead
+            .range((number, 0)..(number + 1, 0))
+            .rev()
+        {
             part.leases.remove(*at);
         }
         progress.sent_parts.push(progress.sent);
@@ -137,7 +165,8 @@ impl PendingHandover {
     /// Keeps the snapshot of a session that the store does not recognise, in case the cluster was restored.
     pub(super) fn save(&mut self, snapshot: Snapshot, records: &Records) {
         let parts = &snapshot.parts;
-        let mut by_client = ShardedTable::with_capacity(parts.iter().map(|part| part.leases.len()).sum());
+        let mut by_client =
+            ShardedTable::with_capacity(parts.iter().map(|part| part.leases.len()).sum());
         for (number, part) in parts.iter().enumerate() {
             for (at, lease) in part.leases.iter().enumerate() {
                 let client = client_of(records, lease.binding.duid.as_bytes());
@@ -161,13 +190,17 @@ impl PendingHandover {
     /// Restarts the handover for a new session. Drops the snapshot unless the cluster was replaced.
     pub(super) fn start(&mut self, now: LocalTime, welcome: &Welcome) {
         self.kept = Kept::default();
-        let Some(transfer) = &mut self.transfer else { return };
+        let Some(transfer) = &mut self.transfer else {
+            return;
+        };
         if !transfer.snapshot.predates(welcome) {
             self.transfer = None;
             return;
         }
-        let is_second =
-            transfer.successor.replace(welcome.cluster).is_some_and(|first| first != welcome.cluster);
+        let is_second = transfer
+            .successor
+            .replace(welcome.cluster)
+            .is_some_and(|first| first != welcome.cluster);
         if is_second
             && (transfer.is_spent || now >= transfer.snapshot.autonomous_until)
             && !is_off(Mechanism::HandoverProof)
@@ -184,12 +217,16 @@ impl PendingHandover {
 
     /// Whether the store has the network, hosts and reservations, or there is no handover.
     pub(super) fn has_sent_hosts(&self) -> bool {
-        self.transfer.as_ref().is_none_or(|t| t.is_applied(t.progress.sent_parts.get(t.after_hosts).copied()))
+        self.transfer
+            .as_ref()
+            .is_none_or(|t| t.is_applied(t.progress.sent_parts.get(t.after_hosts).copied()))
     }
 
     /// The number of messages that wait for their client's leases.
     pub(super) fn waiting(&self) -> usize {
-        self.transfer.as_ref().map_or(0, |transfer| transfer.progress.waiting.len())
+        self.transfer
+            .as_ref()
+            .map_or(0, |transfer| transfer.progress.waiting.len())
     }
 
     /// Decides about a client's message. A listed lease that was not this client's must wait for the end, because a
@@ -200,16 +237,26 @@ impl PendingHandover {
         mut listed: impl Iterator<Item = Prefix>,
         message: Option<u64>,
     ) -> HandoverState {
-        let Some(transfer) = &mut self.transfer else { return HandoverState::Ready };
-        if !listed.all(|prefix| transfer.leases_of(client).any(|own| transfer.lease(own).prefix == prefix)) {
+        let Some(transfer) = &mut self.transfer else {
+            return HandoverState::Ready;
+        };
+        if !listed.all(|prefix| {
+            transfer
+                .leases_of(client)
+                .any(|own| transfer.lease(own).prefix == prefix)
+        }) {
             return HandoverState::Later;
         }
         if transfer.has_arrived(client) {
             transfer.is_spent = true;
             return HandoverState::Ready;
         }
-        let Some(message) = message else { return HandoverState::Later };
-        let unsent = transfer.leases_of(client).filter(|own| transfer.progress.message_of(*own).is_none());
+        let Some(message) = message else {
+            return HandoverState::Later;
+        };
+        let unsent = transfer
+            .leases_of(client)
+            .filter(|own| transfer.progress.message_of(*own).is_none());
         let unsent: Vec<Position> = unsent.collect();
         transfer.progress.urgent.extend(unsent);
         transfer.progress.waiting.insert(message, client);
@@ -218,9 +265,14 @@ impl PendingHandover {
 
     /// Whether a part can be sent now. The first one travels alone, because it holds the network.
     pub(super) fn has_more(&self) -> bool {
-        self.transfer.as_ref().is_some_and(|Transfer { snapshot, progress, .. }| {
-            progress.sent_parts.len() < snapshot.parts.len() && (progress.sent, progress.applied) != (1, 0)
-        })
+        self.transfer.as_ref().is_some_and(
+            |Transfer {
+                 snapshot, progress, ..
+             }| {
+                progress.sent_parts.len() < snapshot.parts.len()
+                    && (progress.sent, progress.applied) != (1, 0)
+            },
+        )
     }
 
     pub(super) fn next_part(&mut self) -> Option<Box<Handover>> {
@@ -228,13 +280,20 @@ impl PendingHandover {
             return None;
         }
         let transfer = self.transfer.as_mut()?;
-        let part = transfer.urgent_part().unwrap_or_else(|| transfer.regular_part());
+        let part = transfer
+            .urgent_part()
+            .unwrap_or_else(|| transfer.regular_part());
         transfer.progress.sent += 1;
-        Some(Box::new(Handover { time: transfer.time, ..part }))
+        Some(Box::new(Handover {
+            time: transfer.time,
+            ..part
+        }))
     }
 
     pub(super) fn on_part_applied(&mut self, notifications: &mut Vec<Notification>) {
-        let Some(transfer) = &mut self.transfer else { return };
+        let Some(transfer) = &mut self.transfer else {
+            return;
+        };
         transfer.progress.applied += 1;
         for (message, client) in std::mem::take(&mut transfer.progress.waiting) {
             if transfer.has_arrived(client) {
@@ -247,7 +306,9 @@ impl PendingHandover {
 
     /// Ends the handover if the store has all parts. The session must be loaded, so that it has them back.
     pub(super) fn finish(&mut self) {
-        if let Some(Transfer { snapshot, progress, .. }) = &self.transfer
+        if let Some(Transfer {
+            snapshot, progress, ..
+        }) = &self.transfer
             && progress.sent_parts.len() == snapshot.parts.len()
             && progress.applied == progress.sent
         {

@@ -53,12 +53,24 @@ impl CrowdedLink {
 
 /// Links that have reached three quarters of their lease limit.
 pub(crate) fn crowded_links(network: &OwnNetwork, records: &Records) -> Vec<CrowdedLink> {
-    let links = network.network().into_iter().flat_map(|network| &network.links);
-    let crowded = links.filter(|link| link.limits.leases_per_link < u32::MAX).filter_map(|link| {
-        let (leases, max) = (records.counts_of_link(link.id).leases, link.limits.leases_per_link);
-        let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
-        is_crowded.then(|| CrowdedLink { link: link.name.clone(), leases, max })
-    });
+    let links = network
+        .network()
+        .into_iter()
+        .flat_map(|network| &network.links);
+    let crowded = links
+        .filter(|link| link.limits.leases_per_link < u32::MAX)
+        .filter_map(|link| {
+            let (leases, max) = (
+                records.counts_of_link(link.id).leases,
+                link.limits.leases_per_link,
+            );
+            let is_crowded = u64::from(leases) * 4 >= u64::from(max) * 3;
+            is_crowded.then(|| CrowdedLink {
+                link: link.name.clone(),
+                leases,
+                max,
+            })
+        });
     crowded.collect()
 }
 
@@ -94,7 +106,9 @@ fn exceeds(
 ) -> bool {
     let relay = wanted.extra.and_then(|extra| extra.relay());
     exceeds_client_limit(network, records, ia, wanted, limits.leases_per_client)
-        || relay.is_some_and(|relay| records.is_port_full(ia.link, limits, relay, wanted.limit_correction))
+        || relay.is_some_and(|relay| {
+            records.is_port_full(ia.link, limits, relay, wanted.limit_correction)
+        })
 }
 
 fn exceeds_client_limit(
@@ -109,10 +123,16 @@ fn exceeds_client_limit(
     };
     let max = wanted.limit_correction.apply(bound);
     if client.active() >= max {
-        let unrenewed_max =
-            wanted.limit_correction.apply(unrenewed_limit(network, ia, wanted.pools).max(bound));
+        let unrenewed_max = wanted
+            .limit_correction
+            .apply(unrenewed_limit(network, ia, wanted.pools).max(bound));
         if client.never_renewed(ia.kind) >= unrenewed_max
-            || has_unrenewed(records, ia, wanted.ias, max.saturating_sub(client.renewed()))
+            || has_unrenewed(
+                records,
+                ia,
+                wanted.ias,
+                max.saturating_sub(client.renewed()),
+            )
         {
             return true;
         }
@@ -123,14 +143,19 @@ fn exceeds_client_limit(
 
 /// Whether the client has this many never-renewed leases in `ias`. It runs for each IA of a message, so it stops early.
 fn has_unrenewed(records: &Records, client: IaRef<'_>, ias: &[Ia<'_>], count: u32) -> bool {
-    let is_new =
-        |record: &&Record| record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed;
+    let is_new = |record: &&Record| {
+        record.state() == LeaseState::Active && record.usage() != LeaseUse::Renewed
+    };
     let mut missing = count as usize;
     for ia in ias {
         if missing == 0 {
             break;
         }
-        let ia = IaRef { kind: ia.kind, iaid: Iaid(ia.iaid), ..client };
+        let ia = IaRef {
+            kind: ia.kind,
+            iaid: Iaid(ia.iaid),
+            ..client
+        };
         missing = missing.saturating_sub(records.held(ia).filter(is_new).count());
     }
     missing == 0
@@ -138,8 +163,15 @@ fn has_unrenewed(records: &Records, client: IaRef<'_>, ias: &[Ia<'_>], count: u3
 
 /// How many leases of these pools one client may have without renewing them.
 fn unrenewed_limit(network: &OwnNetwork, ia: IaRef<'_>, pools: &[PoolId]) -> u32 {
-    let matching = pools.iter().filter_map(|id| network.pool(*id)).filter(|pool| pool.kind == ia.kind);
-    let slots =
-        matching.fold(0u64, |sum, pool| sum.saturating_add(pool.geometry.last_slot()).saturating_add(1));
-    u32::try_from(slots / SHARE_OF_POOL).unwrap_or(UNRENEWED_MAX).min(UNRENEWED_MAX)
+    let matching = pools
+        .iter()
+        .filter_map(|id| network.pool(*id))
+        .filter(|pool| pool.kind == ia.kind);
+    let slots = matching.fold(0u64, |sum, pool| {
+        sum.saturating_add(pool.geometry.last_slot())
+            .saturating_add(1)
+    });
+    u32::try_from(slots / SHARE_OF_POOL)
+        .unwrap_or(UNRENEWED_MAX)
+        .min(UNRENEWED_MAX)
 }

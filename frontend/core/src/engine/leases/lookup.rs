@@ -33,25 +33,38 @@ impl Lookups {
     }
 
     fn stage(&self, link: LinkId, duid: &[u8]) -> Option<Stage> {
-        self.by_client.get(duid)?.iter().find(|(l, _)| *l == link).map(|(_, stage)| *stage)
+        self.by_client
+            .get(duid)?
+            .iter()
+            .find(|(l, _)| *l == link)
+            .map(|(_, stage)| *stage)
     }
 
     fn enqueue(&mut self, link: LinkId, duid: Duid) {
-        self.by_client.entry(duid.clone()).or_default().push((link, Stage::Pending));
+        self.by_client
+            .entry(duid.clone())
+            .or_default()
+            .push((link, Stage::Pending));
         self.to_send.push_back((link, duid));
         self.count += 1;
     }
 
     fn mark_answered(&mut self, link: LinkId, duid: &Duid) {
-        if let Some((_, stage)) =
-            self.by_client.get_mut(duid).and_then(|links| links.iter_mut().find(|(l, _)| *l == link))
+        if let Some((_, stage)) = self
+            .by_client
+            .get_mut(duid)
+            .and_then(|links| links.iter_mut().find(|(l, _)| *l == link))
         {
             *stage = Stage::Answered;
         }
     }
 
     pub(super) fn drain(&mut self, out: &mut Vec<ToStore>) {
-        out.extend(self.to_send.drain(..).map(|(link, duid)| ToStore::Lookup { link, duid }));
+        out.extend(
+            self.to_send
+                .drain(..)
+                .map(|(link, duid)| ToStore::Lookup { link, duid }),
+        );
     }
 
     /// Returns whether to wait for a lookup of this client. The first call for a client queues the lookup.
@@ -75,11 +88,14 @@ impl Lookups {
             None => {}
         }
         // The first load arrives in address order, so a known client may have further leases that are not loaded yet.
-        if (session.knows_all() && records.knows_client(link, duid)) || self.count >= limits.held_messages_max
+        if (session.knows_all() && records.knows_client(link, duid))
+            || self.count >= limits.held_messages_max
         {
             return false;
         }
-        let Ok(duid) = Duid::new(duid) else { return false };
+        let Ok(duid) = Duid::new(duid) else {
+            return false;
+        };
         self.enqueue(link, duid);
         true
     }

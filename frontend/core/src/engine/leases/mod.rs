@@ -41,8 +41,8 @@ mod usage;
 mod tests;
 
 pub use api::{
-    Acceptor, ClientLine, FixedRequest, IaRef, KnownLease, LeaseRequest, LeaseTerms, LimitCorrection,
-    NoFixed, NoLease, NoRegistration, Notification, Owner,
+    Acceptor, ClientLine, FixedRequest, IaRef, KnownLease, LeaseRequest, LeaseTerms,
+    LimitCorrection, NoFixed, NoLease, NoRegistration, Notification, Owner,
 };
 pub(super) use coordinator::Leases;
 pub use effects::CommitWait;

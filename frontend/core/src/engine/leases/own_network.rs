@@ -44,8 +44,12 @@ impl Default for OwnNetwork {
 impl OwnNetwork {
     pub(super) fn new(network: Arc<Network>, me: &FrontendId) -> Self {
         let mut own = Self::default();
-        let partnered = network.relationships.iter().filter(|relationship| relationship.has_partner(me));
-        let partnered: BTreeSet<RelationshipId> = partnered.map(|relationship| relationship.id).collect();
+        let partnered = network
+            .relationships
+            .iter()
+            .filter(|relationship| relationship.has_partner(me));
+        let partnered: BTreeSet<RelationshipId> =
+            partnered.map(|relationship| relationship.id).collect();
         for position in network.pool_positions() {
             let pool = &network.pools[position];
             if partnered.contains(&pool.relationship) {
@@ -54,11 +58,19 @@ impl OwnNetwork {
                 own.extend_interval = own.extend_interval.min(pool.autonomy / EXTEND_DIVISOR);
             }
         }
-        let overrides = network.classes.iter().filter_map(|class| class.limits.as_ref());
-        own.class_limits = overrides.map(|overrides| Limits::default().with(Some(overrides))).collect();
+        let overrides = network
+            .classes
+            .iter()
+            .filter_map(|class| class.limits.as_ref());
+        own.class_limits = overrides
+            .map(|overrides| Limits::default().with(Some(overrides)))
+            .collect();
         own.serves_without_pools = own.positions.is_empty()
             && !partnered.is_empty()
-            && network.links.iter().any(|link| network.is_without_pool(link.id));
+            && network
+                .links
+                .iter()
+                .any(|link| network.is_without_pool(link.id));
         own.network = Some(network);
         own
     }
@@ -84,12 +96,18 @@ impl OwnNetwork {
 
     /// A pool of this frontend's relationships.
     pub(super) fn pool(&self, id: PoolId) -> Option<&Pool> {
-        self.network.as_ref()?.pool(id).filter(|pool| self.relationships.contains(&pool.relationship))
+        self.network
+            .as_ref()?
+            .pool(id)
+            .filter(|pool| self.relationships.contains(&pool.relationship))
     }
 
     /// The pool of this frontend's relationships that leases exactly this address or prefix.
     pub(crate) fn pool_of(&self, prefix: Prefix) -> Option<&Pool> {
-        self.network.as_ref()?.pool_of(prefix).filter(|pool| self.relationships.contains(&pool.relationship))
+        self.network
+            .as_ref()?
+            .pool_of(prefix)
+            .filter(|pool| self.relationships.contains(&pool.relationship))
     }
 
     fn link(&self, id: LinkId) -> Option<&Link> {
@@ -119,12 +137,19 @@ impl OwnNetwork {
 
     /// All of this frontend's pools, by id.
     pub(super) fn pools(&self) -> impl Iterator<Item = &Pool> {
-        let pools = self.network.as_ref().map_or(&[][..], |network| &network.pools);
-        self.positions.iter().filter_map(|position| pools.get(*position))
+        let pools = self
+            .network
+            .as_ref()
+            .map_or(&[][..], |network| &network.pools);
+        self.positions
+            .iter()
+            .filter_map(|position| pools.get(*position))
     }
 
     /// All of this frontend's pools, each with its special addresses.
-    pub(super) fn pools_with_special_addresses(&self) -> impl Iterator<Item = (&Pool, SpecialAddresses)> {
+    pub(super) fn pools_with_special_addresses(
+        &self,
+    ) -> impl Iterator<Item = (&Pool, SpecialAddresses)> {
         self.pools().map(|pool| {
             let on_link = self.link(pool.link).map_or(&[][..], |link| &link.prefixes);
             (pool, SpecialAddresses::of(pool, on_link))
@@ -133,7 +158,8 @@ impl OwnNetwork {
 
     /// Whether this pool is configured and includes this prefix.
     pub(crate) fn pool_contains(&self, pool: PoolId, prefix: Prefix) -> bool {
-        self.pool(pool).is_some_and(|pool| pool.range_of(prefix).is_some())
+        self.pool(pool)
+            .is_some_and(|pool| pool.range_of(prefix).is_some())
     }
 
     /// Whether both have the same pools, with the same relationships and last slots.
@@ -144,6 +170,7 @@ impl OwnNetwork {
 
     /// Whether this frontend is in any relationship. True while there is no configuration.
     pub(crate) fn has_relationship(&self, me: &FrontendId) -> bool {
-        self.network().is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(me)))
+        self.network()
+            .is_none_or(|network| network.relationships.iter().any(|r| r.has_partner(me)))
     }
 }

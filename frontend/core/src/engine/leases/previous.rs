@@ -16,7 +16,10 @@ pub(super) fn summarize(
     now: LocalTime,
 ) -> PreviousSession {
     let state = match handing_over {
-        Some(old) if old.handover_from.is_none() => PreviousSession { handover_from: old.cluster, ..old },
+        Some(old) if old.handover_from.is_none() => PreviousSession {
+            handover_from: old.cluster,
+            ..old
+        },
         Some(old) => old,
         None => describe_state(session, table, fixed, now),
     };
@@ -30,18 +33,33 @@ pub(super) fn summarize(
 }
 
 /// Covers the whole network, because this may be the only frontend that survives.
-fn describe_state(session: &Session, table: &LeaseTable, fixed: &Fixed, now: LocalTime) -> PreviousSession {
-    let Some(network) = table.network().network() else { return PreviousSession::default() };
-    let partners = network.relationships.iter().flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
-    let pools: BTreeSet<_> =
-        network.pools.iter().map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits())).collect();
+fn describe_state(
+    session: &Session,
+    table: &LeaseTable,
+    fixed: &Fixed,
+    now: LocalTime,
+) -> PreviousSession {
+    let Some(network) = table.network().network() else {
+        return PreviousSession::default();
+    };
+    let partners = network
+        .relationships
+        .iter()
+        .flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
+    let pools: BTreeSet<_> = network
+        .pools
+        .iter()
+        .map(|pool| (pool.geometry.first_bits(), pool.geometry.last_bits()))
+        .collect();
     let reserved = table
         .records()
         .reservations
         .in_order()
         .map(|reserved| (reserved.prefix.bits(), reserved.prefix.last_bits()));
-    let promises =
-        network.pools.iter().map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
+    let promises = network
+        .pools
+        .iter()
+        .map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
     let longest = promises.max().unwrap_or_default();
     PreviousSession {
         network_version: network.version,
@@ -59,7 +77,10 @@ fn describe_state(session: &Session, table: &LeaseTable, fixed: &Fixed, now: Loc
         wait: longest.saturating_add(network.timing.margin(longest)),
         is_autonomous: session.is_loaded()
             && !session.is_superseded()
-            && table.network().pools().all(|pool| session.is_autonomous(table.network(), now, pool.id)),
+            && table
+                .network()
+                .pools()
+                .all(|pool| session.is_autonomous(table.network(), now, pool.id)),
         ..PreviousSession::default()
     }
 }

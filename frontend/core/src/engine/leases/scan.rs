@@ -117,7 +117,9 @@ impl Scanner {
             0
         });
         let to = from.saturating_add(RECORDS_PER_CALL).min(records.end());
-        let active = (from..to).filter_map(|at| records.get(at)).filter(|r| r.state() == LeaseState::Active);
+        let active = (from..to)
+            .filter_map(|at| records.get(at))
+            .filter(|r| r.state() == LeaseState::Active);
         for record in active {
             let sums = self.partial.entry(record.pool()).or_default();
             sums.active += 1;
@@ -140,14 +142,20 @@ impl Scanner {
         now: LocalTime,
     ) -> (Range<u32>, bool) {
         if self.epoch != session.epoch() {
-            *self = Self { epoch: session.epoch(), ..Self::default() };
+            *self = Self {
+                epoch: session.epoch(),
+                ..Self::default()
+            };
         }
         let (ranges, version) = (table.ranges(), table.network().version());
         if now >= self.next_sample || version != self.sampled_version {
             (self.next_sample, self.sampled_version) = (now + SAMPLE_INTERVAL, version);
             self.samples.retain(|id, _| ranges.pool(*id).is_some());
             for (id, pool) in ranges.pools() {
-                self.samples.entry(id).or_default().record(now, pool.demand.created_total());
+                self.samples
+                    .entry(id)
+                    .or_default()
+                    .record(now, pool.demand.created_total());
             }
         }
         self.pass(now, table.records())
@@ -171,13 +179,21 @@ impl Scanner {
         let sums = totals.get(&pool).copied().unwrap_or_default();
         let cluster_now = session.cluster_time_at_most(now);
         let left = |at| sums.max_acked_until.saturating_since(at);
-        Some(LeaseTotals { active: sums.active, acknowledged_left: cluster_now.map_or(Duration::ZERO, left) })
+        Some(LeaseTotals {
+            active: sums.active,
+            acknowledged_left: cluster_now.map_or(Duration::ZERO, left),
+        })
     }
 
     /// A pool's rate of new leases over at most the last ten minutes.
     pub(super) fn lease_rate(&self, ranges: &Ranges, now: LocalTime, pool: PoolId) -> LeaseRate {
-        let created = ranges.pool(pool).map_or(0, |pool| pool.demand.created_total());
-        self.samples.get(&pool).map(|samples| samples.lease_rate(now, created)).unwrap_or_default()
+        let created = ranges
+            .pool(pool)
+            .map_or(0, |pool| pool.demand.created_total());
+        self.samples
+            .get(&pool)
+            .map(|samples| samples.lease_rate(now, created))
+            .unwrap_or_default()
     }
 }
 
@@ -198,15 +214,24 @@ mod tests {
             samples.record(at(second), second * 2);
         }
         let lease_rate = samples.lease_rate(at(3600), 7200);
-        assert!((540..=600).contains(&lease_rate.period.as_secs()), "{lease_rate:?}");
+        assert!(
+            (540..=600).contains(&lease_rate.period.as_secs()),
+            "{lease_rate:?}"
+        );
         assert_eq!(lease_rate.leases, lease_rate.period.as_secs() * 2);
-        assert_eq!(lease_rate.time_to_exhaust(7200), Some(Duration::from_secs(3600)));
+        assert_eq!(
+            lease_rate.time_to_exhaust(7200),
+            Some(Duration::from_secs(3600))
+        );
         assert_eq!(samples.0.len(), SAMPLES_MAX);
         // Without new leases, the rate falls to zero within ten minutes.
         for second in 3600..4300 {
             samples.record(at(second), 7200);
         }
-        assert_eq!(samples.lease_rate(at(4300), 7200).time_to_exhaust(7200), None);
+        assert_eq!(
+            samples.lease_rate(at(4300), 7200).time_to_exhaust(7200),
+            None
+        );
     }
 
     #[test]
@@ -214,12 +239,24 @@ mod tests {
         let mut samples = Samples::default();
         samples.record(at(0), 500);
         samples.record(at(30), 10);
-        assert_eq!(samples.lease_rate(at(40), 12), LeaseRate { leases: 2, period: Duration::from_secs(10) });
+        assert_eq!(
+            samples.lease_rate(at(40), 12),
+            LeaseRate {
+                leases: 2,
+                period: Duration::from_secs(10)
+            }
+        );
     }
 
     #[test]
     fn time_to_exhaust_saturates() {
-        let lease_rate = LeaseRate { leases: 1, period: Duration::MAX };
-        assert_eq!(lease_rate.time_to_exhaust(u64::MAX), Some(Duration::from_millis(u64::MAX)));
+        let lease_rate = LeaseRate {
+            leases: 1,
+            period: Duration::MAX,
+        };
+        assert_eq!(
+            lease_rate.time_to_exhaust(u64::MAX),
+            Some(Duration::from_millis(u64::MAX))
+        );
     }
 }

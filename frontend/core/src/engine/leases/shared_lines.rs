@@ -17,13 +17,19 @@ pub(super) struct SharedLines(BTreeMap<Prefix, LocalTime>);
 impl SharedLines {
     /// Records that a client has renewed a lease that another had taken over. The other must renew within `valid`.
     pub(super) fn record(&mut self, now: LocalTime, prefix: Prefix, valid: Lifetime) {
-        self.0.retain(|other, until| now < *until && *other != prefix);
+        self.0
+            .retain(|other, until| now < *until && *other != prefix);
         if self.0.len() < LEASES_MAX {
-            self.0.insert(prefix, now + valid.as_duration().min(REPORTED_MAX));
+            self.0
+                .insert(prefix, now + valid.as_duration().min(REPORTED_MAX));
         }
     }
 
     pub(super) fn recent(&self, now: LocalTime) -> Vec<Prefix> {
-        self.0.iter().filter(|(_, until)| now < **until).map(|(prefix, _)| *prefix).collect()
+        self.0
+            .iter()
+            .filter(|(_, until)| now < **until)
+            .map(|(prefix, _)| *prefix)
+            .collect()
     }
 }

@@ -50,34 +50,66 @@ impl Snapshot {
                 .map(Record::contact)
                 .fold(kept.stamp, Ord::max)
         });
-        let source = Source { session, table, kept, network, now, time };
+        let source = Source {
+            session,
+            table,
+            kept,
+            network,
+            now,
+            time,
+        };
         let empty = || Handover {
             cluster: session.cluster(),
             epoch: session.epoch(),
             // While hosts are loading, they are older than the stream.
-            index: if fixed.knows_reservations() { session.events_read() } else { LogIndex(0) },
+            index: if fixed.knows_reservations() {
+                session.events_read()
+            } else {
+                LogIndex(0)
+            },
             network_version: network.version,
             ..Handover::default()
         };
-        let (reservations, leases) =
-            (fixed.reservations_to_hand_over(session, table, now, time), source.leases());
+        let (reservations, leases) = (
+            fixed.reservations_to_hand_over(session, table, now, time),
+            source.leases(),
+        );
         let header = source.header(leases.values().flatten());
-        let mut parts = vec![Handover { header: Some(header), ..empty() }];
+        let mut parts = vec![Handover {
+            header: Some(header),
+            ..empty()
+        }];
         parts.extend(chunks(fixed.store_hosts(), room).map(|hosts| Handover { hosts, ..empty() }));
-        parts.extend(chunks(reservations, room).map(|reservations| Handover { reservations, ..empty() }));
+        parts.extend(chunks(reservations, room).map(|reservations| Handover {
+            reservations,
+            ..empty()
+        }));
         for (confirmation, leases) in leases {
-            parts.extend(chunks(leases, room).map(|leases| Handover { leases, confirmation, ..empty() }));
+            parts.extend(chunks(leases, room).map(|leases| Handover {
+                leases,
+                confirmation,
+                ..empty()
+            }));
         }
         parts.extend(
-            chunks(records.registered.all(), room).map(|registrations| Handover { registrations, ..empty() }),
+            chunks(records.registered.all(), room).map(|registrations| Handover {
+                registrations,
+                ..empty()
+            }),
         );
         let ranges = table.ranges().owned_by_others(session.epoch());
         let closed = source.closed(&ranges);
         parts.extend(chunks(ranges, room).map(|ranges| Handover { ranges, ..empty() }));
         parts.extend(chunks(closed, room).map(|closed| Handover { closed, ..empty() }));
         parts.extend(chunks(source.owned(), room).map(|owned| Handover { owned, ..empty() }));
-        parts.push(Handover { is_last: true, ..empty() });
-        let deadlines = table.network().pools().map(|pool| session.time().deadline(pool).unwrap_or(now));
+        parts.push(Handover {
+            is_last: true,
+            ..empty()
+        });
+        let deadlines = table
+            .network()
+            .pools()
+            .map(|pool| session.time().deadline(pool).unwrap_or(now));
         // Without a cluster ID the store ignores the header, and would take a partial state for a whole one.
         (session.is_loaded() || !session.cluster().is_none()).then(|| Self {
             parts,
@@ -90,7 +122,9 @@ impl Snapshot {
     pub(super) fn predates(&self, welcome: &Welcome) -> bool {
         self.parts.first().is_some_and(|old| {
             old.epoch.incarnation() < welcome.epoch.incarnation()
-                || !old.cluster.is_none() && !welcome.cluster.is_none() && old.cluster != welcome.cluster
+                || !old.cluster.is_none()
+                    && !welcome.cluster.is_none()
+                    && old.cluster != welcome.cluster
         })
     }
 
@@ -136,10 +170,21 @@ impl Source<'_> {
     }
 
     fn header<'l>(&self, leases: impl Iterator<Item = &'l LeaseUpdate>) -> HandoverHeader {
-        let Unseen { old_promises_until, lead, .. } = self.kept.unseen;
-        let mclt = self.network.pools.iter().map(|pool| pool.mclt.as_duration()).max().unwrap_or_default();
+        let Unseen {
+            old_promises_until,
+            lead,
+            ..
+        } = self.kept.unseen;
+        let mclt = self
+            .network
+            .pools
+            .iter()
+            .map(|pool| pool.mclt.as_duration())
+            .max()
+            .unwrap_or_default();
         let ends = leases.map(|lease| lease.valid_until.max(lease.ack_until + mclt));
-        let sees_all = self.kept.network_version == self.network.version && old_promises_until <= self.time;
+        let sees_all =
+            self.kept.network_version == self.network.version && old_promises_until <= self.time;
         HandoverHeader {
             network: Arc::clone(self.network),
             secret: self.kept.secret.clone(),
@@ -155,20 +200,28 @@ impl Source<'_> {
     fn leases(&self) -> BTreeMap<Confirmation, Vec<LeaseUpdate>> {
         let (records, mut leases) = (self.table.records(), BTreeMap::<_, Vec<_>>::new());
         for at in 0..records.end() {
-            let Some((record, binding)) = records.get(at).zip(records.binding_of(at)) else { continue };
+            let Some((record, binding)) = records.get(at).zip(records.binding_of(at)) else {
+                continue;
+            };
             let kind = match record.state() {
                 LeaseState::Free => continue,
                 LeaseState::Active => UpdateKind::Promise,
                 LeaseState::Abandoned => UpdateKind::Decline,
                 _ => UpdateKind::Release,
             };
-            let has_moved = self.network.pools_at(record.prefix()).any(|pool| pool.link != binding.link);
+            let has_moved = self
+                .network
+                .pools_at(record.prefix())
+                .any(|pool| pool.link != binding.link);
             let confirmation = if kind == UpdateKind::Release || has_moved {
                 Confirmation::Outdated
             } else {
                 self.confirmation(at, record)
             };
-            let update = LeaseUpdate { ack_until: record.acked_until(), ..record.update(kind, true) };
+            let update = LeaseUpdate {
+                ack_until: record.acked_until(),
+                ..record.update(kind, true)
+            };
             leases.entry(confirmation).or_default().push(update);
         }
         leases
@@ -177,8 +230,8 @@ impl Source<'_> {
     /// R2: a lease is proven if the store would still have waited for this session before reassigning its address.
     fn confirmation(&self, at: u32, record: &Record) -> Confirmation {
         let (session, own) = (self.session, self.table.network());
-        let is_foreign =
-            own.pool_of(record.prefix()).is_none() && self.network.pools_at(record.prefix()).next().is_some();
+        let is_foreign = own.pool_of(record.prefix()).is_none()
+            && self.network.pools_at(record.prefix()).next().is_some();
         // The store sends no events about these.
         let is_stale = is_foreign && record.is_synced()
             || session.is_loaded() && self.table.records().is_unconfirmed(at);
@@ -193,7 +246,9 @@ impl Source<'_> {
             Confirmation::Confirmed
         } else if !is_unexpired {
             Confirmation::Outdated
-        } else if session.cluster_time_at_most(self.now).is_some() && own.pool(record.pool()).is_some() {
+        } else if session.cluster_time_at_most(self.now).is_some()
+            && own.pool(record.pool()).is_some()
+        {
             Confirmation::Confirmed
         } else {
             Confirmation::HandedOver
@@ -203,22 +258,34 @@ impl Source<'_> {
     fn span_of(&self, range: RangeId) -> Option<Span> {
         let geometry = &self.table.network().pool(range.pool)?.geometry;
         let (first, last) = geometry.slots_of(range.index)?;
-        Some((geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits()))
+        Some((
+            geometry.prefix_at(first).bits(),
+            geometry.prefix_at(last).last_bits(),
+        ))
     }
 
     /// The addresses of former pools, and of ranges whose owners will not hand over.
     fn closed(&self, others: &[RangeRecord]) -> Vec<Span> {
         let listed = self.network.listed_frontends();
-        let lost = others
-            .iter()
-            .filter(|r| r.closed || !r.frontend.as_ref().is_some_and(|name| listed.contains(name)));
-        lost.filter_map(|record| self.span_of(record.range)).chain(self.kept.unseen.former_pools).collect()
+        let lost = others.iter().filter(|r| {
+            r.closed
+                || !r
+                    .frontend
+                    .as_ref()
+                    .is_some_and(|name| listed.contains(name))
+        });
+        lost.filter_map(|record| self.span_of(record.range))
+            .chain(self.kept.unseen.former_pools)
+            .collect()
     }
 
     /// R1: the ranges that no other session can have been granted.
     fn owned(&self) -> impl Iterator<Item = Span> {
         let is_proof = |range: &RangeId| {
-            self.is_current() && self.session.is_autonomous(self.table.network(), self.now, range.pool)
+            self.is_current()
+                && self
+                    .session
+                    .is_autonomous(self.table.network(), self.now, range.pool)
                 || is_off(Mechanism::HandoverProof)
         };
         self.table

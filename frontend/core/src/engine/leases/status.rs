@@ -72,8 +72,16 @@ pub struct PoolStatus {
     pub autonomy_left: Duration,
 }
 
-pub(super) fn pool_statuses(session: &Session, table: &LeaseTable, now: LocalTime) -> Arc<[PoolStatus]> {
-    let autonomy_left = |id: PoolId| match table.network().pool(id).and_then(|p| session.time().deadline(p)) {
+pub(super) fn pool_statuses(
+    session: &Session,
+    table: &LeaseTable,
+    now: LocalTime,
+) -> Arc<[PoolStatus]> {
+    let autonomy_left = |id: PoolId| match table
+        .network()
+        .pool(id)
+        .and_then(|p| session.time().deadline(p))
+    {
         None => Duration::ZERO,
         Some(LocalTime::NEVER) => Duration::MAX,
         Some(deadline) => deadline.saturating_since(now),
@@ -111,7 +119,12 @@ pub(super) fn status_of(
         updates_queued: table.dirty().end(),
         updates_decided: session.decided_before(),
         acknowledgements: session.round_trips().clone(),
-        refused: table.counts().refused.iter().map(|(reason, n)| (*reason, *n)).collect(),
+        refused: table
+            .counts()
+            .refused
+            .iter()
+            .map(|(reason, n)| (*reason, *n))
+            .collect(),
         conflicts: table.counts().conflicts,
         adopted: table.counts().adopted,
         declines_over_limit: table.counts().declines_over_limit,

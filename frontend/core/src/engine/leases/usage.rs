@@ -48,17 +48,38 @@ pub(super) fn usage_of(
     let pool = table.network().pool(pool)?;
     let last = pool.geometry.last_slot();
     if last >= EXACT_COUNT_MAX {
-        let taken = scanner.lease_totals(session, now, pool.id).map_or(0, |known| known.active);
-        return Some(PoolUsage { taken, ended: 0, size: last.saturating_add(1), retry_in });
+        let taken = scanner
+            .lease_totals(session, now, pool.id)
+            .map_or(0, |known| known.active);
+        return Some(PoolUsage {
+            taken,
+            ended: 0,
+            size: last.saturating_add(1),
+            retry_in,
+        });
     }
-    let on_link = table.network().network()?.link(pool.link).map_or(&[][..], |link| &link.prefixes);
+    let on_link = table
+        .network()
+        .network()?
+        .link(pool.link)
+        .map_or(&[][..], |link| &link.prefixes);
     let special = SpecialAddresses::of(pool, on_link);
     let slots = (0..=last).map(|slot| pool.geometry.prefix_at(slot));
     let (mut taken, mut ended, mut size) = (0, 0, 0);
     for prefix in slots.filter(|prefix| !special.contains(*prefix)) {
         size += 1;
         taken += u64::from(!table.records().is_free(prefix));
-        ended += u64::from(table.records().of(prefix).is_some_and(|record| record.state().awaits_freeing()));
+        ended += u64::from(
+            table
+                .records()
+                .of(prefix)
+                .is_some_and(|record| record.state().awaits_freeing()),
+        );
     }
-    Some(PoolUsage { taken, ended, size, retry_in })
+    Some(PoolUsage {
+        taken,
+        ended,
+        size,
+        retry_in,
+    })
 }

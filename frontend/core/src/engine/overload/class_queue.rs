@@ -62,7 +62,11 @@ impl ClassQueue {
     /// Pops the oldest datagram of the longest queue. Its client will be the first to retransmit.
     pub(super) fn pop_from_longest<E: Copy>(&mut self, slots: &mut Slots<E>) -> Option<SlotIndex> {
         let (queue, len) = self.lens.iter().enumerate().max_by_key(|(_, len)| **len)?;
-        if *len == 0 { None } else { Some(self.pop(queue, slots)) }
+        if *len == 0 {
+            None
+        } else {
+            Some(self.pop(queue, slots))
+        }
     }
 
     fn pop<E: Copy>(&mut self, queue: usize, slots: &mut Slots<E>) -> SlotIndex {

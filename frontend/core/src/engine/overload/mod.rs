@@ -47,7 +47,10 @@ pub struct Bounds {
 impl Default for Bounds {
     /// About two seconds of work for one core, in at most about 45 MB.
     fn default() -> Self {
-        Self { messages_max: 65_536, bytes_max: 32 << 20 }
+        Self {
+            messages_max: 65_536,
+            bytes_max: 32 << 20,
+        }
     }
 }
 
@@ -163,7 +166,8 @@ impl<E: Copy> OverloadQueue<E> {
         self.classes[peeked.class.index()].push(source, slot, &mut self.slots);
         if let Some(hash) = exchange {
             let slots = &self.slots;
-            self.exchanges.insert_unique(hash, slot, |other| slots.exchange(*other).unwrap_or(0));
+            self.exchanges
+                .insert_unique(hash, slot, |other| slots.exchange(*other).unwrap_or(0));
         }
     }
 
@@ -191,15 +195,22 @@ impl<E: Copy> OverloadQueue<E> {
             0 => Some(Class::Soliciting),
             _ => None,
         };
-        lower.filter(is_nonempty).or_else(|| Class::ALL.into_iter().find(is_nonempty))
+        lower
+            .filter(is_nonempty)
+            .or_else(|| Class::ALL.into_iter().find(is_nonempty))
     }
 
     /// Drops datagrams of the same or lower priority until `len` bytes fit. Returns whether they do.
     fn make_room(&mut self, class: Class, len: usize) -> bool {
         // Terminates because each iteration drops a datagram.
-        while self.slots.len() >= self.bounds.messages_max || self.slots.bytes() + len > self.bounds.bytes_max
+        while self.slots.len() >= self.bounds.messages_max
+            || self.slots.bytes() + len > self.bounds.bytes_max
         {
-            let Some(lowest) = Class::ALL.into_iter().rev().find(|class| self.class_len(*class) > 0) else {
+            let Some(lowest) = Class::ALL
+                .into_iter()
+                .rev()
+                .find(|class| self.class_len(*class) > 0)
+            else {
                 return false;
             };
             if lowest < class {
@@ -225,7 +236,9 @@ impl<E: Copy> OverloadQueue<E> {
     }
 
     fn find(&self, hash: u64) -> Option<SlotIndex> {
-        self.exchanges.find(hash, |slot| self.slots.exchange(*slot) == Some(hash)).copied()
+        self.exchanges
+            .find(hash, |slot| self.slots.exchange(*slot) == Some(hash))
+            .copied()
     }
 
     /// Selects the source queue: one per relay, barring hash collisions, and one per interface for direct clients.

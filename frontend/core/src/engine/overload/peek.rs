@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use crate::codec::wire::{CLIENT_HEADER_LEN, OPTIONS_MAX, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt};
+use crate::codec::wire::{
+    CLIENT_HEADER_LEN, OPTIONS_MAX, RELAY_HEADER_LEN, RELAY_LEVELS_MAX, msg, opt,
+};
 
 /// Priority classes, highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +43,9 @@ impl Class {
 
     const fn of_type(message_type: u8) -> Self {
         match message_type {
-            msg::RENEW | msg::REBIND | msg::CONFIRM | msg::RELEASE | msg::DECLINE => Self::Extending,
+            msg::RENEW | msg::REBIND | msg::CONFIRM | msg::RELEASE | msg::DECLINE => {
+                Self::Extending
+            }
             msg::REQUEST => Self::Requesting,
             _ => Self::Soliciting,
         }
@@ -78,14 +82,26 @@ pub(in crate::engine) fn peek(bytes: &[u8]) -> Peeked<'_> {
             let message: Option<[u8; CLIENT_HEADER_LEN]> = payload.first_chunk().copied();
             // A message without a complete header gets the lowest class.
             let class = message.map_or(Class::Soliciting, |[kind, ..]| Class::of_type(kind));
-            return Peeked { class, message, innermost_relay };
+            return Peeked {
+                class,
+                message,
+                innermost_relay,
+            };
         }
-        let Some((header, options)) = payload.split_at_checked(RELAY_HEADER_LEN) else { break };
+        let Some((header, options)) = payload.split_at_checked(RELAY_HEADER_LEN) else {
+            break;
+        };
         innermost_relay = Some(header);
-        let Some(inner) = relay_message(options, &mut options_left) else { break };
+        let Some(inner) = relay_message(options, &mut options_left) else {
+            break;
+        };
         payload = inner;
     }
-    Peeked { class: Class::Soliciting, message: None, innermost_relay }
+    Peeked {
+        class: Class::Soliciting,
+        message: None,
+        innermost_relay,
+    }
 }
 
 /// The first Relay Message option, which is the one that the decoder uses.
@@ -94,7 +110,8 @@ fn relay_message<'a>(mut options: &'a [u8], budget: &mut u16) -> Option<&'a [u8]
         *budget = budget.checked_sub(1)?;
         let (header, rest) = options.split_first_chunk::<4>()?;
         let [code_high, code_low, len_high, len_low] = *header;
-        let (data, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes([len_high, len_low])))?;
+        let (data, rest) =
+            rest.split_at_checked(usize::from(u16::from_be_bytes([len_high, len_low])))?;
         if u16::from_be_bytes([code_high, code_low]) == opt::RELAY_MESSAGE {
             return Some(data);
         }

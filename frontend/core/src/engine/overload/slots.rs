@@ -36,7 +36,13 @@ pub(super) struct Slots<E> {
 impl<E: Copy> Slots<E> {
     pub(super) fn new() -> Self {
         let released = Vec::with_capacity(BUFFER_KEPT_LEN);
-        Self { slots: Vec::new(), free: NO_SLOT, released, len: 0, bytes: 0 }
+        Self {
+            slots: Vec::new(),
+            free: NO_SLOT,
+            released,
+            len: 0,
+            bytes: 0,
+        }
     }
 
     /// The number of slots in use.
@@ -61,7 +67,13 @@ impl<E: Copy> Slots<E> {
             Some(_) => self.free,
             None => {
                 let buffer = Vec::with_capacity(BUFFER_KEPT_LEN);
-                self.slots.push(Slot { bytes: buffer, envelope, arrived, exchange, next: NO_SLOT });
+                self.slots.push(Slot {
+                    bytes: buffer,
+                    envelope,
+                    arrived,
+                    exchange,
+                    next: NO_SLOT,
+                });
                 u32::try_from(self.slots.len() - 1).unwrap_or(NO_SLOT)
             }
         };
@@ -70,14 +82,21 @@ impl<E: Copy> Slots<E> {
             self.free = slot.next;
         }
         slot.bytes.extend_from_slice(bytes);
-        (slot.envelope, slot.arrived, slot.exchange, slot.next) = (envelope, arrived, exchange, NO_SLOT);
+        (slot.envelope, slot.arrived, slot.exchange, slot.next) =
+            (envelope, arrived, exchange, NO_SLOT);
         self.len += 1;
         self.bytes += bytes.len();
         index
     }
 
     /// Overwrites a slot with a retransmission.
-    pub(super) fn replace(&mut self, index: SlotIndex, bytes: &[u8], envelope: E, arrived: LocalTime) {
+    pub(super) fn replace(
+        &mut self,
+        index: SlotIndex,
+        bytes: &[u8],
+        envelope: E,
+        arrived: LocalTime,
+    ) {
         let slot = &mut self.slots[index as usize];
         self.bytes = self.bytes - slot.bytes.len() + bytes.len();
         slot.bytes.clear();
@@ -118,6 +137,10 @@ impl<E: Copy> Slots<E> {
 
     #[cfg(test)]
     pub(super) fn buffer_bytes(&self) -> usize {
-        self.slots.iter().map(|slot| slot.bytes.capacity()).sum::<usize>() + self.released.capacity()
+        self.slots
+            .iter()
+            .map(|slot| slot.bytes.capacity())
+            .sum::<usize>()
+            + self.released.capacity()
     }
 }

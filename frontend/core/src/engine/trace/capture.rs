@@ -47,7 +47,11 @@ impl ClientIds<'_> {
 pub(super) fn event(filters: &[TraceFilter], packet: &Packet<'_>) -> Option<v1::TraceEvent> {
     let decoded = decode(packet.bytes).ok();
     let ids = client_ids(packet, decoded.as_ref());
-    let traces: Vec<u64> = filters.iter().filter(|f| ids.matches(&f.client)).map(|f| f.id).collect();
+    let traces: Vec<u64> = filters
+        .iter()
+        .filter(|f| ids.matches(&f.client))
+        .map(|f| f.id)
+        .collect();
     if traces.is_empty() {
         return None;
     }
@@ -67,15 +71,23 @@ pub(super) fn event(filters: &[TraceFilter], packet: &Packet<'_>) -> Option<v1::
 
 fn client_ids<'a>(packet: &'a Packet<'a>, decoded: Option<&Decoded<'a>>) -> ClientIds<'a> {
     let Some(decoded) = decoded else {
-        let innermost = peek(packet.bytes).innermost_relay.and_then(RelayHeader::read);
+        let innermost = peek(packet.bytes)
+            .innermost_relay
+            .and_then(RelayHeader::read);
         let address = innermost.map_or(packet.source, |header| header.peer_address);
-        return ClientIds { duid: None, link_layer: None, address };
+        return ClientIds {
+            duid: None,
+            link_layer: None,
+            address,
+        };
     };
     let chain = decoded.relay.as_ref();
     ClientIds {
         duid: decoded.message.client_id,
         link_layer: match chain {
-            Some(chain) => chain.client_link_layer().and_then(|option| option.get(HARDWARE_TYPE_LEN..)),
+            Some(chain) => chain
+                .client_link_layer()
+                .and_then(|option| option.get(HARDWARE_TYPE_LEN..)),
             None => packet.link_layer.as_ref().map(|address| &address[..]),
         },
         address: chain.map_or(packet.source, |chain| chain.innermost().header.peer_address),
@@ -84,7 +96,11 @@ fn client_ids<'a>(packet: &'a Packet<'a>, decoded: Option<&Decoded<'a>>) -> Clie
 
 fn describe_message(decoded: &Decoded<'_>, event: &mut v1::TraceEvent) {
     let message = &decoded.message;
-    let levels = decoded.relay.as_ref().map(RelayChain::levels).unwrap_or_default();
+    let levels = decoded
+        .relay
+        .as_ref()
+        .map(RelayChain::levels)
+        .unwrap_or_default();
     event.relays = levels.iter().map(relay).collect();
     message.kind.name().clone_into(&mut event.message);
     event.transaction_id = message.transaction_id.0.to_vec();
@@ -112,7 +128,9 @@ fn describe_message(decoded: &Decoded<'_>, event: &mut v1::TraceEvent) {
 
 /// Copies a malformed message's type and transaction ID, if readable.
 fn describe_header(packet: &Packet<'_>, event: &mut v1::TraceEvent) {
-    let Some(header) = peek(packet.bytes).message else { return };
+    let Some(header) = peek(packet.bytes).message else {
+        return;
+    };
     let [kind, transaction_id @ ..]: [u8; CLIENT_HEADER_LEN] = header;
     event.message = match MessageKind::from_wire(kind) {
         Ok(kind) => kind.name().to_owned(),

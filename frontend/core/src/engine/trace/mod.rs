@@ -90,7 +90,10 @@ impl TraceLog {
 
     /// Ends all traces, for example when the connection that requested them closes.
     pub(in crate::engine) fn clear(&mut self) {
-        *self = Self { number: self.number, ..Self::default() };
+        *self = Self {
+            number: self.number,
+            ..Self::default()
+        };
     }
 
     /// Whether any client is traced.
@@ -102,16 +105,27 @@ impl TraceLog {
     /// Starts an event for a message, if its client is traced.
     pub(in crate::engine) fn begin(&mut self, message: TracedMessage<'_, '_>) {
         self.current = None;
-        let Some(mut event) = capture::event(&self.filters, message.packet) else { return };
-        let Some(number) = self.next_number(message.now) else { return };
-        let interface = message.interfaces.iter().find(|i| i.index == message.packet.interface_index);
+        let Some(mut event) = capture::event(&self.filters, message.packet) else {
+            return;
+        };
+        let Some(number) = self.next_number(message.now) else {
+            return;
+        };
+        let interface = message
+            .interfaces
+            .iter()
+            .find(|i| i.index == message.packet.interface_index);
         event.number = number;
         event.interface = interface.map(|i| i.name.clone()).unwrap_or_default();
         event.cluster_ms_at_most = message.cluster_at_most.map_or(0, ClusterTime::as_millis);
         event.occasion = message.trigger.to_owned();
         if message.trigger != ARRIVED {
             let known = WaitingMessage::of(&event);
-            let earlier = self.waiting.iter().rev().find(|(waiting, _)| *waiting == known);
+            let earlier = self
+                .waiting
+                .iter()
+                .rev()
+                .find(|(waiting, _)| *waiting == known);
             event.follows = earlier.map_or(0, |(_, number)| *number);
         }
         self.current = Some(Box::new(event));
@@ -170,13 +184,17 @@ impl TraceLog {
         "discarded".clone_into(&mut event.decision);
         reason.name().clone_into(&mut event.reason);
         event.text = reason.to_string();
-        event.notes.extend(explain_discard(reason).map(str::to_owned));
+        event
+            .notes
+            .extend(explain_discard(reason).map(str::to_owned));
         self.end();
     }
 
     /// Finishes the current event as a held message or pending reply.
     pub(in crate::engine) fn waiting(&mut self) {
-        let Some(event) = self.current.as_deref_mut() else { return };
+        let Some(event) = self.current.as_deref_mut() else {
+            return;
+        };
         "kept".clone_into(&mut event.decision);
         if event.reason.is_empty() {
             "partner".clone_into(&mut event.reason);
@@ -185,7 +203,8 @@ impl TraceLog {
         if self.waiting.len() >= WAITING_MAX {
             self.waiting.pop_front();
         }
-        self.waiting.push_back((WaitingMessage::of(event), event.number));
+        self.waiting
+            .push_back((WaitingMessage::of(event), event.number));
         self.end();
     }
 
@@ -216,7 +235,9 @@ impl TraceLog {
             return;
         }
         let Some(mark) = mark else { return };
-        let Some(number) = self.next_number(now) else { return };
+        let Some(number) = self.next_number(now) else {
+            return;
+        };
         let (decision, reason, text) = match outcome {
             Ok((reason, text)) => ("sent", reason, text.to_owned()),
             Err(reason) => ("not-sent", reason.name(), reason.to_string()),
@@ -231,7 +252,12 @@ impl TraceLog {
             decision: decision.to_owned(),
             reason: reason.to_owned(),
             text,
-            notes: outcome.err().and_then(explain_discard).map(str::to_owned).into_iter().collect(),
+            notes: outcome
+                .err()
+                .and_then(explain_discard)
+                .map(str::to_owned)
+                .into_iter()
+                .collect(),
             ..v1::TraceEvent::default()
         });
     }
@@ -272,7 +298,11 @@ pub(in crate::engine) struct TracedMessage<'p, 'b> {
 }
 
 fn answer_name(message_type: u8) -> &'static str {
-    if message_type == msg::ADVERTISE { "advertise" } else { "reply" }
+    if message_type == msg::ADVERTISE {
+        "advertise"
+    } else {
+        "reply"
+    }
 }
 
 /// Explains the safety rule behind a discard, if any.
@@ -284,10 +314,12 @@ fn explain_discard(reason: Discard) -> Option<&'static str> {
         Discard::RangesDry | Discard::RangePending => {
             Some("a frontend assigns new leases only from its own ranges, which are exhausted")
         }
-        Discard::UnrecordedLease | Discard::AdoptionPending => {
-            Some("neither the partner nor the store has ruled out that another frontend assigned the lease")
+        Discard::UnrecordedLease | Discard::AdoptionPending => Some(
+            "neither the partner nor the store has ruled out that another frontend assigned the lease",
+        ),
+        Discard::PromiseRefused => {
+            Some("a held response is dropped if the store rejects any of its leases")
         }
-        Discard::PromiseRefused => Some("a held response is dropped if the store rejects any of its leases"),
         _ => None,
     }
 }
@@ -303,7 +335,9 @@ fn explain_cause(cause: Cause) -> &'static str {
         Cause::PartnerLinkDown => "the partner is not serving this link",
         Cause::RelayUnseen => "the partner is not receiving messages from this relay",
         Cause::Elapsed => "the client has waited longer than takeover_after",
-        Cause::Retransmitted => "the client retransmitted a message that was deferred to the partner",
+        Cause::Retransmitted => {
+            "the client retransmitted a message that was deferred to the partner"
+        }
         Cause::Unhandled => "the message was deferred to the partner, which did not handle it",
     }
 }

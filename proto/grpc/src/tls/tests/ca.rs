@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, ExtendedKeyUsagePurpose,
-    IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SanType, SerialNumber,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType,
+    ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
+    RevokedCertParams, SanType, SerialNumber, date_time_ymd,
 };
 use tempfile::TempDir;
 
@@ -19,7 +19,13 @@ use crate::tls::TlsFiles;
 pub(super) const DAY: i64 = 86_400;
 
 pub(super) fn now() -> i64 {
-    i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()).unwrap()
+    i64::try_from(
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_secs(),
+    )
+    .unwrap()
 }
 
 fn since_epoch(unix_secs: i64) -> Duration {
@@ -51,8 +57,17 @@ impl TestCa {
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        fs::write(dir.path().join("ca.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
-        let mut ca = Self { dir, issuer: Issuer::new(params, key), revoked: Vec::new(), next_serial: 1 };
+        fs::write(
+            dir.path().join("ca.pem"),
+            params.self_signed(&key).unwrap().pem(),
+        )
+        .unwrap();
+        let mut ca = Self {
+            dir,
+            issuer: Issuer::new(params, key),
+            revoked: Vec::new(),
+            next_serial: 1,
+        };
         ca.write_crl();
         ca
     }
@@ -81,7 +96,9 @@ impl TestCa {
         params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into().unwrap())];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if matches!(role, Role::Store | Role::Frontend) {
-            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+            params
+                .extended_key_usages
+                .push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         let serial = self.next_serial;
         self.next_serial += 1;
@@ -122,7 +139,10 @@ impl TestCa {
             revoked_certs: self.revoked.iter().map(revoked).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        replace(&self.path().join("crl.pem"), &list.signed_by(&self.issuer).unwrap().pem().unwrap());
+        replace(
+            &self.path().join("crl.pem"),
+            &list.signed_by(&self.issuer).unwrap().pem().unwrap(),
+        );
     }
 }
 

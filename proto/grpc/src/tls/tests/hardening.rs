@@ -31,7 +31,12 @@ impl Health for HangingService {
 #[tokio::test]
 async fn sec_11_concurrent_calls_are_limited_per_connection() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let incoming = listen(listener, &Security::InsecureLoopback, ConnectionLimits::default()).unwrap();
+    let incoming = listen(
+        listener,
+        &Security::InsecureLoopback,
+        ConnectionLimits::default(),
+    )
+    .unwrap();
     let address = incoming.local_address().to_string();
     let calls = Arc::new(AtomicUsize::new(0));
     let service = HealthServer::new(HangingService(Arc::clone(&calls)));
@@ -58,11 +63,20 @@ async fn sec_11_concurrent_calls_are_limited_per_connection() {
 #[test]
 fn insecure_settings_warn_with_a_fix() {
     let warning = Security::InsecureLoopback.insecurity_warning().unwrap();
-    assert!(warning.contains("any local user") && warning.contains("use [tls]"), "{warning}");
+    assert!(
+        warning.contains("any local user") && warning.contains("use [tls]"),
+        "{warning}"
+    );
     let mut ca = TestCa::new();
     let mut files = ca.issue("berlin", Role::Frontend, "fe-a").files;
-    assert_eq!(Security::open(files.clone()).unwrap().insecurity_warning(), None);
+    assert_eq!(
+        Security::open(files.clone()).unwrap().insecurity_warning(),
+        None
+    );
     files.crl = None;
     let warning = Security::open(files).unwrap().insecurity_warning().unwrap();
-    assert!(warning.contains("[tls] has no `crl`") && warning.contains("crl.pem"), "{warning}");
+    assert!(
+        warning.contains("[tls] has no `crl`") && warning.contains("crl.pem"),
+        "{warning}"
+    );
 }

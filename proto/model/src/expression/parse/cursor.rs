@@ -21,7 +21,11 @@ pub(super) struct Cursor<'t> {
 
 impl<'t> Cursor<'t> {
     pub(super) fn new(text: &'t str) -> Self {
-        let mut cursor = Self { text, at: 0, end: 0 };
+        let mut cursor = Self {
+            text,
+            at: 0,
+            end: 0,
+        };
         cursor.advance(0);
         cursor
     }
@@ -37,7 +41,10 @@ impl<'t> Cursor<'t> {
 
     /// Peeks at the leading characters that satisfy `predicate`.
     pub(super) fn peek_while(&self, predicate: impl Fn(char) -> bool) -> &'t str {
-        self.rest().split(|c| !predicate(c)).next().unwrap_or_default()
+        self.rest()
+            .split(|c| !predicate(c))
+            .next()
+            .unwrap_or_default()
     }
 
     /// Peeks at the next word.
@@ -48,7 +55,11 @@ impl<'t> Cursor<'t> {
     /// Consumes `token` if it is next.
     pub(super) fn eat(&mut self, token: &str) -> bool {
         let is_word = token.starts_with(char::is_alphabetic);
-        let is_next = if is_word { self.word() == token } else { self.rest().starts_with(token) };
+        let is_next = if is_word {
+            self.word() == token
+        } else {
+            self.rest().starts_with(token)
+        };
         if is_next {
             self.advance(token.len());
         }
@@ -56,25 +67,44 @@ impl<'t> Cursor<'t> {
     }
 
     pub(super) fn expect(&mut self, token: &str) -> Result<(), ParseError> {
-        if self.eat(token) { Ok(()) } else { Err(self.expected(&format!("`{token}`"))) }
+        if self.eat(token) {
+            Ok(())
+        } else {
+            Err(self.expected(&format!("`{token}`")))
+        }
     }
 
     /// Consumes the first matching token and returns its value.
     pub(super) fn one_of<T: Clone>(&mut self, choices: &[(&str, T)]) -> Option<T> {
-        choices.iter().find(|(word, _)| self.eat(word)).map(|(_, value)| value.clone())
+        choices
+            .iter()
+            .find(|(word, _)| self.eat(word))
+            .map(|(_, value)| value.clone())
     }
 
     /// Consumes a dot followed by one of `choices`.
     pub(super) fn field<T: Clone>(&mut self, choices: &[(&str, T)]) -> Result<T, ParseError> {
-        let found = if self.eat(".") { self.one_of(choices) } else { None };
+        let found = if self.eat(".") {
+            self.one_of(choices)
+        } else {
+            None
+        };
         found.ok_or_else(|| {
-            let names: Vec<String> = choices.iter().map(|(word, _)| format!("`.{word}`")).collect();
+            let names: Vec<String> = choices
+                .iter()
+                .map(|(word, _)| format!("`.{word}`"))
+                .collect();
             self.expected(&names.join(" or "))
         })
     }
 
     /// Consumes `text` if `value` is `Some`, and otherwise fails with "expected `what`".
-    pub(super) fn take<T>(&mut self, text: &str, value: Option<T>, what: &str) -> Result<T, ParseError> {
+    pub(super) fn take<T>(
+        &mut self,
+        text: &str,
+        value: Option<T>,
+        what: &str,
+    ) -> Result<T, ParseError> {
         let value = value.ok_or_else(|| self.expected(what))?;
         self.advance(text.len());
         Ok(value)
@@ -90,15 +120,19 @@ impl<'t> Cursor<'t> {
         let Some(inside) = self.rest().strip_prefix('\'') else {
             return Err(self.expected("a string in single quotes"));
         };
-        let (text, _) = inside.split_once('\'').ok_or_else(|| self.error("unterminated string"))?;
+        let (text, _) = inside
+            .split_once('\'')
+            .ok_or_else(|| self.error("unterminated string"))?;
         self.advance(text.len() + 2);
         Ok(text)
     }
 
     /// Consumes a string, hex, address or number literal, if one is next.
     pub(super) fn literal(&mut self) -> Result<Option<Vec<u8>>, ParseError> {
-        let (word, address) =
-            (self.word(), self.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'));
+        let (word, address) = (
+            self.word(),
+            self.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '.'),
+        );
         Ok(Some(if self.rest().starts_with('\'') {
             self.quoted()?.as_bytes().to_vec()
         } else if let Some(digits) = word.strip_prefix("0x").or_else(|| word.strip_prefix("0X")) {
@@ -115,7 +149,9 @@ impl<'t> Cursor<'t> {
                 IpAddr::V6(address) => address.octets().to_vec(),
             }
         } else if word.starts_with(|c: char| c.is_ascii_digit() || c == '-') {
-            self.number::<u32>("a number from 0 to 4294967295")?.to_be_bytes().to_vec()
+            self.number::<u32>("a number from 0 to 4294967295")?
+                .to_be_bytes()
+                .to_vec()
         } else {
             return Ok(None);
         }))
@@ -126,12 +162,22 @@ impl<'t> Cursor<'t> {
     }
 
     pub(super) fn error(&self, message: impl Into<String>) -> ParseError {
-        let near: String = self.rest().lines().next().unwrap_or_default().chars().take(24).collect();
+        let near: String = self
+            .rest()
+            .lines()
+            .next()
+            .unwrap_or_default()
+            .chars()
+            .take(24)
+            .collect();
         let place = match self.text[..self.at].chars().count() + 1 {
             _ if near.is_empty() => "at the end of the expression".to_owned(),
             column => format!("at character {column}, `{}`", near.trim_end()),
         };
-        ParseError { place, message: message.into() }
+        ParseError {
+            place,
+            message: message.into(),
+        }
     }
 }
 
@@ -140,7 +186,13 @@ fn hex(digits: &str) -> Option<Vec<u8>> {
     if digits.is_empty() {
         return None;
     }
-    let digits: Vec<u32> = digits.chars().map(|digit| digit.to_digit(16)).collect::<Option<_>>()?;
-    let bytes = digits.rchunks(2).rev().map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit));
+    let digits: Vec<u32> = digits
+        .chars()
+        .map(|digit| digit.to_digit(16))
+        .collect::<Option<_>>()?;
+    let bytes = digits
+        .rchunks(2)
+        .rev()
+        .map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit));
     bytes.map(|byte| u8::try_from(byte).ok()).collect()
 }

@@ -31,20 +31,45 @@ const OPTION_ACCESSORS: [(&str, Accessor); 4] = [
 
 /// Parses a field accessor, if one is next.
 pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
-    let path_to = |code, part| Path { root: Root::Message, steps: vec![Step::first(code)], part };
+    let path_to = |code, part| Path {
+        root: Root::Message,
+        steps: vec![Step::first(code)],
+        part,
+    };
     let (word, start) = (c.word(), *c);
     c.eat(word);
     let value = match word {
         "option" => {
-            return options(c, Path { root: Root::Message, steps: Vec::new(), part: Part::Data }).map(Some);
+            return options(
+                c,
+                Path {
+                    root: Root::Message,
+                    steps: Vec::new(),
+                    part: Part::Data,
+                },
+            )
+            .map(Some);
         }
         "relay6" => return relay(c).map(Some),
         "vendor" | "vendor-class" => {
-            return vendor(c, path_to(if word == "vendor" { VENDOR_OPTS } else { VENDOR_CLASS }, Part::Data))
-                .map(Some);
+            return vendor(
+                c,
+                path_to(
+                    if word == "vendor" {
+                        VENDOR_OPTS
+                    } else {
+                        VENDOR_CLASS
+                    },
+                    Part::Data,
+                ),
+            )
+            .map(Some);
         }
         "user-class" => return items(c, path_to(USER_CLASS, Part::Data), 0).map(Some),
-        "fqdn" => Value::call(Function::NameText, Value::Path(path_to(CLIENT_FQDN, Part::Name))),
+        "fqdn" => Value::call(
+            Function::NameText,
+            Value::Path(path_to(CLIENT_FQDN, Part::Name)),
+        ),
         "duid" if !c.rest().starts_with('.') => Value::Path(path_to(CLIENT_ID, Part::Data)),
         "duid" => {
             let part = c.field(&[
@@ -57,7 +82,11 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
             ])?;
             let value = Value::Path(path_to(CLIENT_ID, Part::Duid(part)));
             let is_short = matches!(part, DuidPart::Type | DuidPart::HardwareType);
-            if is_short { Value::call(Function::Widen, value) } else { value }
+            if is_short {
+                Value::call(Function::Widen, value)
+            } else {
+                value
+            }
         }
         "mac" => Value::Packet(PacketField::Mac),
         "pkt" => Value::Packet(c.field(&[
@@ -66,11 +95,14 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
             ("dst", PacketField::Destination),
             ("len", PacketField::Length),
         ])?),
-        "pkt6" => Value::Packet(
-            c.field(&[("msgtype", PacketField::MessageType), ("transid", PacketField::TransactionId)])?,
-        ),
+        "pkt6" => Value::Packet(c.field(&[
+            ("msgtype", PacketField::MessageType),
+            ("transid", PacketField::TransactionId),
+        ])?),
         "pkt4" | "relay4" => {
-            return Err(start.error(format!("`{word}` applies only to DHCPv4; use pkt6, relay6 or mac")));
+            return Err(start.error(format!(
+                "`{word}` applies only to DHCPv4; use pkt6, relay6 or mac"
+            )));
         }
         _ => {
             *c = start;
@@ -81,17 +113,30 @@ pub(super) fn field(c: &mut Cursor<'_>) -> Result<Option<Field>, ParseError> {
 }
 
 /// Reads `[NUMBER]`, or `[*]` as `None`.
-fn index_or_wildcard<T: std::str::FromStr>(c: &mut Cursor<'_>, what: &str) -> Result<Option<T>, ParseError> {
+fn index_or_wildcard<T: std::str::FromStr>(
+    c: &mut Cursor<'_>,
+    what: &str,
+) -> Result<Option<T>, ParseError> {
     c.expect("[")?;
-    let number = if c.eat("*") { None } else { Some(c.number(what)?) };
+    let number = if c.eat("*") {
+        None
+    } else {
+        Some(c.number(what)?)
+    };
     c.expect("]")?;
     Ok(number)
 }
 
 fn relay(c: &mut Cursor<'_>) -> Result<Field, ParseError> {
-    let level =
-        index_or_wildcard(c, "a relay level (0 is closest to the server, -1 is closest to the client)")?;
-    let path = Path { root: level.map_or(Root::EachRelay, Root::Relay), steps: Vec::new(), part: Part::Data };
+    let level = index_or_wildcard(
+        c,
+        "a relay level (0 is closest to the server, -1 is closest to the client)",
+    )?;
+    let path = Path {
+        root: level.map_or(Root::EachRelay, Root::Relay),
+        steps: Vec::new(),
+        part: Part::Data,
+    };
     match c.field(&[
         ("option", Accessor::Option),
         ("linkaddr", Accessor::Part(Part::LinkAddress)),
@@ -110,7 +155,8 @@ fn vendor(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
         let part = c.field(&[("enterprise", Part::Enterprise)])?;
         return Ok(Field::Value(Value::Path(Path { part, ..path })));
     }
-    path.steps[0].enterprise = index_or_wildcard(c, "an enterprise number")?.filter(|number| *number != 0);
+    path.steps[0].enterprise =
+        index_or_wildcard(c, "an enterprise number")?.filter(|number| *number != 0);
     if path.steps[0].code == VENDOR_CLASS {
         items(c, path, 4)
     } else if c.field(&[("option", true), ("exists", false)])? {
@@ -124,29 +170,40 @@ fn items(c: &mut Cursor<'_>, path: Path, skip: usize) -> Result<Field, ParseErro
     if c.field(&[("data", false), ("exists", true)])? {
         return Ok(Field::Exists(Atom::Exists(path)));
     }
-    let index =
-        if c.rest().starts_with('[') { index_or_wildcard(c, "a number from 0 to 255")? } else { Some(0) };
-    Ok(Field::Value(Value::Path(Path { part: Part::Item { skip, index }, ..path })))
+    let index = if c.rest().starts_with('[') {
+        index_or_wildcard(c, "a number from 0 to 255")?
+    } else {
+        Some(0)
+    };
+    Ok(Field::Value(Value::Path(Path {
+        part: Part::Item { skip, index },
+        ..path
+    })))
 }
 
 /// Reads what follows the word `option`.
 fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
     loop {
         // Only these options contain sub-options from the standard DHCPv6 code space.
-        let is_standard = |steps: &[Step]| steps.iter().all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66));
+        let is_standard = |steps: &[Step]| {
+            steps
+                .iter()
+                .all(|step| matches!(step.code, 3..=5 | 25 | 26 | 66))
+        };
         let skip = match path.steps.split_last() {
-            Some((outer, above)) if is_standard(above) => {
-                names::suboption_offset(outer.code).ok_or_else(|| {
+            Some((outer, above)) if is_standard(above) => names::suboption_offset(outer.code)
+                .ok_or_else(|| {
                     c.error(format!(
                         "option {} has no sub-options; use substring() to extract part of it",
                         outer.code
                     ))
-                })?
-            }
+                })?,
             _ => 0,
         };
         if path.steps.len() == STEPS_MAX {
-            return Err(c.error(format!("options are nested more than {STEPS_MAX} levels deep")));
+            return Err(c.error(format!(
+                "options are nested more than {STEPS_MAX} levels deep"
+            )));
         }
         let is_standard = is_standard(&path.steps);
         let code = code(c, is_standard)?;
@@ -155,14 +212,22 @@ fn options(c: &mut Cursor<'_>, mut path: Path) -> Result<Field, ParseError> {
             c.expect("*")?;
             c.expect("]")?;
         }
-        path.steps.push(Step { skip, code, enterprise: None, is_wildcard });
+        path.steps.push(Step {
+            skip,
+            code,
+            enterprise: None,
+            is_wildcard,
+        });
         let before = *c;
         match c.field(&OPTION_ACCESSORS)? {
             Accessor::Option => {}
             Accessor::Exists => return Ok(Field::Exists(Atom::Exists(path))),
             Accessor::Text if is_standard && names::is_non_text(code) => {
-                let instead =
-                    if code == CLIENT_FQDN { "`fqdn` for the name" } else { "`.hex` for the raw bytes" };
+                let instead = if code == CLIENT_FQDN {
+                    "`fqdn` for the name"
+                } else {
+                    "`.hex` for the raw bytes"
+                };
                 return Err(before.error(format!("option {code} is not a string; use {instead}")));
             }
             _ => return Ok(Field::Value(Value::Path(path))),
@@ -175,8 +240,12 @@ fn code(c: &mut Cursor<'_>, has_names: bool) -> Result<u16, ParseError> {
     let word = c.word();
     let code = if has_names && word.starts_with(char::is_alphabetic) {
         let suggestion = || did_you_mean(word, names::kea_names().map(|(name, _)| name));
-        let unknown =
-            || c.error(format!("`{word}` is not a known option name or a numeric code{}", suggestion()));
+        let unknown = || {
+            c.error(format!(
+                "`{word}` is not a known option name or a numeric code{}",
+                suggestion()
+            ))
+        };
         let code = names::code(word).ok_or_else(unknown)?;
         c.eat(word);
         code

@@ -10,7 +10,8 @@ pub use cursor::ParseError;
 use std::cmp::Ordering::{Equal, Greater, Less};
 
 use super::ast::{
-    Atom, Comparison, Expression, Function, Part, Path, Root, Step, Test, Uses, Value, ValueExpression,
+    Atom, Comparison, Expression, Function, Part, Path, Root, Step, Test, Uses, Value,
+    ValueExpression,
 };
 use super::names::VENDOR_CLASS;
 use super::pattern::Pattern;
@@ -49,16 +50,24 @@ impl Expression {
     /// Parses a boolean expression. `earlier` lists the classes defined before this one.
     pub fn parse(text: &str, earlier: &[&str]) -> Result<Self, ParseError> {
         let end = "`and`, `or` or the end of the expression";
-        let (test, uses) = parse_all(text, earlier, end, |parser| parser.test(Parser::disjunction))?;
-        Ok(Self { text: text.to_owned(), test, uses })
+        let (test, uses) = parse_all(text, earlier, end, |parser| {
+            parser.test(Parser::disjunction)
+        })?;
+        Ok(Self {
+            text: text.to_owned(),
+            test,
+            uses,
+        })
     }
 }
 
 impl ValueExpression {
     /// Parses a value expression, in which `member()` may reference `classes`.
     pub fn parse(text: &str, classes: &[&str]) -> Result<(Self, Uses), ParseError> {
-        parse_all(text, classes, "the end of the expression", |parser| parser.value(Parser::disjunction))
-            .map(|(value, uses)| (Self(value), uses))
+        parse_all(text, classes, "the end of the expression", |parser| {
+            parser.value(Parser::disjunction)
+        })
+        .map(|(value, uses)| (Self(value), uses))
     }
 }
 
@@ -68,9 +77,16 @@ fn parse_all<T>(
     end: &str,
     rule: fn(&mut Parser<'_>) -> ParseResult<T>,
 ) -> ParseResult<(T, Uses)> {
-    let mut parser = Parser { c: Cursor::new(text), earlier, uses: Uses::default(), depth: 0 };
+    let mut parser = Parser {
+        c: Cursor::new(text),
+        earlier,
+        uses: Uses::default(),
+        depth: 0,
+    };
     if text.len() > LEN_MAX {
-        return Err(parser.c.error(format!("the expression exceeds {LEN_MAX} bytes")));
+        return Err(parser
+            .c
+            .error(format!("the expression exceeds {LEN_MAX} bytes")));
     }
     let parsed = rule(&mut parser)?;
     if !parser.c.rest().is_empty() {
@@ -124,7 +140,11 @@ impl Parser<'_> {
 
     fn negation(&mut self) -> ParseResult<Node> {
         if self.c.eat("not") {
-            self.nested(|parser| Ok(Node::Test(Test::Not(Box::new(parser.test(Self::negation)?)))))
+            self.nested(|parser| {
+                Ok(Node::Test(Test::Not(Box::new(
+                    parser.test(Self::negation)?,
+                ))))
+            })
         } else {
             self.comparison()
         }
@@ -133,10 +153,14 @@ impl Parser<'_> {
     fn nested(&mut self, rule: fn(&mut Self) -> ParseResult<Node>) -> ParseResult<Node> {
         self.uses.size += 1;
         if self.depth == DEPTH_MAX {
-            return Err(self.c.error(format!("the expression is nested more than {DEPTH_MAX} levels deep")));
+            return Err(self.c.error(format!(
+                "the expression is nested more than {DEPTH_MAX} levels deep"
+            )));
         }
         if self.uses.size > SIZE_MAX {
-            return Err(self.c.error(format!("the expression has more than {SIZE_MAX} terms")));
+            return Err(self
+                .c
+                .error(format!("the expression has more than {SIZE_MAX} terms")));
         }
         self.depth += 1;
         let node = rule(self);
@@ -147,7 +171,12 @@ impl Parser<'_> {
     fn comparison(&mut self) -> ParseResult<Node> {
         let start = self.c;
         let left = self.sum()?;
-        let orders = [("<=", [Less, Equal]), (">=", [Greater, Equal]), ("<", [Less; 2]), (">", [Greater; 2])];
+        let orders = [
+            ("<=", [Less, Equal]),
+            (">=", [Greater, Equal]),
+            ("<", [Less; 2]),
+            (">", [Greater; 2]),
+        ];
         let with = if self.c.eat("==") {
             Comparison::Equal(self.value(Self::sum)?)
         } else if self.c.eat("!=") {
@@ -155,8 +184,14 @@ impl Parser<'_> {
         } else if let Some(orders) = self.c.one_of(&orders) {
             Comparison::Order(orders, self.value(Self::sum)?)
         } else if self.c.eat("in") {
-            let prefix = self.c.peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
-            Comparison::Within(self.c.take(prefix, prefix.parse().ok(), "a prefix such as 2001:db8::/48")?)
+            let prefix = self
+                .c
+                .peek_while(|c| c.is_ascii_hexdigit() || c == ':' || c == '/');
+            Comparison::Within(self.c.take(
+                prefix,
+                prefix.parse().ok(),
+                "a prefix such as 2001:db8::/48",
+            )?)
         } else {
             return Ok(left);
         };
@@ -203,9 +238,9 @@ impl Parser<'_> {
         }
         if !KEYWORDS.split(' ').any(|known| known == word) && word != "sifelse" {
             let suggestion = did_you_mean(word, KEYWORDS.split(' '));
-            return Err(
-                start.error(format!("unknown keyword `{word}` (strings need single quotes){suggestion}"))
-            );
+            return Err(start.error(format!(
+                "unknown keyword `{word}` (strings need single quotes){suggestion}"
+            )));
         }
         self.c.eat(word);
         self.c.expect("(")?;
@@ -250,14 +285,26 @@ impl Parser<'_> {
             ("ALL", _) => Ok(Atom::Always),
             ("KNOWN" | "UNKNOWN", _) => Ok(Atom::Known(name == "KNOWN")),
             (_, Some(item)) => {
-                let part = Part::Item { skip: 4, index: Some(0) };
-                let first =
-                    Value::Path(Path { root: Root::Message, steps: vec![Step::first(VENDOR_CLASS)], part });
-                compare(first, Comparison::Equal(Value::Constant(item.into())), start)
+                let part = Part::Item {
+                    skip: 4,
+                    index: Some(0),
+                };
+                let first = Value::Path(Path {
+                    root: Root::Message,
+                    steps: vec![Step::first(VENDOR_CLASS)],
+                    part,
+                });
+                compare(
+                    first,
+                    Comparison::Equal(Value::Constant(item.into())),
+                    start,
+                )
             }
             _ => {
                 let suggestion = did_you_mean(name, self.earlier.iter().copied());
-                Err(start.error(format!("no class `{name}` is defined before this one{suggestion}")))
+                Err(start.error(format!(
+                    "no class `{name}` is defined before this one{suggestion}"
+                )))
             }
         }
     }
@@ -284,16 +331,26 @@ impl Parser<'_> {
         let function = match word {
             "concat" => return Ok(Value::Concat(vec![first, self.next_value()?])),
             "hexstring" => {
-                return Ok(Value::Call(Function::Hexstring, Box::new([first, self.next_value()?])));
+                return Ok(Value::Call(
+                    Function::Hexstring,
+                    Box::new([first, self.next_value()?]),
+                ));
             }
             "split" => {
                 let values = Box::new([first, self.next_value()?]);
-                return Ok(Value::Call(Function::Split(self.next_number("a field number")?), values));
+                return Ok(Value::Call(
+                    Function::Split(self.next_number("a field number")?),
+                    values,
+                ));
             }
             "substring" => {
                 let from = self.next_number("a start offset")?;
                 self.c.expect(",")?;
-                let length = if self.c.eat("all") { None } else { Some(self.c.number("a length or `all`")?) };
+                let length = if self.c.eat("all") {
+                    None
+                } else {
+                    Some(self.c.number("a length or `all`")?)
+                };
                 Function::Substring(from, length)
             }
             "lcase" => Function::Lowercase,
@@ -304,9 +361,13 @@ impl Parser<'_> {
                     .trim_start_matches('u')
                     .strip_prefix("int")
                     .and_then(|rest| rest.strip_suffix("totext"));
-                let bits: usize =
-                    bits.and_then(|bits| bits.parse().ok()).ok_or_else(|| start.expected("a value"))?;
-                Function::NumberText { bytes: bits / 8, is_signed: !word.starts_with('u') }
+                let bits: usize = bits
+                    .and_then(|bits| bits.parse().ok())
+                    .ok_or_else(|| start.expected("a value"))?;
+                Function::NumberText {
+                    bytes: bits / 8,
+                    is_signed: !word.starts_with('u'),
+                }
             }
         };
         Ok(Value::call(function, first))
@@ -325,14 +386,20 @@ fn as_value(node: Node, start: Cursor<'_>) -> ParseResult<Value> {
 fn compare(mut value: Value, mut with: Comparison, start: Cursor<'_>) -> ParseResult<Atom> {
     let mut wildcards = Vec::new();
     extract_wildcards(&mut value, &mut wildcards);
-    if let Comparison::Equal(other) | Comparison::Unequal(other) | Comparison::Order(_, other) = &mut with {
+    if let Comparison::Equal(other) | Comparison::Unequal(other) | Comparison::Order(_, other) =
+        &mut with
+    {
         extract_wildcards(other, &mut wildcards);
     }
     wildcards.dedup();
     if wildcards.len() > 1 {
         return Err(start.error("a comparison cannot contain two different `[*]` values"));
     }
-    Ok(Atom::Compare { value, with, each: wildcards.pop() })
+    Ok(Atom::Compare {
+        value,
+        with,
+        each: wildcards.pop(),
+    })
 }
 
 /// Replaces wildcard paths in `value` with [`Value::Instance`] and collects them.

@@ -34,8 +34,16 @@ impl Host {
     }
 
     fn write(&self, out: &mut Writer<'_>) {
-        let HostSettings { options, hostname, lifetimes, classes, description, inventory, resolved, .. } =
-            self.settings();
+        let HostSettings {
+            options,
+            hostname,
+            lifetimes,
+            classes,
+            description,
+            inventory,
+            resolved,
+            ..
+        } = self.settings();
         if self.frontend_level() > FrontendLevel::SECOND
             || *resolved > 0
             || !description.is_empty()
@@ -43,10 +51,29 @@ impl Host {
         {
             return out.0.extend(v1::Host::from(self).encode_to_vec());
         }
-        let [link, interface_id, remote_id, subscriber_id, link_layer, duid, ..] = self.key.fields();
-        let options = options.to_wire().map(|options| options.encode_to_vec()).unwrap_or_default();
-        let values =
-            [self.name.as_bytes(), duid, &options, link, link_layer, interface_id, remote_id, subscriber_id];
+        let [
+            link,
+            interface_id,
+            remote_id,
+            subscriber_id,
+            link_layer,
+            duid,
+            ..,
+        ] = self.key.fields();
+        let options = options
+            .to_wire()
+            .map(|options| options.encode_to_vec())
+            .unwrap_or_default();
+        let values = [
+            self.name.as_bytes(),
+            duid,
+            &options,
+            link,
+            link_layer,
+            interface_id,
+            remote_id,
+            subscriber_id,
+        ];
         for (field, value) in (1..).zip(values).filter(|(_, value)| !value.is_empty()) {
             out.bytes(field, value);
         }
@@ -65,15 +92,28 @@ impl Host {
 
     /// Decodes a stored [`v1::Host`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes)
-            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::Host>(bytes, "host")?), Ok)
+        Self::decode_fast(bytes).map_or_else(
+            || Self::try_from(&decode_with_prost::<v1::Host>(bytes, "host")?),
+            Ok,
+        )
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
         let (mut reader, text) = (Reader(bytes), |bytes| str::from_utf8(bytes).ok());
-        let [name, duid, options, link, link_layer, interface_id, remote_id, subscriber_id] =
-            [1, 2, 3, 4, 5, 6, 7, 8].map(|field| reader.bytes(field).unwrap_or_default());
-        let options = (!options.is_empty()).then(|| v1::DhcpOptions::decode(options)).transpose().ok()?;
+        let [
+            name,
+            duid,
+            options,
+            link,
+            link_layer,
+            interface_id,
+            remote_id,
+            subscriber_id,
+        ] = [1, 2, 3, 4, 5, 6, 7, 8].map(|field| reader.bytes(field).unwrap_or_default());
+        let options = (!options.is_empty())
+            .then(|| v1::DhcpOptions::decode(options))
+            .transpose()
+            .ok()?;
         let mut fixed = SmallVec::<[Prefix; 4]>::new();
         while Reader(reader.0).bytes(9).is_some() {
             fixed.push(reader.prefix(9)?);
@@ -95,8 +135,16 @@ impl Host {
         }
         settings.classes.shrink_to_fit();
         reader.end(())?;
-        let fields =
-            [text(link)?.as_bytes(), interface_id, remote_id, subscriber_id, link_layer, duid, &[], &[]];
+        let fields = [
+            text(link)?.as_bytes(),
+            interface_id,
+            remote_id,
+            subscriber_id,
+            link_layer,
+            duid,
+            &[],
+            &[],
+        ];
         Some(Self::new(text(name)?, &fields, &fixed, settings))
     }
 }
@@ -111,7 +159,15 @@ impl Reservation {
     }
 
     fn write(&self, out: &mut Writer<'_>) {
-        let Self { prefix, host, access, confirmation, since, bounds, lease } = self;
+        let Self {
+            prefix,
+            host,
+            access,
+            confirmation,
+            since,
+            bounds,
+            lease,
+        } = self;
         out.prefix(1, *prefix);
         if let Some(key) = host {
             out.bytes(2, key.as_bytes());
@@ -134,8 +190,10 @@ impl Reservation {
 
     /// Decodes and validates a [`v1::Reservation`].
     pub fn decode(bytes: &[u8]) -> Result<Self, ConvertError> {
-        Self::decode_fast(bytes)
-            .map_or_else(|| Self::try_from(&decode_with_prost::<v1::Reservation>(bytes, "reservation")?), Ok)
+        Self::decode_fast(bytes).map_or_else(
+            || Self::try_from(&decode_with_prost::<v1::Reservation>(bytes, "reservation")?),
+            Ok,
+        )
     }
 
     fn decode_fast(bytes: &[u8]) -> Option<Self> {
@@ -149,11 +207,20 @@ impl Reservation {
                 reader.0 = rest;
                 Access::Open
             } else {
-                reader.bytes(4).map(Duid::new).transpose().ok()?.map_or(Access::Nobody, Access::Only)
+                reader
+                    .bytes(4)
+                    .map(Duid::new)
+                    .transpose()
+                    .ok()?
+                    .map_or(Access::Nobody, Access::Only)
             },
             since: LogIndex(reader.number(6)?),
             bounds: FixedBounds::from_wire(reader.number(7)?, reader.number(8)?),
-            lease: reader.bytes(9).map(|lease| Lease::decode(lease).map(Arc::new)).transpose().ok()?,
+            lease: reader
+                .bytes(9)
+                .map(|lease| Lease::decode(lease).map(Arc::new))
+                .transpose()
+                .ok()?,
             confirmation: reader.number::<i32>(55)?.try_into().ok()?,
         };
         reader.end(reservation)
@@ -182,9 +249,9 @@ impl HostEvent {
         let mut reader = Reader(bytes);
         match (reader.bytes(1), reader.bytes(3), reader.0) {
             (Some(host), None, []) => Ok(Self::Host(Arc::new(Host::decode(host)?))),
-            (None, Some(reservation), []) => {
-                Ok(Self::Reservation(Arc::new(Reservation::decode(reservation)?)))
-            }
+            (None, Some(reservation), []) => Ok(Self::Reservation(Arc::new(Reservation::decode(
+                reservation,
+            )?))),
             _ => Self::try_from(&decode_with_prost::<v1::HostEvent>(bytes, "host event")?),
         }
     }

@@ -71,8 +71,12 @@ impl Partners {
 /// frontend can take load from each of the others.
 #[must_use]
 pub fn default_shards(frontends: usize) -> u32 {
-    let wanted = u32::try_from(frontends.saturating_mul(2)).unwrap_or(u32::MAX).min(*SHARDS.end());
-    wanted.next_power_of_two().clamp(*SHARDS.start(), *SHARDS.end())
+    let wanted = u32::try_from(frontends.saturating_mul(2))
+        .unwrap_or(u32::MAX)
+        .min(*SHARDS.end());
+    wanted
+        .next_power_of_two()
+        .clamp(*SHARDS.start(), *SHARDS.end())
 }
 
 /// Inherits the shard count from the active configuration if it is unset. The count determines how pools are split,
@@ -94,8 +98,14 @@ pub fn expand(
     division: Division,
 ) -> v1::Network {
     let mut out = configured.clone();
-    let Some(auto) = out.auto.take() else { return out };
-    let listed: BTreeSet<&String> = configured.relationships.iter().flat_map(|r| &r.pools).collect();
+    let Some(auto) = out.auto.take() else {
+        return out;
+    };
+    let listed: BTreeSet<&String> = configured
+        .relationships
+        .iter()
+        .flat_map(|r| &r.pools)
+        .collect();
     let mut shard_pools = vec![Vec::new(); auto.shards as usize];
     let active = parts::ActiveParts::new(before, auto.shards);
     out.pools.clear();
@@ -106,9 +116,10 @@ pub fn expand(
         }
         let parts = match division {
             Division::Even => parts::divide(pool, auto.shards, &active),
-            Division::PowersOfTwo => {
-                parts::split_by_power_of_two(pool, auto.shards).into_iter().enumerate().collect()
-            }
+            Division::PowersOfTwo => parts::split_by_power_of_two(pool, auto.shards)
+                .into_iter()
+                .enumerate()
+                .collect(),
         };
         for (shard, part) in parts {
             shard_pools[shard].push(part.name.clone());
@@ -116,8 +127,10 @@ pub fn expand(
         }
     }
     let servers: Vec<String> = (0..auto.shards).map(server_name).collect();
-    let before: Vec<Option<Partners>> =
-        servers.iter().map(|name| before.and_then(|n| partners_of(n, name))).collect();
+    let before: Vec<Option<Partners>> = servers
+        .iter()
+        .map(|name| before.and_then(|n| partners_of(n, name)))
+        .collect();
     let partners = step_all(&servers, &before, &auto.frontends, candidates);
     for ((name, partners), pools) in servers.into_iter().zip(partners).zip(shard_pools) {
         out.relationships.push(v1::Relationship {
@@ -145,9 +158,16 @@ pub fn next_step(
 ) -> Option<v1::Network> {
     let auto = configured.auto.as_ref()?;
     let servers: Vec<String> = (0..auto.shards).map(server_name).collect();
-    let before: Vec<Option<Partners>> = servers.iter().map(|name| partners_of(concrete, name)).collect();
+    let before: Vec<Option<Partners>> = servers
+        .iter()
+        .map(|name| partners_of(concrete, name))
+        .collect();
     let after = step_all(&servers, &before, &auto.frontends, candidates);
-    if before.iter().zip(&after).all(|(before, after)| before.as_ref() == Some(after)) {
+    if before
+        .iter()
+        .zip(&after)
+        .all(|(before, after)| before.as_ref() == Some(after))
+    {
         return None;
     }
     let mut out = concrete.clone();
@@ -163,7 +183,10 @@ pub fn next_step(
 fn partners_of(concrete: &v1::Network, server: &str) -> Option<Partners> {
     let r = concrete.relationships.iter().find(|r| r.name == server)?;
     let secondary = (!r.secondary.is_empty()).then(|| r.secondary.clone());
-    Some(Partners { primary: r.primary.clone(), secondary })
+    Some(Partners {
+        primary: r.primary.clone(),
+        secondary,
+    })
 }
 
 /// One step of every logical server towards balance.
@@ -173,7 +196,10 @@ fn step_all(
     listed: &[String],
     candidates: &Candidates<'_>,
 ) -> Vec<Partners> {
-    let mut usable: Vec<&String> = listed.iter().filter(|f| candidates.usable.contains(*f)).collect();
+    let mut usable: Vec<&String> = listed
+        .iter()
+        .filter(|f| candidates.usable.contains(*f))
+        .collect();
     if usable.is_empty() {
         // All frontends are draining, so keep the current partners.
         usable = listed.iter().collect();
@@ -186,7 +212,9 @@ fn step_all(
     let each = servers.iter().zip(before).zip(wanted);
     each.map(|((server, before), wanted)| match before {
         None => wanted,
-        Some(before) => step(before, &wanted, &|frontend| (candidates.up)(server, frontend)),
+        Some(before) => step(before, &wanted, &|frontend| {
+            (candidates.up)(server, frontend)
+        }),
     })
     .collect()
 }
@@ -202,10 +230,23 @@ fn step(before: &Partners, wanted: &Partners, up: &dyn Fn(&str) -> bool) -> Part
         return wanted.clone();
     }
     // Keep a partner that is up as secondary until the new one is up too. If both are up, keep the current secondary.
-    let retained = before.all().filter(|f| up(f) || !anyone_up).last().unwrap_or(&before.primary);
-    let Some(incoming) = wanted.all().find(|f| *f != retained) else { return before.clone() };
-    let next = Partners { primary: incoming.clone(), secondary: Some(retained.clone()) };
-    if next.same_frontends(before) { before.clone() } else { next }
+    let retained = before
+        .all()
+        .filter(|f| up(f) || !anyone_up)
+        .last()
+        .unwrap_or(&before.primary);
+    let Some(incoming) = wanted.all().find(|f| *f != retained) else {
+        return before.clone();
+    };
+    let next = Partners {
+        primary: incoming.clone(),
+        secondary: Some(retained.clone()),
+    };
+    if next.same_frontends(before) {
+        before.clone()
+    } else {
+        next
+    }
 }
 
 /// Balances partners with the fewest changes. Frontends differ by at most one in their number of primary roles, and
@@ -222,7 +263,13 @@ fn balanced(before: &[Option<Partners>], usable: &[&String]) -> Vec<Partners> {
         })
     });
     if count < 2 {
-        return primaries.iter().map(|f| Partners { primary: usable[*f].clone(), secondary: None }).collect();
+        return primaries
+            .iter()
+            .map(|f| Partners {
+                primary: usable[*f].clone(),
+                secondary: None,
+            })
+            .collect();
     }
     let secondaries = assign(before.len(), count, &|shard, f| {
         let name = usable[f];
@@ -238,7 +285,10 @@ fn balanced(before: &[Option<Partners>], usable: &[&String]) -> Vec<Partners> {
     });
     let pairs = primaries.iter().zip(&secondaries);
     pairs
-        .map(|(p, s)| Partners { primary: usable[*p].clone(), secondary: Some(usable[*s].clone()) })
+        .map(|(p, s)| Partners {
+            primary: usable[*p].clone(),
+            secondary: Some(usable[*s].clone()),
+        })
         .collect()
 }
 
@@ -255,11 +305,14 @@ fn assign(items: usize, bins: usize, cost: &dyn Fn(usize, usize) -> Option<i64>)
     let mut assigned: Vec<usize> = Vec::with_capacity(items);
     for item in 0..items {
         // Per bin: the cost of adding an item, the item that would move there, and its source bin.
-        let mut paths: Vec<Option<(i64, usize, Option<usize>)>> =
-            (0..bins).map(|bin| cost(item, bin).map(|c| (c, item, None))).collect();
+        let mut paths: Vec<Option<(i64, usize, Option<usize>)>> = (0..bins)
+            .map(|bin| cost(item, bin).map(|c| (c, item, None)))
+            .collect();
         for _ in 0..bins {
             for (moved, from) in assigned.iter().copied().enumerate() {
-                let (Some((base, ..)), Some(now)) = (paths[from], cost(moved, from)) else { continue };
+                let (Some((base, ..)), Some(now)) = (paths[from], cost(moved, from)) else {
+                    continue;
+                };
                 for to in (0..bins).filter(|to| *to != from) {
                     let Some(c) = cost(moved, to) else { continue };
                     let total = base - now + c;
@@ -270,7 +323,9 @@ fn assign(items: usize, bins: usize, cost: &dyn Fn(usize, usize) -> Option<i64>)
             }
         }
         let load = |bin: usize| assigned.iter().filter(|b| **b == bin).count();
-        let end = (0..bins).filter_map(|bin| Some((paths[bin]?.0 + load_cost(load(bin)), bin))).min();
+        let end = (0..bins)
+            .filter_map(|bin| Some((paths[bin]?.0 + load_cost(load(bin)), bin)))
+            .min();
         let mut bin = end.map_or(0, |(_, bin)| bin);
         assigned.push(bin);
         while let Some((_, moved, from)) = paths[bin] {

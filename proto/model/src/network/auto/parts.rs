@@ -31,19 +31,37 @@ impl Part {
 }
 
 /// Returns a pool's parts in address order, each with its shard number.
-pub(super) fn divide(pool: &v1::Pool, shards: u32, before: &ActiveParts<'_>) -> Vec<(usize, v1::Pool)> {
-    let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
+pub(super) fn divide(
+    pool: &v1::Pool,
+    shards: u32,
+    before: &ActiveParts<'_>,
+) -> Vec<(usize, v1::Pool)> {
+    let Ok((first, last)) = convert::pool_bounds(pool) else {
+        return Vec::new();
+    };
     let range_bits = pool.range_bits.unwrap_or(0);
-    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else { return Vec::new() };
+    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else {
+        return Vec::new();
+    };
     let slots = u128::from(geometry.last_slot()) + 1;
     let has_ample_ranges = (slots / u128::from(shards)) >> range_bits >= AMPLE_RANGES;
     let smaller = range_bits.saturating_sub(shards.ilog2());
-    let range_bits = if has_ample_ranges { range_bits } else { smaller };
+    let range_bits = if has_ample_ranges {
+        range_bits
+    } else {
+        smaller
+    };
     let servers = shards as usize;
     let sizes = [pool.range_bits.unwrap_or(0), smaller];
     let mut parts = before.parts_of(pool, &sizes);
     fill(&mut parts, slots, servers, range_bits);
-    let share = |shard| parts.iter().filter(|p| p.shard == shard).map(Part::slots).sum::<u128>();
+    let share = |shard| {
+        parts
+            .iter()
+            .filter(|p| p.shard == shard)
+            .map(Part::slots)
+            .sum::<u128>()
+    };
     let is_lopsided = || {
         let smallest = (0..servers).map(share).min().unwrap_or(0);
         smallest * MIN_SHARE_DIVISOR < slots / u128::from(shards)
@@ -70,9 +88,17 @@ pub(super) fn divide(pool: &v1::Pool, shards: u32, before: &ActiveParts<'_>) -> 
 fn split_evenly(slots: u128, servers: usize, range_bits: u32) -> Vec<Part> {
     let ranges = slots.div_ceil(1 << range_bits);
     let end = |shard: usize| ((shard as u128 * ranges / servers as u128) << range_bits).min(slots);
-    let part = |shard| (end(shard) < end(shard + 1)).then(|| (end(shard), end(shard + 1) - 1, shard));
+    let part =
+        |shard| (end(shard) < end(shard + 1)).then(|| (end(shard), end(shard + 1) - 1, shard));
     let parts = (0..servers).filter_map(part);
-    parts.map(|(from, to, shard)| Part { from, to, shard, range_bits }).collect()
+    parts
+        .map(|(from, to, shard)| Part {
+            from,
+            to,
+            shard,
+            range_bits,
+        })
+        .collect()
 }
 
 /// The active configuration's parts, by link, kind and prefix length. Built once for all pools.
@@ -92,10 +118,16 @@ impl<'n> ActiveParts<'n> {
         let relationships = before.map_or(&[][..], |network| &network.relationships);
         let names: BTreeMap<String, usize> = (0..servers).map(server_name).zip(0..).collect();
         let mut shards = BTreeMap::new();
-        for (server, shard) in relationships.iter().filter_map(|r| Some((r, *names.get(&r.name)?))) {
+        for (server, shard) in relationships
+            .iter()
+            .filter_map(|r| Some((r, *names.get(&r.name)?)))
+        {
             shards.extend(server.pools.iter().map(|pool| (pool.as_str(), shard)));
         }
-        let count = relationships.iter().filter(|r| is_server_name(&r.name)).count();
+        let count = relationships
+            .iter()
+            .filter(|r| is_server_name(&r.name))
+            .count();
         let mut parts: BTreeMap<_, Vec<OldPart>> = BTreeMap::new();
         let old_pools = match before {
             Some(network) if count == names.len() => &network.pools[..],
@@ -106,8 +138,16 @@ impl<'n> ActiveParts<'n> {
                 (convert::pool_bounds(old), shards.get(old.name.as_str()))
             {
                 let range_bits = old.range_bits.unwrap_or(0);
-                let part = OldPart { first, last, shard: *shard, range_bits };
-                parts.entry((old.link.as_str(), old.kind, old.length_bits)).or_default().push(part);
+                let part = OldPart {
+                    first,
+                    last,
+                    shard: *shard,
+                    range_bits,
+                };
+                parts
+                    .entry((old.link.as_str(), old.kind, old.length_bits))
+                    .or_default()
+                    .push(part);
             }
         }
         Self(parts)
@@ -115,7 +155,9 @@ impl<'n> ActiveParts<'n> {
 
     /// The active parts, clipped to `pool` and in address order. Skips those whose range size is not in `range_bits`.
     fn parts_of(&self, pool: &v1::Pool, range_bits: &[u32]) -> Vec<Part> {
-        let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
+        let Ok((first, last)) = convert::pool_bounds(pool) else {
+            return Vec::new();
+        };
         let unit = 128 - pool.length_bits;
         let part = |old: &OldPart| {
             let (from, to) = (old.first.max(first), old.last.min(last));
@@ -126,7 +168,9 @@ impl<'n> ActiveParts<'n> {
                 range_bits: old.range_bits,
             })
         };
-        let compatible = self.0.get(&(pool.link.as_str(), pool.kind, pool.length_bits));
+        let compatible = self
+            .0
+            .get(&(pool.link.as_str(), pool.kind, pool.length_bits));
         let mut parts: Vec<Part> = compatible.into_iter().flatten().filter_map(part).collect();
         parts.sort_unstable_by_key(|part| part.from);
         parts
@@ -141,20 +185,39 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
         sizes[part.shard] += part.slots();
     }
     let (mut all, mut next) = (Vec::new(), 0);
-    let end = Part { from: slots, to: slots, shard: 0, range_bits };
+    let end = Part {
+        from: slots,
+        to: slots,
+        shard: 0,
+        range_bits,
+    };
     for part in parts.iter().copied().chain([end]) {
         while next < part.from {
             // Prefer extending the previous part, which preserves its pool generation.
-            let before = all.last().map(|last: &Part| last.shard).filter(|shard| sizes[*shard] < fair_share);
+            let before = all
+                .last()
+                .map(|last: &Part| last.shard)
+                .filter(|shard| sizes[*shard] < fair_share);
             let smallest = || (0..servers).min_by_key(|shard| sizes[*shard]).unwrap_or(0);
             let shard = before.unwrap_or_else(smallest);
-            let wanted =
-                fair_share.saturating_sub(sizes[shard]).max(1).div_ceil(1 << range_bits) << range_bits;
+            let wanted = fair_share
+                .saturating_sub(sizes[shard])
+                .max(1)
+                .div_ceil(1 << range_bits)
+                << range_bits;
             let to = (next + wanted).min(part.from) - 1;
             sizes[shard] += to - next + 1;
-            match all.last_mut().filter(|last: &&mut Part| last.shard == shard) {
+            match all
+                .last_mut()
+                .filter(|last: &&mut Part| last.shard == shard)
+            {
                 Some(last) => last.to = to,
-                None => all.push(Part { from: next, to, shard, range_bits }),
+                None => all.push(Part {
+                    from: next,
+                    to,
+                    shard,
+                    range_bits,
+                }),
             }
             next = to + 1;
         }
@@ -168,13 +231,21 @@ fn fill(parts: &mut Vec<Part>, slots: u128, servers: usize, range_bits: u32) {
 
 /// The first release's scheme: the parts of a pool, in order. There are fewer than `shards` if the pool is too small.
 pub(super) fn split_by_power_of_two(pool: &v1::Pool, shards: u32) -> Vec<v1::Pool> {
-    let Ok((first, last)) = convert::pool_bounds(pool) else { return Vec::new() };
+    let Ok((first, last)) = convert::pool_bounds(pool) else {
+        return Vec::new();
+    };
     let range_bits = pool.range_bits.unwrap_or(0);
-    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else { return Vec::new() };
+    let Ok(geometry) = Geometry::new(first, last, pool.length_bits, range_bits) else {
+        return Vec::new();
+    };
     let slots = u128::from(geometry.last_slot()) + 1;
     let size = slots.div_ceil(u128::from(shards)).next_power_of_two();
     let has_ample_ranges = size >> range_bits >= AMPLE_RANGES;
-    let range_bits = if has_ample_ranges { range_bits } else { range_bits.saturating_sub(shards.ilog2()) };
+    let range_bits = if has_ample_ranges {
+        range_bits
+    } else {
+        range_bits.saturating_sub(shards.ilog2())
+    };
     (0..shards)
         .map(|shard| (shard, u128::from(shard) * size))
         .take_while(|(_, from)| *from < slots)
@@ -200,5 +271,6 @@ pub fn server_name(shard: u32) -> String {
 }
 
 pub(in crate::network) fn is_server_name(name: &str) -> bool {
-    name.strip_prefix("auto-").is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
+    name.strip_prefix("auto-")
+        .is_some_and(|n| !n.is_empty() && n.bytes().all(|b| b.is_ascii_digit()))
 }

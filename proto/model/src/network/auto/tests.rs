@@ -23,9 +23,17 @@ fn configured(frontends: &[String], shards: u32, last: u128) -> v1::Network {
         length_bits: 128,
         ..Default::default()
     };
-    let auto = v1::Auto { frontends: frontends.to_vec(), shards, ..Default::default() };
-    let mut network =
-        v1::Network { links: vec![link], pools: vec![pool], auto: Some(auto), ..Default::default() };
+    let auto = v1::Auto {
+        frontends: frontends.to_vec(),
+        shards,
+        ..Default::default()
+    };
+    let mut network = v1::Network {
+        links: vec![link],
+        pools: vec![pool],
+        auto: Some(auto),
+        ..Default::default()
+    };
     super::super::fill_defaults(&mut network);
     network
 }
@@ -34,13 +42,26 @@ fn names(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("fe-{n}")).collect()
 }
 
-fn expanded(configured: &v1::Network, before: Option<&v1::Network>, usable: &[String]) -> v1::Network {
+fn expanded(
+    configured: &v1::Network,
+    before: Option<&v1::Network>,
+    usable: &[String],
+) -> v1::Network {
     let usable = usable.iter().cloned().collect();
-    expand(configured, before, &Candidates { usable: &usable, up: &|_, _| true }, Division::Even)
+    expand(
+        configured,
+        before,
+        &Candidates {
+            usable: &usable,
+            up: &|_, _| true,
+        },
+        Division::Even,
+    )
 }
 
 fn is_balanced(network: &v1::Network, usable: &[String]) -> bool {
-    let mut counts: BTreeMap<&str, (u32, u32)> = usable.iter().map(|f| (f.as_str(), (0, 0))).collect();
+    let mut counts: BTreeMap<&str, (u32, u32)> =
+        usable.iter().map(|f| (f.as_str(), (0, 0))).collect();
     for r in &network.relationships {
         if let Some(count) = counts.get_mut(r.primary.as_str()) {
             count.0 += 1;
@@ -93,7 +114,13 @@ fn shards_are_equal_and_cover_the_pool() {
 fn moved(network: &v1::Network, before: &v1::Network) -> u128 {
     let bits = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
     let owner = |network: &v1::Network, pool: &v1::Pool| {
-        network.relationships.iter().find(|r| r.pools.contains(&pool.name)).unwrap().name.clone()
+        network
+            .relationships
+            .iter()
+            .find(|r| r.pools.contains(&pool.name))
+            .unwrap()
+            .name
+            .clone()
     };
     let mut moved = 0;
     for old in &before.pools {
@@ -126,10 +153,19 @@ fn pd_14_a_pool_that_grows_or_shrinks_leaves_addresses_with_their_servers() {
     }
     let sizes = |shard: usize| {
         let bits = |bytes: &[u8]| u128::from_be_bytes(bytes.try_into().unwrap());
-        let pools = before.pools.iter().filter(|p| before.relationships[shard].pools.contains(&p.name));
-        pools.map(|p| bits(&p.last) - bits(&p.first) + 1).sum::<u128>()
+        let pools = before
+            .pools
+            .iter()
+            .filter(|p| before.relationships[shard].pools.contains(&p.name));
+        pools
+            .map(|p| bits(&p.last) - bits(&p.first) + 1)
+            .sum::<u128>()
     };
-    assert!((0..4).all(|shard| sizes(shard).abs_diff(16_384) < 1024), "{:?}", [0, 1, 2, 3].map(sizes));
+    assert!(
+        (0..4).all(|shard| sizes(shard).abs_diff(16_384) < 1024),
+        "{:?}",
+        [0, 1, 2, 3].map(sizes)
+    );
 }
 
 #[test]
@@ -138,9 +174,14 @@ fn fo_102_auto_section_is_validated() {
         let mut network = configured(&names(2), 4, 4095);
         change(&mut network);
         let errors = crate::network::Network::from_wire(&network).unwrap_err();
-        errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+        errors
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join("\n")
     };
-    let auto = |n: &mut v1::Network, change: &dyn Fn(&mut v1::Auto)| change(n.auto.as_mut().unwrap());
+    let auto =
+        |n: &mut v1::Network, change: &dyn Fn(&mut v1::Auto)| change(n.auto.as_mut().unwrap());
     assert!(wrong(&|n| auto(n, &|a| a.frontends.clear())).contains("at least one frontend"));
     assert!(wrong(&|n| auto(n, &|a| a.frontends.push("fe-0".into()))).contains("listed twice"));
     assert!(wrong(&|n| auto(n, &|a| a.shards = 3)).contains("2, 4, 8 or 16"));

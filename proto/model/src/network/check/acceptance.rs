@@ -14,7 +14,11 @@ use std::collections::btree_map::Entry;
 
 pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
     if wire.no_relay_supplied && !wire.relay_supplied.is_empty() {
-        c.fail(Item::Global, "relay_supplied", "cannot list codes when `no_relay_supplied` is set");
+        c.fail(
+            Item::Global,
+            "relay_supplied",
+            "cannot list codes when `no_relay_supplied` is set",
+        );
     }
     check_selectors(c, wire);
     check_special(c, wire);
@@ -31,13 +35,19 @@ const SPECIAL: [(u128, u128, &str); 3] = [
 ];
 
 fn special_overlap(first: u128, last: u128) -> Option<String> {
-    let (_, _, what) = SPECIAL.iter().find(|(from, to, _)| first <= *to && *from <= last)?;
+    let (_, _, what) = SPECIAL
+        .iter()
+        .find(|(from, to, _)| first <= *to && *from <= last)?;
     Some(format!("must not overlap {what}"))
 }
 
 fn check_special(c: &mut Checker, wire: &v1::Network) {
     for (i, link) in wire.links.iter().enumerate() {
-        for prefix in link.prefixes.iter().filter_map(|raw| convert::prefix(raw).ok()) {
+        for prefix in link
+            .prefixes
+            .iter()
+            .filter_map(|raw| convert::prefix(raw).ok())
+        {
             // `::/0` is refused by another rule.
             if prefix.len_bits() > 0
                 && let Some(message) = special_overlap(prefix.bits(), prefix.last_bits())
@@ -47,8 +57,14 @@ fn check_special(c: &mut Checker, wire: &v1::Network) {
         }
     }
     for (i, pool) in wire.pools.iter().enumerate() {
-        let Ok((first, last)) = convert::pool_bounds(pool) else { continue };
-        let field = if pool.kind() == v1::IaKind::Pd { "prefixes" } else { "addresses" };
+        let Ok((first, last)) = convert::pool_bounds(pool) else {
+            continue;
+        };
+        let field = if pool.kind() == v1::IaKind::Pd {
+            "prefixes"
+        } else {
+            "addresses"
+        };
         let rest = u128::MAX.checked_shr(pool.length_bits).unwrap_or(0);
         if let Some(message) = special_overlap(first, last | rest) {
             c.fail(Item::Pool(i), field, message);
@@ -69,8 +85,9 @@ fn check_selectors(c: &mut Checker, wire: &v1::Network) {
                 Entry::Occupied(entry) if entry.get().0 == i => {}
                 Entry::Occupied(entry) => {
                     let fields = entry.key().iter().filter(|(_, bytes)| !bytes.is_empty());
-                    let fields: Vec<String> =
-                        fields.map(|(field, bytes)| format!("{field} {}", format_bytes(bytes))).collect();
+                    let fields: Vec<String> = fields
+                        .map(|(field, bytes)| format!("{field} {}", format_bytes(bytes)))
+                        .collect();
                     let message = format!(
                         "the selector {} is already used by link `{}`, so it would never select this link",
                         fields.join(" and "),

@@ -28,7 +28,10 @@ pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
         report("shards", "must be 2, 4, 8 or 16".to_owned());
     }
     if raw.buckets() == v1::BucketMode::Unspecified {
-        report("buckets", "must be `hot-standby` or `load-balancing`".to_owned());
+        report(
+            "buckets",
+            "must be `hot-standby` or `load-balancing`".to_owned(),
+        );
     }
     if raw.answering() == v1::Answering::Unspecified {
         report("answering", "must be `buckets` or `any`".to_owned());
@@ -45,5 +48,8 @@ pub(super) fn check_auto(c: &mut Checker, wire: &v1::Network) -> Option<Auto> {
             c.fail(Item::Relationship(i), "name", message);
         }
     }
-    Some(Auto { frontends, shards: raw.shards })
+    Some(Auto {
+        frontends,
+        shards: raw.shards,
+    })
 }

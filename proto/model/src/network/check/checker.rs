@@ -18,12 +18,25 @@ pub(super) struct Checker {
 
 impl Checker {
     pub(super) fn new(wire: &v1::Network) -> Self {
-        let classes = wire.classes.iter().map(|class| class.name.clone()).collect();
-        Self { errors: Vec::new(), dictionary: Dictionary::default(), classes }
+        let classes = wire
+            .classes
+            .iter()
+            .map(|class| class.name.clone())
+            .collect();
+        Self {
+            errors: Vec::new(),
+            dictionary: Dictionary::default(),
+            classes,
+        }
     }
 
     pub(super) fn fail(&mut self, item: Item, field: &'static str, message: impl Into<String>) {
-        self.errors.push(NetworkError { item, field, option: None, message: message.into() });
+        self.errors.push(NetworkError {
+            item,
+            field,
+            option: None,
+            message: message.into(),
+        });
     }
 
     /// Reports a name that does not exist.
@@ -35,27 +48,47 @@ impl Checker {
         known: impl IntoIterator<Item = &'k str>,
     ) {
         // Suggestions are expensive, so only the first errors get one.
-        let suggestion =
-            if self.errors.len() < SUGGESTIONS_MAX { did_you_mean(name, known) } else { String::new() };
+        let suggestion = if self.errors.len() < SUGGESTIONS_MAX {
+            did_you_mean(name, known)
+        } else {
+            String::new()
+        };
         self.fail(item, field, format!("unknown {what} `{name}`{suggestion}"));
     }
 
     /// Reports an error in the item's option at `index`.
     pub(super) fn fail_option(&mut self, item: Item, index: usize, message: String) {
-        self.errors.push(NetworkError { item, field: "options", option: Some(index), message });
+        self.errors.push(NetworkError {
+            item,
+            field: "options",
+            option: Some(index),
+            message,
+        });
     }
 }
 
 pub(super) fn check_name(c: &mut Checker, item: Item, name: &str, seen: &mut BTreeSet<String>) {
     if FrontendId::new(name).is_err() {
-        c.fail(item, "name", leasehold_proto::types::InvalidName(name.to_owned()).to_string());
+        c.fail(
+            item,
+            "name",
+            leasehold_proto::types::InvalidName(name.to_owned()).to_string(),
+        );
     }
     if !seen.insert(name.to_owned()) {
-        c.fail(item, "name", format!("`{name}` is used twice; names must be unique"));
+        c.fail(
+            item,
+            "name",
+            format!("`{name}` is used twice; names must be unique"),
+        );
     }
 }
 
 /// An item's id or, if it has none yet, its one-based position in the file.
 pub(super) fn id_or_position(id: u32, index: usize) -> u32 {
-    if id != 0 { id } else { u32::try_from(index + 1).unwrap_or(u32::MAX) }
+    if id != 0 {
+        id
+    } else {
+        u32::try_from(index + 1).unwrap_or(u32::MAX)
+    }
 }

@@ -22,17 +22,32 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
     for (i, class) in wire.classes.iter().enumerate() {
         let item = Item::Class(i);
         if i >= CLASSES_MAX {
-            c.fail(item, "name", format!("too many classes (the limit is {CLASSES_MAX})"));
+            c.fail(
+                item,
+                "name",
+                format!("too many classes (the limit is {CLASSES_MAX})"),
+            );
             break;
         }
         check_name(c, item, &class.name, &mut names);
         for (n, raw) in class.tests.iter().enumerate().take(TESTS_MAX + 1) {
-            if class.tests[..n].iter().any(|other| other.field == raw.field) {
-                c.fail(item, "name", "the class tests the same field twice; merge the two tests");
+            if class.tests[..n]
+                .iter()
+                .any(|other| other.field == raw.field)
+            {
+                c.fail(
+                    item,
+                    "name",
+                    "the class tests the same field twice; merge the two tests",
+                );
                 break;
             }
         }
-        let tests = class.tests.iter().filter_map(|raw| check_test(c, item, raw)).collect();
+        let tests = class
+            .tests
+            .iter()
+            .filter_map(|raw| check_test(c, item, raw))
+            .collect();
         let options = options(c, item, class.options.as_ref());
         let configured = class.lifetimes.unwrap_or_default();
         let lifetime = |secs: u32| (secs != 0).then(|| Lifetime::from_wire(secs));
@@ -41,11 +56,16 @@ pub(super) fn check_classes(c: &mut Checker, wire: &v1::Network) -> Vec<Class> {
             valid: lifetime(configured.valid_secs),
             is_limit: false,
         };
-        let preference = class.preference.and_then(|preference| u8::try_from(preference).ok());
+        let preference = class
+            .preference
+            .and_then(|preference| u8::try_from(preference).ok());
         if preference.is_some() != class.preference.is_some() {
             c.fail(item, "preference", "must be from 0 to 255");
         }
-        if class.limits.is_some_and(|limits| limits.leases_per_link.is_some()) {
+        if class
+            .limits
+            .is_some_and(|limits| limits.leases_per_link.is_some())
+        {
             c.fail(
                 item,
                 "limits",
@@ -74,14 +94,25 @@ fn check_test(c: &mut Checker, item: Item, raw: &v1::ClientTest) -> Option<Clien
         return None;
     };
     if raw.values.is_empty() {
-        c.fail(item, "name", "the class has a test with no values, which can never match");
+        c.fail(
+            item,
+            "name",
+            "the class has a test with no values, which can never match",
+        );
     }
-    if raw.values.iter().any(|value| !lengths.contains(&value.len())) {
+    if raw
+        .values
+        .iter()
+        .any(|value| !lengths.contains(&value.len()))
+    {
         let (min, max) = lengths.into_inner();
         let message = format!("a test value can never match: it must be {min} to {max} bytes long");
         c.fail(item, "name", message);
     }
-    Some(ClientTest { field: raw.field(), values: raw.values.clone() })
+    Some(ClientTest {
+        field: raw.field(),
+        values: raw.values.clone(),
+    })
 }
 
 /// Valid lengths of a field in bytes, or `None` for an unknown field. DUID lengths are from RFC 9915 §11.1, and
@@ -92,7 +123,9 @@ fn lengths(field: ClientField) -> Option<std::ops::RangeInclusive<usize>> {
         ClientField::Unspecified => return None,
         ClientField::Duid | ClientField::RelayId => 3..=130,
         ClientField::VendorClass | ClientField::RemoteId => 4..=OPTION_MAX,
-        ClientField::UserClass | ClientField::InterfaceId | ClientField::SubscriberId => 0..=OPTION_MAX,
+        ClientField::UserClass | ClientField::InterfaceId | ClientField::SubscriberId => {
+            0..=OPTION_MAX
+        }
         ClientField::Architecture => 2..=2,
         ClientField::LinkLayer => 2..=OPTION_MAX,
         ClientField::Relay => 16..=16,
@@ -102,7 +135,11 @@ fn lengths(field: ClientField) -> Option<std::ops::RangeInclusive<usize>> {
 /// Checks that each named class exists.
 pub(super) fn check_class_names(c: &mut Checker, item: Item, names: &[String]) {
     if names.len() > CLASSES_MAX {
-        c.fail(item, "classes", format!("too many classes (the limit is {CLASSES_MAX})"));
+        c.fail(
+            item,
+            "classes",
+            format!("too many classes (the limit is {CLASSES_MAX})"),
+        );
         return;
     }
     if names.iter().all(|name| c.classes.contains(name)) {
@@ -110,13 +147,25 @@ pub(super) fn check_class_names(c: &mut Checker, item: Item, names: &[String]) {
     }
     let known = c.classes.clone();
     for name in names.iter().filter(|name| !known.contains(*name)) {
-        c.unknown(item, "classes", ("class", name), known.iter().map(String::as_str));
+        c.unknown(
+            item,
+            "classes",
+            ("class", name),
+            known.iter().map(String::as_str),
+        );
     }
 }
 
-pub(super) fn selector(c: &mut Checker, item: Item, raw: &v1::LinkSelector) -> Option<LinkSelector> {
+pub(super) fn selector(
+    c: &mut Checker,
+    item: Item,
+    raw: &v1::LinkSelector,
+) -> Option<LinkSelector> {
     let non_empty = |bytes: &Vec<u8>| (!bytes.is_empty()).then(|| bytes.clone());
-    let relay = match non_empty(&raw.relay).map(|bytes| convert::address(&bytes, "relay")).transpose() {
+    let relay = match non_empty(&raw.relay)
+        .map(|bytes| convert::address(&bytes, "relay"))
+        .transpose()
+    {
         Ok(relay) => relay,
         Err(error) => {
             c.fail(item, "relay", error.to_string());

@@ -22,20 +22,38 @@ const RENUMBER_HINT: &str = "first add the new prefix to the link alongside the 
 
 /// Checks the hosts of a network file, and that they do not clash. `network` has no hosts yet.
 pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
-    let (mut names, mut keys, mut fixed) =
-        (BTreeSet::new(), BTreeMap::new(), BTreeMap::<Prefix, &str>::new());
+    let (mut names, mut keys, mut fixed) = (
+        BTreeSet::new(),
+        BTreeMap::new(),
+        BTreeMap::<Prefix, &str>::new(),
+    );
     let mut hosts = Vec::new();
     for (i, raw) in network.wire.hosts.iter().enumerate() {
         let item = Item::Host(i);
         check_name(c, item, &raw.name, &mut names);
         if raw.answer.is_some() {
-            c.fail(item, "name", "the answer to a lookup cannot be part of the network file");
+            c.fail(
+                item,
+                "name",
+                "the answer to a lookup cannot be part of the network file",
+            );
         }
-        let Some(host) = check(c, item, network, raw) else { continue };
-        if let Some(other) = host.key.variants().find_map(|key| keys.insert(key, &raw.name)) {
-            let field =
-                identifiers(raw).find(|(_, value, _)| !value.is_empty()).map_or("duid", |(field, ..)| field);
-            c.fail(item, field, format!("already used by host `{other}`; merge the two reservations"));
+        let Some(host) = check(c, item, network, raw) else {
+            continue;
+        };
+        if let Some(other) = host
+            .key
+            .variants()
+            .find_map(|key| keys.insert(key, &raw.name))
+        {
+            let field = identifiers(raw)
+                .find(|(_, value, _)| !value.is_empty())
+                .map_or("duid", |(field, ..)| field);
+            c.fail(
+                item,
+                field,
+                format!("already used by host `{other}`; merge the two reservations"),
+            );
         }
         for prefix in &host.fixed {
             match fixed
@@ -43,9 +61,11 @@ pub(super) fn check_all(c: &mut Checker, network: &Network) -> Vec<Arc<Host>> {
                 .next_back()
                 .filter(|(p, _)| p.overlaps(*prefix))
             {
-                Some((taken, other)) => {
-                    c.fail(item, field_of(*prefix), format!("{taken} is already reserved for host `{other}`"))
-                }
+                Some((taken, other)) => c.fail(
+                    item,
+                    field_of(*prefix),
+                    format!("{taken} is already reserved for host `{other}`"),
+                ),
                 None => drop(fixed.insert(*prefix, &raw.name)),
             }
         }
@@ -59,10 +79,21 @@ fn check(c: &mut Checker, item: Item, network: &Network, raw: &v1::Host) -> Opti
     let before = c.errors.len();
     check_key(c, item, raw);
     check_other_link_layers(c, item, raw);
-    let (absolute, suffixes) = (sorted(c, item, &raw.fixed)?, sorted(c, item, &raw.suffixes)?);
+    let (absolute, suffixes) = (
+        sorted(c, item, &raw.fixed)?,
+        sorted(c, item, &raw.suffixes)?,
+    );
     let link = link_of(c, item, network, raw, &absolute);
-    let resolved = link.map(|link| resolve(c, item, network, link, &suffixes)).unwrap_or_default();
-    let host = Host::on_link(raw, link.map_or("", |link| link.name.as_str()), &absolute, suffixes, &resolved);
+    let resolved = link
+        .map(|link| resolve(c, item, network, link, &suffixes))
+        .unwrap_or_default();
+    let host = Host::on_link(
+        raw,
+        link.map_or("", |link| link.name.as_str()),
+        &absolute,
+        suffixes,
+        &resolved,
+    );
     check_identify_by(c, item, &host);
     if link.is_none() && c.errors.len() > before {
         return None;
@@ -85,7 +116,9 @@ fn check_identify_by(c: &mut Checker, item: Item, host: &Host) {
         _ if name.is_empty() => return,
         Some(setting) if setting.covers(&host.key) => return,
         Some(_) if host.key.is_port() => format!("requires the host's `{name}`"),
-        Some(_) => "cannot be combined with `duid` or `link_layer`, which identify one machine".to_owned(),
+        Some(_) => {
+            "cannot be combined with `duid` or `link_layer`, which identify one machine".to_owned()
+        }
         None => "expected `interface_id`, `remote_id` or `subscriber_id`".to_owned(),
     };
     c.fail(item, "identify_by", reason);
@@ -93,7 +126,11 @@ fn check_identify_by(c: &mut Checker, item: Item, host: &Host) {
 
 fn check_count(c: &mut Checker, item: Item, count: usize) -> Option<()> {
     if count > FIXED_MAX {
-        c.fail(item, "addresses", format!("a host can have at most {FIXED_MAX} addresses and prefixes"));
+        c.fail(
+            item,
+            "addresses",
+            format!("a host can have at most {FIXED_MAX} addresses and prefixes"),
+        );
         return None;
     }
     Some(())
@@ -103,16 +140,28 @@ fn check_count(c: &mut Checker, item: Item, count: usize) -> Option<()> {
 fn sorted(c: &mut Checker, item: Item, raw: &[v1::Prefix]) -> Option<Vec<Prefix>> {
     check_count(c, item, raw.len())?;
     let list: Result<Vec<Prefix>, _> = raw.iter().map(convert::prefix).collect();
-    let mut list = list.map_err(|error| c.fail(item, "prefixes", error.to_string())).ok()?;
+    let mut list = list
+        .map_err(|error| c.fail(item, "prefixes", error.to_string()))
+        .ok()?;
     list.sort_by_key(|prefix| !prefix.is_address());
     Some(list)
 }
 
-fn resolve(c: &mut Checker, item: Item, network: &Network, link: &Link, suffixes: &[Prefix]) -> Vec<Prefix> {
+fn resolve(
+    c: &mut Checker,
+    item: Item,
+    network: &Network,
+    link: &Link,
+    suffixes: &[Prefix],
+) -> Vec<Prefix> {
     let resolve_one = |suffix: &Prefix| {
         let resolved = network.resolve_suffix(link, *suffix);
         if resolved.is_empty() {
-            let base = if suffix.is_address() { "any prefix" } else { "the first prefix pool" };
+            let base = if suffix.is_address() {
+                "any prefix"
+            } else {
+                "the first prefix pool"
+            };
             let message = format!(
                 "suffix {suffix} does not fit in {base} of link `{}`; correct it or write it in full",
                 link.name
@@ -158,7 +207,11 @@ fn check_key(c: &mut Checker, item: Item, raw: &v1::Host) {
             c.fail(
                 item,
                 field,
-                format!("is {} bytes long; expected {min_len} to {}", value.len(), HostKey::FIELD_LEN_MAX),
+                format!(
+                    "is {} bytes long; expected {min_len} to {}",
+                    value.len(),
+                    HostKey::FIELD_LEN_MAX
+                ),
             );
         }
     }
@@ -168,11 +221,30 @@ fn check_other_link_layers(c: &mut Checker, item: Item, raw: &v1::Host) {
     let (first, others) = (&raw.link_layer, &raw.other_link_layers);
     let others_max = HostKey::FIELD_LEN_MAX / first.len().max(1);
     if others.len() > others_max {
-        c.fail(item, "link_layer", format!("a host can have at most {} hardware addresses", others_max + 1));
+        c.fail(
+            item,
+            "link_layer",
+            format!(
+                "a host can have at most {} hardware addresses",
+                others_max + 1
+            ),
+        );
     } else if others.iter().any(|other| other.len() != first.len()) {
-        c.fail(item, "link_layer", "all hardware addresses of a host must have the same length");
-    } else if others.iter().enumerate().any(|(at, other)| other == first || others[..at].contains(other)) {
-        c.fail(item, "link_layer", "contains the same hardware address twice");
+        c.fail(
+            item,
+            "link_layer",
+            "all hardware addresses of a host must have the same length",
+        );
+    } else if others
+        .iter()
+        .enumerate()
+        .any(|(at, other)| other == first || others[..at].contains(other))
+    {
+        c.fail(
+            item,
+            "link_layer",
+            "contains the same hardware address twice",
+        );
     }
 }
 
@@ -190,7 +262,11 @@ fn check_settings(c: &mut Checker, item: Item, raw: &v1::Host) {
         c.fail(item, "hostname", reason.to_string());
     }
     if raw.valid_lifetime_secs != 0 && raw.preferred_lifetime_secs > raw.valid_lifetime_secs {
-        c.fail(item, "preferred_lifetime", "must not exceed `valid_lifetime`");
+        c.fail(
+            item,
+            "preferred_lifetime",
+            "must not exceed `valid_lifetime`",
+        );
     }
 }
 
@@ -205,7 +281,12 @@ fn link_of<'n>(
     if !raw.link.is_empty() {
         let link = network.link_named(&raw.link);
         if link.is_none() {
-            c.unknown(item, "link", ("link", &raw.link), network.links.iter().map(|link| link.name.as_str()));
+            c.unknown(
+                item,
+                "link",
+                ("link", &raw.link),
+                network.links.iter().map(|link| link.name.as_str()),
+            );
         }
         return link;
     }
@@ -213,16 +294,26 @@ fn link_of<'n>(
         return None;
     }
     let pool_link = |prefix| network.link(network.pools_at(prefix).next()?.link);
-    let link = fixed.iter().find_map(|prefix| pool_link(*prefix).or_else(|| network.link_at(*prefix)));
+    let link = fixed
+        .iter()
+        .find_map(|prefix| pool_link(*prefix).or_else(|| network.link_at(*prefix)));
     if link.is_none() && network.links.len() == 1 {
         return network.links.first();
     }
     if link.is_none() {
         if let Some(address) = fixed.iter().find(|prefix| prefix.is_address()) {
             let hint = format!("correct it, set the host's `link`, or {RENUMBER_HINT}");
-            c.fail(item, "addresses", format!("{address} is not on any link or in any pool; {hint}"));
+            c.fail(
+                item,
+                "addresses",
+                format!("{address} is not on any link or in any pool; {hint}"),
+            );
         } else if !raw.suffixes.is_empty() {
-            c.fail(item, "link", "a suffix does not identify a link; set the host's `link`");
+            c.fail(
+                item,
+                "link",
+                "a suffix does not identify a link; set the host's `link`",
+            );
         }
     }
     link
@@ -261,19 +352,33 @@ impl Network {
             .any(|(bits, len)| Prefix::new(bits, len).is_ok_and(|special| special.overlaps(prefix)))
         {
             return Some(
-                "includes link-local, multicast or loopback addresses, which cannot be leased".to_owned(),
+                "includes link-local, multicast or loopback addresses, which cannot be leased"
+                    .to_owned(),
             );
         }
         for pool in self.pools_at(prefix) {
             let Some(link) = link else {
-                return Some(format!("overlaps pool `{}`, although its host has no link", pool.name));
+                return Some(format!(
+                    "overlaps pool `{}`, although its host has no link",
+                    pool.name
+                ));
             };
             if pool.link != link.id {
-                return Some(format!("overlaps pool `{}`, which is not on link `{}`", pool.name, link.name));
+                return Some(format!(
+                    "overlaps pool `{}`, which is not on link `{}`",
+                    pool.name, link.name
+                ));
             }
             if pool.kind != prefix.kind() {
-                let leased = if prefix.is_address() { "prefixes" } else { "single addresses" };
-                return Some(format!("overlaps pool `{}`, which leases {leased}", pool.name));
+                let leased = if prefix.is_address() {
+                    "prefixes"
+                } else {
+                    "single addresses"
+                };
+                return Some(format!(
+                    "overlaps pool `{}`, which leases {leased}",
+                    pool.name
+                ));
             }
             if pool.exclude.is_some() && pool.geometry.length_bits() != prefix.len_bits() {
                 return Some(format!(
@@ -289,7 +394,9 @@ impl Network {
             }
         }
         if !prefix.is_address() {
-            let excluded = self.pools_at(prefix).find_map(|pool| pool.exclude?.of(prefix));
+            let excluded = self
+                .pools_at(prefix)
+                .find_map(|pool| pool.exclude?.of(prefix));
             let (covered, at) = self
                 .on_link_in(prefix)
                 .find(|(on_link, _)| !excluded.is_some_and(|part| part.contains(*on_link)))?;
@@ -299,16 +406,29 @@ impl Network {
             ));
         }
         let link = link?;
-        if link.prefixes.iter().any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127) {
+        if link
+            .prefixes
+            .iter()
+            .any(|on_link| on_link.bits() == prefix.bits() && on_link.len_bits() < 127)
+        {
             return Some("is the subnet-router anycast address of its link".to_owned());
         }
-        let fits = self.link_at(prefix).map_or(link.prefixes.is_empty(), |at| at.id == link.id);
+        let fits = self
+            .link_at(prefix)
+            .map_or(link.prefixes.is_empty(), |at| at.id == link.id);
         (!fits).then(|| {
-            format!("is outside the prefixes of link `{}`; correct it, or {RENUMBER_HINT}", link.name)
+            format!(
+                "is outside the prefixes of link `{}`; correct it, or {RENUMBER_HINT}",
+                link.name
+            )
         })
     }
 }
 
 fn field_of(prefix: Prefix) -> &'static str {
-    if prefix.is_address() { "addresses" } else { "prefixes" }
+    if prefix.is_address() {
+        "addresses"
+    } else {
+        "prefixes"
+    }
 }

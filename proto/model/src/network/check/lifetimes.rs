@@ -12,7 +12,12 @@ use std::collections::BTreeMap;
 /// A shorter valid lifetime would leave the client no time to renew.
 const VALID_SECS_MIN: u32 = 4;
 /// The names of a pool's lifetime fields, as errors show them.
-const POOL_FIELDS: [&str; 4] = ["preferred_lifetime", "valid_lifetime", "valid_lifetime_min", "t1"];
+const POOL_FIELDS: [&str; 4] = [
+    "preferred_lifetime",
+    "valid_lifetime",
+    "valid_lifetime_min",
+    "t1",
+];
 
 /// The `lifetimes` tables of the network and of its links, by the link's name.
 pub(super) struct Tables<'w> {
@@ -24,16 +29,32 @@ impl<'w> Tables<'w> {
     pub(super) fn new(wire: &'w v1::Network) -> Self {
         let mut links = BTreeMap::new();
         for link in &wire.links {
-            links.entry(link.name.as_str()).or_insert(link.lifetimes.as_ref());
+            links
+                .entry(link.name.as_str())
+                .or_insert(link.lifetimes.as_ref());
         }
-        let links = links.into_iter().filter_map(|(name, table)| Some((name, table?))).collect();
-        Self { global: wire.lifetimes.as_ref(), links }
+        let links = links
+            .into_iter()
+            .filter_map(|(name, table)| Some((name, table?)))
+            .collect();
+        Self {
+            global: wire.lifetimes.as_ref(),
+            links,
+        }
     }
 
     /// Formats a pool's value along with the table that it appears to come from.
     fn describe(&self, pool: &v1::Pool, secs: u32, get: impl Fn(&v1::Lifetimes) -> u32) -> String {
-        let text = if secs == u32::MAX { "infinite".to_owned() } else { format!("{secs}s") };
-        if self.links.get(pool.link.as_str()).is_some_and(|table| get(table) == secs) {
+        let text = if secs == u32::MAX {
+            "infinite".to_owned()
+        } else {
+            format!("{secs}s")
+        };
+        if self
+            .links
+            .get(pool.link.as_str())
+            .is_some_and(|table| get(table) == secs)
+        {
             format!("{text} (from `lifetimes` of link `{}`)", pool.link)
         } else if self.global.is_some_and(|table| get(table) == secs) {
             format!("{text} (from the global `lifetimes`)")
@@ -49,30 +70,47 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
     let lifetimes = p.lifetimes.unwrap_or_default();
     if valid < VALID_SECS_MIN {
         let actual = tables.describe(p, valid, |table| table.valid_secs);
-        c.fail(item, "valid_lifetime", format!("must be at least {VALID_SECS_MIN}s, but is {actual}"));
+        c.fail(
+            item,
+            "valid_lifetime",
+            format!("must be at least {VALID_SECS_MIN}s, but is {actual}"),
+        );
     }
     if preferred == 0 || preferred > valid {
         let actual = tables.describe(p, preferred, |table| table.preferred_secs);
         let valid = tables.describe(p, valid, |table| table.valid_secs);
-        let message =
-            format!("must be greater than 0 and at most the valid lifetime of {valid}, but is {actual}");
+        let message = format!(
+            "must be greater than 0 and at most the valid lifetime of {valid}, but is {actual}"
+        );
         c.fail(item, "preferred_lifetime", message);
     }
     let mut check_bounds = |field, value: (u32, Field), min: (u32, Field), max: (u32, Field)| {
         let describe = |(secs, get): (u32, Field)| tables.describe(p, secs, get);
         if min.0 != 0 && value.0 < min.0 {
-            let message = format!("{} is below the minimum of {}", describe(value), describe(min));
+            let message = format!(
+                "{} is below the minimum of {}",
+                describe(value),
+                describe(min)
+            );
             c.fail(item, field, message);
         } else if max.0 != 0 && value.0 > max.0 {
-            let message = format!("{} is above the maximum of {}", describe(value), describe(max));
+            let message = format!(
+                "{} is above the maximum of {}",
+                describe(value),
+                describe(max)
+            );
             c.fail(item, field, message);
         }
     };
     check_bounds(
         "preferred_lifetime",
         (preferred, |table| table.preferred_secs),
-        (lifetimes.preferred_min_secs, |table| table.preferred_min_secs),
-        (lifetimes.preferred_max_secs, |table| table.preferred_max_secs),
+        (lifetimes.preferred_min_secs, |table| {
+            table.preferred_min_secs
+        }),
+        (lifetimes.preferred_max_secs, |table| {
+            table.preferred_max_secs
+        }),
     );
     check_bounds(
         "valid_lifetime",
@@ -92,7 +130,11 @@ pub(super) fn check_pool(c: &mut Checker, item: Item, tables: &Tables<'_>, p: &v
     }
     if lifetimes.valid_min_secs != 0 && lifetimes.valid_min_secs < VALID_SECS_MIN {
         let actual = tables.describe(p, lifetimes.valid_min_secs, |table| table.valid_min_secs);
-        c.fail(item, "valid_lifetime_min", format!("must be at least {VALID_SECS_MIN}s, but is {actual}"));
+        c.fail(
+            item,
+            "valid_lifetime_min",
+            format!("must be at least {VALID_SECS_MIN}s, but is {actual}"),
+        );
     }
 }
 
@@ -121,7 +163,16 @@ pub(super) fn check_tables(c: &mut Checker, wire: &v1::Network) {
 fn check_table(c: &mut Checker, item: Item, table: Option<&v1::Lifetimes>) {
     let Some(table) = table else { return };
     // In each pair, the first value may not be larger than the second.
-    for [low, high] in [[1, 0], [0, 2], [1, 2], [4, 3], [3, 5], [4, 5], [0, 3], [6, 7]] {
+    for [low, high] in [
+        [1, 0],
+        [0, 2],
+        [1, 2],
+        [4, 3],
+        [3, 5],
+        [4, 5],
+        [0, 3],
+        [6, 7],
+    ] {
         let ((field, low), (other, high)) = (FIELDS[low], FIELDS[high]);
         let (low, high) = (low(table), high(table));
         if low != 0 && high != 0 && low > high {
@@ -144,9 +195,13 @@ pub(super) fn without_inherited_errors(
 ) -> Vec<NetworkError> {
     let (mut global, mut links) = (Vec::new(), BTreeMap::<&str, Vec<(Field, u32)>>::new());
     for error in table_errors {
-        let Some((_, field)) = FIELDS.iter().find(|(name, _)| *name == error.field) else { continue };
+        let Some((_, field)) = FIELDS.iter().find(|(name, _)| *name == error.field) else {
+            continue;
+        };
         match error.item {
-            Item::Global => global.extend(wire.lifetimes.as_ref().map(|table| (*field, field(table)))),
+            Item::Global => {
+                global.extend(wire.lifetimes.as_ref().map(|table| (*field, field(table))))
+            }
             Item::Link(i) => {
                 let link = &wire.links[i];
                 let invalid = link.lifetimes.as_ref().map(|table| (*field, field(table)));
@@ -156,15 +211,20 @@ pub(super) fn without_inherited_errors(
         }
     }
     errors.retain(|error| {
-        let Item::Pool(i) = error.item else { return true };
+        let Item::Pool(i) = error.item else {
+            return true;
+        };
         let pool = &wire.pools[i];
         let effective = v1::Lifetimes {
             preferred_secs: pool.preferred_lifetime_secs,
             valid_secs: pool.valid_lifetime_secs,
             ..pool.lifetimes.unwrap_or_default()
         };
-        let mut invalid = global.iter().chain(links.get(pool.link.as_str()).into_iter().flatten());
-        !POOL_FIELDS.contains(&error.field) || !invalid.any(|(field, secs)| field(&effective) == *secs)
+        let mut invalid = global
+            .iter()
+            .chain(links.get(pool.link.as_str()).into_iter().flatten());
+        !POOL_FIELDS.contains(&error.field)
+            || !invalid.any(|(field, secs)| field(&effective) == *secs)
     });
     errors
 }

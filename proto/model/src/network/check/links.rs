@@ -26,13 +26,19 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
         for raw in &link.prefixes {
             match convert::prefix(raw) {
                 Ok(p) if p.len_bits() > 0 => prefixes.push(p),
-                Ok(_) => {
-                    c.fail(item, "prefixes", "`::/0` would match every link; list this link's own prefixes")
-                }
+                Ok(_) => c.fail(
+                    item,
+                    "prefixes",
+                    "`::/0` would match every link; list this link's own prefixes",
+                ),
                 Err(e) => c.fail(item, "prefixes", e.to_string()),
             }
         }
-        let selectors = link.selectors.iter().filter_map(|raw| selector(c, item, raw)).collect();
+        let selectors = link
+            .selectors
+            .iter()
+            .filter_map(|raw| selector(c, item, raw))
+            .collect();
         if !link.interface_id.is_empty() {
             c.fail(
                 item,
@@ -45,9 +51,9 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
         let link_names = check_names(c, item, link.names.as_ref(), wire);
         let identify_by = match link.identify_by.as_str() {
             "" => None,
-            text => {
-                IdentifyBy::parse(text).map_err(|error| c.fail(item, "identify_by", error.to_string())).ok()
-            }
+            text => IdentifyBy::parse(text)
+                .map_err(|error| c.fail(item, "identify_by", error.to_string()))
+                .ok(),
         };
         links.push(Link {
             id: LinkId(id_or_position(link.id, i)),
@@ -57,7 +63,9 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
             options,
             selectors,
             classes: link.classes.clone(),
-            limits: Limits::default().with(wire.limits.as_ref()).with(link.limits.as_ref()),
+            limits: Limits::default()
+                .with(wire.limits.as_ref())
+                .with(link.limits.as_ref()),
             reconfigure: link.reconfigure,
             require_reconfigure_accept: link.require_reconfigure_accept,
             register_addresses: link.register_addresses,
@@ -71,7 +79,10 @@ pub(super) fn check_links(c: &mut Checker, wire: &v1::Network) -> Vec<Link> {
 }
 
 fn check_lookup(c: &mut Checker, item: Item, link: &v1::Link) -> Option<LinkLookup> {
-    let policies = [("lookup_unknown", &link.lookup_unknown), ("lookup_fallback", &link.lookup_fallback)];
+    let policies = [
+        ("lookup_unknown", &link.lookup_unknown),
+        ("lookup_fallback", &link.lookup_fallback),
+    ];
     let [unknown, fallback] = policies.map(|(field, class)| {
         if class.is_empty() {
             return Vec::new();
@@ -80,7 +91,12 @@ fn check_lookup(c: &mut Checker, item: Item, link: &v1::Link) -> Option<LinkLook
             c.fail(item, field, "requires `lookup`");
         } else if !c.classes.contains(class) {
             let known = c.classes.clone();
-            c.unknown(item, field, ("class", class), known.iter().map(String::as_str));
+            c.unknown(
+                item,
+                field,
+                ("class", class),
+                known.iter().map(String::as_str),
+            );
         }
         vec![class.clone()]
     });
@@ -90,5 +106,9 @@ fn check_lookup(c: &mut Checker, item: Item, link: &v1::Link) -> Option<LinkLook
     if FrontendId::new(&link.lookup).is_err() {
         c.fail(item, "lookup", InvalidName(link.lookup.clone()).to_string());
     }
-    Some(LinkLookup { name: link.lookup.clone(), unknown, fallback })
+    Some(LinkLookup {
+        name: link.lookup.clone(),
+        unknown,
+        fallback,
+    })
 }

@@ -58,7 +58,12 @@ impl Network {
         match Dictionary::new(&wire.definitions) {
             Ok(dictionary) => c.dictionary = dictionary,
             Err(errors) => {
-                for DefinitionError { index, field, message } in errors {
+                for DefinitionError {
+                    index,
+                    field,
+                    message,
+                } in errors
+                {
                     c.fail(Item::Definition(index), field, message);
                 }
             }
@@ -75,7 +80,8 @@ impl Network {
         let relay_supplied = relay_supplied(&mut c, wire);
         let answer_bytes = u16::try_from(wire.answer_octets).unwrap_or(u16::MAX);
         if !ANSWER_BYTES.contains(&answer_bytes) {
-            let message = "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
+            let message =
+                "must be from 1280 (the minimum IPv6 MTU) to 1500 (the minimum reassembly size)";
             c.fail(Item::Global, "answer_octets", message);
         }
         let timing = wire.timing.map_or_else(Timing::default, |t| Timing {
@@ -93,11 +99,20 @@ impl Network {
             }
         }
         if timing.drift_ppm > 100_000 {
-            c.fail(Item::Global, "rho_ppm", "clock drift above 10% is not supported");
+            c.fail(
+                Item::Global,
+                "rho_ppm",
+                "clock drift above 10% is not supported",
+            );
         }
         let pools: Vec<_> = pools.into_iter().map(|(_, p)| p).collect();
         let mut indexes = Indexes::new(&links, &pools, &relationships);
-        indexes.zone_names = wire.zones.iter().map(|zone| zone.name.clone()).zip(0..).collect();
+        indexes.zone_names = wire
+            .zones
+            .iter()
+            .map(|zone| zone.name.clone())
+            .zip(0..)
+            .collect();
         let mut network = Network {
             indexes,
             version: wire.version,
@@ -118,7 +133,11 @@ impl Network {
         };
         network.hosts = hosts::check_all(&mut c, &network);
         network.indexes.add_hosts(&network.hosts);
-        if c.errors.is_empty() { Ok(network) } else { Err(c.errors) }
+        if c.errors.is_empty() {
+            Ok(network)
+        } else {
+            Err(c.errors)
+        }
     }
 
     /// Validates a proposed configuration and returns every error.
@@ -139,8 +158,11 @@ impl Network {
         match checked {
             Ok(network) if c.errors.is_empty() => Ok(network),
             checked => {
-                let others =
-                    lifetimes::without_inherited_errors(wire, &c.errors, checked.err().unwrap_or_default());
+                let others = lifetimes::without_inherited_errors(
+                    wire,
+                    &c.errors,
+                    checked.err().unwrap_or_default(),
+                );
                 c.errors.extend(others);
                 Err(c.errors)
             }
@@ -153,7 +175,11 @@ impl Network {
     /// # Errors
     /// The ids make the configuration too large.
     pub fn with_pool_ids(mut self, ids: &[PoolId]) -> Result<Self, Vec<NetworkError>> {
-        for id in self.relationships.iter_mut().flat_map(|relationship| &mut relationship.pools) {
+        for id in self
+            .relationships
+            .iter_mut()
+            .flat_map(|relationship| &mut relationship.pools)
+        {
             *id = ids[self.indexes.pools[id]];
         }
         for ((pool, wire), id) in self.pools.iter_mut().zip(&mut self.wire.pools).zip(ids) {
@@ -162,7 +188,11 @@ impl Network {
         self.indexes.pools = ids.iter().copied().zip(0..).collect();
         let mut c = Checker::new(&self.wire);
         check_size(&mut c, &self.wire);
-        if c.errors.is_empty() { Ok(self) } else { Err(c.errors) }
+        if c.errors.is_empty() {
+            Ok(self)
+        } else {
+            Err(c.errors)
+        }
     }
 
     /// Warns about valid settings that probably do not have the intended effect.
@@ -183,12 +213,17 @@ impl Network {
 fn check_size(c: &mut Checker, wire: &v1::Network) {
     let bytes = wire.encoded_len();
     if bytes > BYTES_MAX {
-        let message =
-            format!("is {bytes} bytes after automatic settings are expanded; the limit is {BYTES_MAX}");
+        let message = format!(
+            "is {bytes} bytes after automatic settings are expanded; the limit is {BYTES_MAX}"
+        );
         c.fail(Item::Global, "network", message);
     }
     if wire.links.len() > LINKS_MAX {
-        c.fail(Item::Link(LINKS_MAX), "name", format!("too many links (the limit is {LINKS_MAX})"));
+        c.fail(
+            Item::Link(LINKS_MAX),
+            "name",
+            format!("too many links (the limit is {LINKS_MAX})"),
+        );
     }
     if wire.pools.len() > POOLS_MAX {
         let message = format!("too many pools and pool shards (the limit is {POOLS_MAX})");
@@ -201,13 +236,20 @@ fn relay_supplied(c: &mut Checker, wire: &v1::Network) -> Vec<u16> {
     let mut codes = Vec::new();
     for code in &wire.relay_supplied {
         match u16::try_from(*code) {
-            Err(_) => c.fail(Item::Global, "relay_supplied", "option codes must be at most 65535"),
+            Err(_) => c.fail(
+                Item::Global,
+                "relay_supplied",
+                "option codes must be at most 65535",
+            ),
             Ok(code) => match crate::options::catalogue::reserved(code) {
                 Some(reserved) => {
                     c.fail(
                         Item::Global,
                         "relay_supplied",
-                        format!("option {code} cannot be supplied by a relay: {}", reserved.description),
+                        format!(
+                            "option {code} cannot be supplied by a relay: {}",
+                            reserved.description
+                        ),
                     );
                 }
                 None => codes.push(code),

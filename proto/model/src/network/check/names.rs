@@ -43,21 +43,42 @@ pub(super) fn check_names(
             format!("must be at most {PREFIX_LEN_MAX} characters long and contain no dots"),
         );
     }
-    if let Some(label) =
-        config.forbidden.iter().find(|label| label.contains('.') || encode_name(label).is_err())
+    if let Some(label) = config
+        .forbidden
+        .iter()
+        .find(|label| label.contains('.') || encode_name(label).is_err())
     {
-        c.fail(item, "names.forbidden", format!("`{label}` is not a single DNS label, such as \"www\""));
+        c.fail(
+            item,
+            "names.forbidden",
+            format!("`{label}` is not a single DNS label, such as \"www\""),
+        );
     }
-    let names = Names { config: config.clone(), rule: rule(c, item, &config.rule, wire) };
+    let names = Names {
+        config: config.clone(),
+        rule: rule(c, item, &config.rule, wire),
+    };
     let (min, max) = names.ttl_bounds_secs();
     if min > max || max > TTL_SECS_MAX {
-        c.fail(item, "names.ttl_max", "must be at least `ttl_min` and less than 68 years");
+        c.fail(
+            item,
+            "names.ttl_max",
+            "must be at least `ttl_min` and less than 68 years",
+        );
     }
     if names.updates() && wire.zones.is_empty() {
-        c.fail(item, "names.update", "requires a [[zone]] to send updates to");
+        c.fail(
+            item,
+            "names.update",
+            "requires a [[zone]] to send updates to",
+        );
     }
     if config.unasked && !names.updates() {
-        c.fail(item, "names.unasked", "requires `update`, because it adds names to DNS");
+        c.fail(
+            item,
+            "names.unasked",
+            "requires `update`, because it adds names to DNS",
+        );
     }
     Some(Arc::new(names))
 }
@@ -67,13 +88,23 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
     if wire.zones.is_empty() {
         return;
     }
-    let links = wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), &link.names));
+    let links = wire
+        .links
+        .iter()
+        .enumerate()
+        .map(|(i, link)| (Item::Link(i), &link.names));
     for (item, names) in [(Item::Global, &wire.names)].into_iter().chain(links) {
-        let Some(v1::Names { domain, prefix, .. }) = names else { continue };
+        let Some(v1::Names { domain, prefix, .. }) = names else {
+            continue;
+        };
         if let Err(reason) = check_hostname(domain) {
             c.fail(item, "names.domain", reason.to_string());
         } else if domain.len() > DOMAIN_LEN_MAX {
-            c.fail(item, "names.domain", format!("must be at most {DOMAIN_LEN_MAX} characters long"));
+            c.fail(
+                item,
+                "names.domain",
+                format!("must be at most {DOMAIN_LEN_MAX} characters long"),
+            );
         }
         if prefix.starts_with('-') || prefix.contains('_') {
             c.fail(
@@ -92,16 +123,35 @@ pub(super) fn check_hostnames(c: &mut Checker, wire: &v1::Network) {
 
 /// Warns about domains and hostnames that cannot get address records although updates are enabled.
 pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
-    let warning = |item, field, message| NetworkError { item, field, option: None, message };
-    let links = network.wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), &link.names));
-    let domains =
-        [(Item::Global, &network.wire.names)].into_iter().chain(links).filter_map(|(item, names)| {
-            let names = names.as_ref().filter(|names| names.update() != v1::NameUpdates::Unspecified)?;
-            Some(warning(item, "names.domain", outside_zones(network, &names.domain)?))
+    let warning = |item, field, message| NetworkError {
+        item,
+        field,
+        option: None,
+        message,
+    };
+    let links = network
+        .wire
+        .links
+        .iter()
+        .enumerate()
+        .map(|(i, link)| (Item::Link(i), &link.names));
+    let domains = [(Item::Global, &network.wire.names)]
+        .into_iter()
+        .chain(links)
+        .filter_map(|(item, names)| {
+            let names = names
+                .as_ref()
+                .filter(|names| names.update() != v1::NameUpdates::Unspecified)?;
+            Some(warning(
+                item,
+                "names.domain",
+                outside_zones(network, &names.domain)?,
+            ))
         });
     let check = hostname_checker(network);
     let hosts = network.hosts.iter().enumerate();
-    let hosts = hosts.filter_map(|(i, host)| Some(warning(Item::Host(i), "hostname", check(host)?)));
+    let hosts =
+        hosts.filter_map(|(i, host)| Some(warning(Item::Host(i), "hostname", check(host)?)));
     domains.chain(hosts.take(HOSTS_SHOWN)).collect()
 }
 
@@ -122,8 +172,10 @@ fn hostname_checker(network: &Network) -> impl Fn(&Host) -> Option<String> {
             return None;
         }
         // A partial name gets the link's domain, which has its own warning.
-        let needs_zone =
-            name.contains('.') && network.link_named(host.key.link()).map_or(any_updates, updates);
+        let needs_zone = name.contains('.')
+            && network
+                .link_named(host.key.link())
+                .map_or(any_updates, updates);
         match check_hostname(name) {
             Err(error) => Some(error.to_string()),
             Ok(()) if needs_zone => outside_zones(network, name),
@@ -143,9 +195,13 @@ impl Network {
     /// Warns about the first few store-managed hosts whose hostnames cannot get address records.
     pub fn hostname_warnings<'h>(&self, hosts: impl Iterator<Item = &'h Arc<Host>>) -> Vec<String> {
         let check = hostname_checker(self);
-        let mut all = hosts.filter_map(|host| Some(format!("warning: host {}: {}", host.name, check(host)?)));
+        let mut all =
+            hosts.filter_map(|host| Some(format!("warning: host {}: {}", host.name, check(host)?)));
         let mut shown: Vec<String> = all.by_ref().take(HOSTS_SHOWN).collect();
-        shown.extend(all.next().map(|_| "warning: more hosts have unusable hostnames".to_owned()));
+        shown.extend(
+            all.next()
+                .map(|_| "warning: more hosts have unusable hostnames".to_owned()),
+        );
         shown
     }
 }
@@ -154,9 +210,15 @@ fn rule(c: &mut Checker, item: Item, text: &str, wire: &v1::Network) -> Option<V
     if text.is_empty() {
         return None;
     }
-    let classes: Vec<&str> = wire.classes.iter().map(|class| class.name.as_str()).collect();
+    let classes: Vec<&str> = wire
+        .classes
+        .iter()
+        .map(|class| class.name.as_str())
+        .collect();
     let reason = match ValueExpression::parse(text, &classes) {
-        Ok((_, uses)) if uses.size > RULE_SIZE_MAX => format!("has more than {RULE_SIZE_MAX} terms"),
+        Ok((_, uses)) if uses.size > RULE_SIZE_MAX => {
+            format!("has more than {RULE_SIZE_MAX} terms")
+        }
         Ok((_, uses)) if !uses.pools.is_empty() => {
             "cannot use pool(); test the pool in a class and use member() here".to_owned()
         }
@@ -176,10 +238,17 @@ pub(super) fn check_zones(c: &mut Checker, zones: &[v1::Zone]) {
         } else if name.ends_with('.') || name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             c.fail(item, "name", "must be lowercase, without a trailing dot");
         } else if !names.insert(name) {
-            c.fail(item, "name", format!("duplicate zone `{name}`; list all its servers in one [[zone]]"));
+            c.fail(
+                item,
+                "name",
+                format!("duplicate zone `{name}`; list all its servers in one [[zone]]"),
+            );
         }
-        let has_port =
-            |server: &String| server.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+        let has_port = |server: &String| {
+            server
+                .rsplit_once(':')
+                .is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+        };
         if servers.is_empty() || !servers.iter().all(has_port) {
             c.fail(
                 item,

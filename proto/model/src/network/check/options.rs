@@ -23,8 +23,9 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
             "uses the format of an older release; upgrade the tool that sent this configuration",
         );
     }
-    if raw.is_some_and(|raw| raw.options.len() + raw.unset.len() + raw.computed.len() > OPTIONS_PER_SCOPE_MAX)
-    {
+    if raw.is_some_and(|raw| {
+        raw.options.len() + raw.unset.len() + raw.computed.len() > OPTIONS_PER_SCOPE_MAX
+    }) {
         c.fail(
             item,
             "options",
@@ -32,8 +33,16 @@ pub(super) fn options(c: &mut Checker, item: Item, raw: Option<&v1::DhcpOptions>
         );
         return valid;
     }
-    for (i, option) in raw.map(|raw| raw.options.as_slice()).unwrap_or_default().iter().enumerate() {
-        match (c.dictionary.check(option.code, &option.data), OptionValue::from_wire(option)) {
+    for (i, option) in raw
+        .map(|raw| raw.options.as_slice())
+        .unwrap_or_default()
+        .iter()
+        .enumerate()
+    {
+        match (
+            c.dictionary.check(option.code, &option.data),
+            OptionValue::from_wire(option),
+        ) {
             (Ok(()), Some(value)) => {
                 check_in_scope(c, (item, i), &valid.values, &value);
                 valid.values.push(value);
@@ -67,7 +76,10 @@ fn check_computed(c: &Checker, scope: &Options, option: &v1::ComputedOption) -> 
     if uses.size > TERMS_MAX {
         return Err(format!("the expression has more than {TERMS_MAX} terms"));
     }
-    let is_set = scope.values.iter().any(|value| path.covers(value.key(), None))
+    let is_set = scope
+        .values
+        .iter()
+        .any(|value| path.covers(value.key(), None))
         || scope.computed.iter().any(|other| other.path == option.path);
     if is_set {
         return Err("is set twice; remove one of the values".to_owned());
@@ -76,12 +88,24 @@ fn check_computed(c: &Checker, scope: &Options, option: &v1::ComputedOption) -> 
 }
 
 /// Checks that a value is compatible with earlier ones in its scope.
-fn check_in_scope(c: &mut Checker, (item, i): (Item, usize), before: &[OptionValue], value: &OptionValue) {
-    let name = c.dictionary.name_of(&Instance { code: value.code, data: value.data.clone() });
+fn check_in_scope(
+    c: &mut Checker,
+    (item, i): (Item, usize),
+    before: &[OptionValue],
+    value: &OptionValue,
+) {
+    let name = c.dictionary.name_of(&Instance {
+        code: value.code,
+        data: value.data.clone(),
+    });
     let before = before.iter().find(|before| before.key() == value.key());
     if before.is_some() && !c.dictionary.is_repeatable(value.code) {
         c.fail_option(item, i, format!("`{name}` may appear only once"));
     } else if before.is_some_and(|before| before.forced != value.forced) {
-        c.fail_option(item, i, format!("only some instances of `{name}` are forced; force all or none"));
+        c.fail_option(
+            item,
+            i,
+            format!("only some instances of `{name}` are forced; force all or none"),
+        );
     }
 }

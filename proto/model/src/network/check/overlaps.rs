@@ -28,8 +28,15 @@ impl<T> Spans<T> {
 
     /// All spans that overlap `first..=last`.
     fn all_overlapping(&self, first: u128, last: u128) -> impl Iterator<Item = &T> {
-        let before = self.0.range(..first).next_back().filter(|(_, (end, _))| *end >= first);
-        before.into_iter().chain(self.0.range(first..=last)).map(|(_, (_, owner))| owner)
+        let before = self
+            .0
+            .range(..first)
+            .next_back()
+            .filter(|(_, (end, _))| *end >= first);
+        before
+            .into_iter()
+            .chain(self.0.range(first..=last))
+            .map(|(_, (_, owner))| owner)
     }
 
     fn add(&mut self, first: u128, last: u128, owner: T) {
@@ -48,7 +55,9 @@ pub(super) fn outermost(prefixes: &[Prefix]) -> Vec<Prefix> {
 /// Whether `first..=last` is covered by one or more adjacent prefixes from [`outermost`].
 pub(super) fn any_contains(outermost: &[Prefix], first: u128, last: u128) -> bool {
     let after = outermost.partition_point(|prefix| prefix.bits() <= first);
-    let Some(at) = after.checked_sub(1) else { return false };
+    let Some(at) = after.checked_sub(1) else {
+        return false;
+    };
     let mut reached = outermost[at].last_bits();
     for next in &outermost[after..] {
         if last <= reached || next.bits() - 1 != reached {
@@ -66,17 +75,27 @@ pub(super) fn check_overlaps(c: &mut Checker, links: &[Link], pools: &[(usize, P
     let mut taken: Spans<&str> = Spans::new();
     for (i, pool) in pools {
         let item = Item::Pool(*i);
-        let field = if pool.kind == IaKind::Pd { "prefixes" } else { "addresses" };
+        let field = if pool.kind == IaKind::Pd {
+            "prefixes"
+        } else {
+            "addresses"
+        };
         let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
         if let Some(other) = taken.overlapping(first, last) {
-            c.fail(item, field, format!("overlaps pool `{other}`; an address can belong to only one pool"));
+            c.fail(
+                item,
+                field,
+                format!("overlaps pool `{other}`; an address can belong to only one pool"),
+            );
             continue;
         }
         taken.add(first, last, &pool.name);
         if pool.kind != IaKind::Pd {
             continue;
         }
-        let clash = on_link.all_overlapping(first, last).find(|(on_link, _)| !is_excluded(pool, *on_link));
+        let clash = on_link
+            .all_overlapping(first, last)
+            .find(|(on_link, _)| !is_excluded(pool, *on_link));
         if let Some((on_link, link)) = clash {
             c.fail(
                 item,
@@ -100,8 +119,9 @@ fn on_link<'l>(c: &mut Checker, links: &'l [Link]) -> Spans<(Prefix, &'l str)> {
             }
         }
         if let Some((prefix, (other, name))) = clash {
-            let message =
-                format!("{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link");
+            let message = format!(
+                "{prefix} overlaps {other} of link `{name}`; a prefix can belong to only one link"
+            );
             c.fail(Item::Link(i), "prefixes", message);
         }
         for prefix in own {
@@ -133,7 +153,10 @@ mod tests {
     fn errors(mut wire: v1::Network) -> Vec<(Item, &'static str)> {
         fill_defaults(&mut wire);
         let errors = Network::from_wire(&wire).err().unwrap_or_default();
-        errors.iter().map(|error| (error.item, error.field)).collect()
+        errors
+            .iter()
+            .map(|error| (error.item, error.field))
+            .collect()
     }
 
     /// A network of links and pools, each pool on the first link and in a relationship.
@@ -144,18 +167,22 @@ mod tests {
             prefixes: prefixes.into_iter().map(Into::into).collect(),
             ..v1::Link::default()
         };
-        let pool = |(i, (kind, first, last, length_bits)): (usize, (v1::IaKind, u128, u128, u32))| v1::Pool {
-            name: format!("p{i}"),
-            link: "l0".into(),
-            kind: kind.into(),
-            first: first.to_be_bytes().to_vec(),
-            last: last.to_be_bytes().to_vec(),
-            length_bits,
-            ..v1::Pool::default()
-        };
+        let pool =
+            |(i, (kind, first, last, length_bits)): (usize, (v1::IaKind, u128, u128, u32))| {
+                v1::Pool {
+                    name: format!("p{i}"),
+                    link: "l0".into(),
+                    kind: kind.into(),
+                    first: first.to_be_bytes().to_vec(),
+                    last: last.to_be_bytes().to_vec(),
+                    length_bits,
+                    ..v1::Pool::default()
+                }
+            };
         network.links = links.into_iter().enumerate().map(link).collect();
         network.pools = pools.into_iter().enumerate().map(pool).collect();
-        network.relationships[0].pools = network.pools.iter().map(|pool| pool.name.clone()).collect();
+        network.relationships[0].pools =
+            network.pools.iter().map(|pool| pool.name.clone()).collect();
         network
     }
 
@@ -216,8 +243,15 @@ mod tests {
             let first = u128::from_be_bytes(bytes("2001:db9::").try_into().unwrap()) + (n << 64);
             (v1::IaKind::Pd, first, first, 64)
         };
-        let pools = || (0..super::super::POOLS_MAX as u128).map(delegated).collect::<Vec<_>>();
-        assert_eq!(errors(network(vec![prefixes(0), prefixes(100_000)], pools())), []);
+        let pools = || {
+            (0..super::super::POOLS_MAX as u128)
+                .map(delegated)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            errors(network(vec![prefixes(0), prefixes(100_000)], pools())),
+            []
+        );
         let overlapping = network(vec![prefixes(0), prefixes(99_999)], pools());
         assert_eq!(errors(overlapping), [(Item::Link(1), "prefixes")]);
     }

@@ -35,7 +35,9 @@ pub(super) fn check_pools(
     let tables = lifetimes::Tables::new(wire);
     let mut by_name = BTreeMap::new();
     for link in links {
-        by_name.entry(link.name.as_str()).or_insert_with(|| (link, outermost(&link.prefixes)));
+        by_name
+            .entry(link.name.as_str())
+            .or_insert_with(|| (link, outermost(&link.prefixes)));
     }
     for (i, p) in wire.pools.iter().enumerate() {
         let item = Item::Pool(i);
@@ -66,7 +68,9 @@ pub(super) fn check_pools(
         }
         lifetimes::check_pool(c, item, &tables, p);
         check_times(c, item, p);
-        let kind = IaKind::try_from(p.kind).map_err(|e| c.fail(item, "kind", e.to_string())).ok();
+        let kind = IaKind::try_from(p.kind)
+            .map_err(|e| c.fail(item, "kind", e.to_string()))
+            .ok();
         let geometry = geometry(c, item, p);
         let (Some((link, prefixes)), Some(relationship), Some(kind), Some(geometry)) =
             (link, relationship, kind, geometry)
@@ -74,9 +78,15 @@ pub(super) fn check_pools(
             continue;
         };
         if kind == IaKind::Na && geometry.length_bits() != 128 {
-            c.fail(item, "addresses", "an address pool must have a prefix length of 128");
+            c.fail(
+                item,
+                "addresses",
+                "an address pool must have a prefix length of 128",
+            );
         }
-        if kind == IaKind::Na && !any_contains(prefixes, geometry.first_bits(), geometry.last_bits()) {
+        if kind == IaKind::Na
+            && !any_contains(prefixes, geometry.first_bits(), geometry.last_bits())
+        {
             c.fail(
                 item,
                 "addresses",
@@ -93,9 +103,23 @@ pub(super) fn check_pools(
             && u32::from(geometry.range_bits()) > IN_ORDER_RANGE_BITS_MAX
         {
             let max = 1u32 << IN_ORDER_RANGE_BITS_MAX;
-            c.fail(item, "range_size", format!("must be at most {max} with the `in-order` allocator"));
+            c.fail(
+                item,
+                "range_size",
+                format!("must be at most {max} with the `in-order` allocator"),
+            );
         }
-        pools.push((i, pool(p, id_or_position(p.id, i), link.id, relationship, kind, geometry)));
+        pools.push((
+            i,
+            pool(
+                p,
+                id_or_position(p.id, i),
+                link.id,
+                relationship,
+                kind,
+                geometry,
+            ),
+        ));
     }
     pools
 }
@@ -120,7 +144,11 @@ fn pool(
         preferred: Lifetime::from_wire(wire.preferred_lifetime_secs),
         valid: Lifetime::from_wire(wire.valid_lifetime_secs),
         mclt: Lifetime::from_wire(wire.mclt_secs),
-        autonomy: if unlimited { Duration::MAX } else { Duration::from_millis(wire.autonomy_ms) },
+        autonomy: if unlimited {
+            Duration::MAX
+        } else {
+            Duration::from_millis(wire.autonomy_ms)
+        },
         commit_wait_ms: wire.commit_wait_ms,
         decline_quarantine: Duration::from_secs(u64::from(wire.decline_quarantine_secs)),
         preferred_bounds: lifetime_bounds(
@@ -153,7 +181,10 @@ fn pool(
 
 fn exclude(wire: &v1::Pool) -> Option<Exclude> {
     let raw = wire.exclude?;
-    Some(Exclude { len_bits: u8::try_from(raw.length_bits).ok()?, subnet: raw.subnet })
+    Some(Exclude {
+        len_bits: u8::try_from(raw.length_bits).ok()?,
+        subnet: raw.subnet,
+    })
 }
 
 /// Converts a stored pool generation, which may no longer be in the configuration.
@@ -168,7 +199,14 @@ pub fn stored_pool(
     let (first, last) = convert::pool_bounds(wire)?;
     let geometry = Geometry::new(first, last, wire.length_bits, wire.range_bits.unwrap_or(0))
         .map_err(|e| convert::ConvertError::Network(e.to_string()))?;
-    Ok(pool(wire, wire.id, link, relationship, wire.kind.try_into()?, geometry))
+    Ok(pool(
+        wire,
+        wire.id,
+        link,
+        relationship,
+        wire.kind.try_into()?,
+        geometry,
+    ))
 }
 
 fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
@@ -179,7 +217,11 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
         c.fail(item, "reserve", "must be from 0 to 1 (the whole pool)");
     }
     if p.autonomy_ms == 0 {
-        c.fail(item, "autonomy", "must be greater than 0, or frontends could not assign any leases");
+        c.fail(
+            item,
+            "autonomy",
+            "must be greater than 0, or frontends could not assign any leases",
+        );
     }
 }
 
@@ -187,11 +229,23 @@ fn check_times(c: &mut Checker, item: Item, p: &v1::Pool) {
 fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
     let Some(exclude) = p.exclude else { return };
     if kind != IaKind::Pd {
-        c.fail(item, "exclude_length", "applies only to pools with `prefixes`; remove it");
+        c.fail(
+            item,
+            "exclude_length",
+            "applies only to pools with `prefixes`; remove it",
+        );
         return;
     }
-    let Some(subnet_bits) = exclude.length_bits.checked_sub(p.length_bits).filter(|bits| *bits > 0) else {
-        c.fail(item, "exclude_length", "must be greater than the delegated length");
+    let Some(subnet_bits) = exclude
+        .length_bits
+        .checked_sub(p.length_bits)
+        .filter(|bits| *bits > 0)
+    else {
+        c.fail(
+            item,
+            "exclude_length",
+            "must be greater than the delegated length",
+        );
         return;
     };
     if exclude.length_bits > 128 {
@@ -205,7 +259,11 @@ fn check_exclude(c: &mut Checker, item: Item, p: &v1::Pool, kind: IaKind) {
 }
 
 fn geometry(c: &mut Checker, item: Item, p: &v1::Pool) -> Option<Geometry> {
-    let field = if p.kind == i32::from(v1::IaKind::Pd) { "prefixes" } else { "addresses" };
+    let field = if p.kind == i32::from(v1::IaKind::Pd) {
+        "prefixes"
+    } else {
+        "addresses"
+    };
     let Ok((first, last)) = convert::pool_bounds(p) else {
         c.fail(item, field, "is missing; expected a prefix or `first-last`");
         return None;

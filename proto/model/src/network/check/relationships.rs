@@ -10,12 +10,19 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maps pool names to relationships.
 pub(super) type PoolOwner = BTreeMap<String, RelationshipId>;
 
-pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<Relationship>, PoolOwner) {
+pub(super) fn check_relationships(
+    c: &mut Checker,
+    wire: &v1::Network,
+) -> (Vec<Relationship>, PoolOwner) {
     let mut names = BTreeSet::new();
     let mut duids = BTreeSet::new();
     let mut owner = PoolOwner::new();
-    let ids: BTreeMap<&str, u32> =
-        wire.pools.iter().enumerate().map(|(i, p)| (p.name.as_str(), id_or_position(p.id, i))).collect();
+    let ids: BTreeMap<&str, u32> = wire
+        .pools
+        .iter()
+        .enumerate()
+        .map(|(i, p)| (p.name.as_str(), id_or_position(p.id, i)))
+        .collect();
     let mut out: Vec<Relationship> = Vec::new();
     for (i, r) in wire.relationships.iter().enumerate() {
         let item = Item::Relationship(i);
@@ -29,7 +36,11 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
                     c.fail(item, "pools", format!("pool `{pool}` is listed twice"));
                 }
                 Some(_) if owner.contains_key(pool) => {
-                    c.fail(item, "pools", format!("pool `{pool}` is already in another relationship"));
+                    c.fail(
+                        item,
+                        "pools",
+                        format!("pool `{pool}` is already in another relationship"),
+                    );
                 }
                 Some(pool_id) => {
                     owner.insert(pool.clone(), id);
@@ -38,8 +49,11 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
             }
         }
         let primary = frontend(c, item, "primary", &r.primary);
-        let secondary =
-            if r.secondary.is_empty() { None } else { frontend(c, item, "secondary", &r.secondary) };
+        let secondary = if r.secondary.is_empty() {
+            None
+        } else {
+            frontend(c, item, "secondary", &r.secondary)
+        };
         if secondary.is_some() && primary == secondary {
             c.fail(
                 item,
@@ -65,7 +79,11 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
             );
         }
         // Use a placeholder if there is no server DUID yet. The store generates one and validates again.
-        let duid_bytes: &[u8] = if r.server_duid.is_empty() { &[0, 4, 0] } else { &r.server_duid };
+        let duid_bytes: &[u8] = if r.server_duid.is_empty() {
+            &[0, 4, 0]
+        } else {
+            &r.server_duid
+        };
         match (primary, Duid::new(duid_bytes)) {
             (Some(primary), Ok(server_duid)) => out.push(Relationship {
                 id,
@@ -87,5 +105,7 @@ pub(super) fn check_relationships(c: &mut Checker, wire: &v1::Network) -> (Vec<R
 }
 
 fn frontend(c: &mut Checker, item: Item, field: &'static str, name: &str) -> Option<FrontendId> {
-    FrontendId::new(name).map_err(|e| c.fail(item, field, e.to_string())).ok()
+    FrontendId::new(name)
+        .map_err(|e| c.fail(item, field, e.to_string()))
+        .ok()
 }

@@ -11,12 +11,20 @@ pub(super) fn check(c: &mut Checker, wire: &v1::Network) {
             c.fail(Item::Definition(i), field, message);
         }
     }
-    let supplied = wire.relay_supplied.iter().filter_map(|code| u16::try_from(*code).ok());
-    for (code, reserved) in supplied.filter_map(|code| Some((code, catalogue::newly_reserved(code)?))) {
+    let supplied = wire
+        .relay_supplied
+        .iter()
+        .filter_map(|code| u16::try_from(*code).ok());
+    for (code, reserved) in
+        supplied.filter_map(|code| Some((code, catalogue::newly_reserved(code)?)))
+    {
         c.fail(
             Item::Global,
             "relay_supplied",
-            format!("option {code} cannot be supplied by a relay: {}", reserved.description),
+            format!(
+                "option {code} cannot be supplied by a relay: {}",
+                reserved.description
+            ),
         );
     }
     // Definitions with errors are reported by another check.
@@ -35,10 +43,17 @@ pub(super) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
     let room = (DATA_LEN_MAX + wire.answer_octets as usize).saturating_sub(1500);
     let warnings = all_options(wire).filter_map(|(item, i, option)| {
         let len = option.data.len();
-        let too_long = || format!("is {len} bytes long and never fits in a response; raise `answer_octets`");
-        let message =
-            (len > room).then(too_long).or_else(|| dictionary.warning(option.code, &option.data))?;
-        Some(NetworkError { item, field: "options", option: Some(i), message })
+        let too_long =
+            || format!("is {len} bytes long and never fits in a response; raise `answer_octets`");
+        let message = (len > room)
+            .then(too_long)
+            .or_else(|| dictionary.warning(option.code, &option.data))?;
+        Some(NetworkError {
+            item,
+            field: "options",
+            option: Some(i),
+            message,
+        })
     });
     warnings.collect()
 }
@@ -46,12 +61,35 @@ pub(super) fn warnings(wire: &v1::Network) -> Vec<NetworkError> {
 /// Every option, with its item and its index within that item.
 fn all_options(wire: &v1::Network) -> impl Iterator<Item = (Item, usize, &v1::DhcpOption)> {
     let scopes = std::iter::once((Item::Global, wire.options.as_ref()))
-        .chain(wire.links.iter().enumerate().map(|(i, link)| (Item::Link(i), link.options.as_ref())))
-        .chain(wire.pools.iter().enumerate().map(|(i, pool)| (Item::Pool(i), pool.options.as_ref())))
-        .chain(wire.classes.iter().enumerate().map(|(i, class)| (Item::Class(i), class.options.as_ref())))
-        .chain(wire.hosts.iter().enumerate().map(|(i, host)| (Item::Host(i), host.options.as_ref())));
+        .chain(
+            wire.links
+                .iter()
+                .enumerate()
+                .map(|(i, link)| (Item::Link(i), link.options.as_ref())),
+        )
+        .chain(
+            wire.pools
+                .iter()
+                .enumerate()
+                .map(|(i, pool)| (Item::Pool(i), pool.options.as_ref())),
+        )
+        .chain(
+            wire.classes
+                .iter()
+                .enumerate()
+                .map(|(i, class)| (Item::Class(i), class.options.as_ref())),
+        )
+        .chain(
+            wire.hosts
+                .iter()
+                .enumerate()
+                .map(|(i, host)| (Item::Host(i), host.options.as_ref())),
+        );
     scopes.flat_map(|(item, options)| {
-        let options = options.into_iter().flat_map(|options| &options.options).enumerate();
+        let options = options
+            .into_iter()
+            .flat_map(|options| &options.options)
+            .enumerate();
         options.map(move |(i, option)| (item, i, option))
     })
 }

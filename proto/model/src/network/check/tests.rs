@@ -9,12 +9,18 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::v1;
 
 pub(super) fn bytes(text: &str) -> Vec<u8> {
-    text.parse::<std::net::Ipv6Addr>().unwrap().octets().to_vec()
+    text.parse::<std::net::Ipv6Addr>()
+        .unwrap()
+        .octets()
+        .to_vec()
 }
 
 fn on_link(text: &str) -> v1::Prefix {
     let (address, length) = text.split_once('/').unwrap();
-    v1::Prefix { address: bytes(address), length_bits: length.parse().unwrap() }
+    v1::Prefix {
+        address: bytes(address),
+        length_bits: length.parse().unwrap(),
+    }
 }
 
 /// One link with an address pool and a pool of /56.
@@ -35,8 +41,20 @@ pub(super) fn wire() -> v1::Network {
             ..v1::Link::default()
         }],
         pools: vec![
-            pool("a", v1::IaKind::Na, "2001:db8:1::1", "2001:db8:1::ffff:ffff:ffff", 128),
-            pool("p", v1::IaKind::Pd, "2001:db8:8000::", "2001:db8:8000:ff00::", 56),
+            pool(
+                "a",
+                v1::IaKind::Na,
+                "2001:db8:1::1",
+                "2001:db8:1::ffff:ffff:ffff",
+                128,
+            ),
+            pool(
+                "p",
+                v1::IaKind::Pd,
+                "2001:db8:8000::",
+                "2001:db8:8000:ff00::",
+                56,
+            ),
         ],
         relationships: vec![v1::Relationship {
             name: "r".into(),
@@ -61,7 +79,11 @@ fn refused_when_new(change: impl FnOnce(&mut v1::Network)) -> Vec<(Item, &'stati
     let mut wire = wire();
     change(&mut wire);
     fill_defaults(&mut wire);
-    assert_eq!(Network::from_wire(&wire).map(|_| ()), Ok(()), "an active configuration must stay valid");
+    assert_eq!(
+        Network::from_wire(&wire).map(|_| ()),
+        Ok(()),
+        "an active configuration must stay valid"
+    );
     let errors = Network::accept(&wire).err().unwrap_or_default();
     errors.iter().map(|e| (e.item, e.field)).collect()
 }
@@ -92,10 +114,22 @@ fn defaults_outside_their_bounds_are_refused() {
         ..v1::Lifetimes::default()
     };
     assert_eq!(with(100, 400, bounds), Ok(()));
-    assert_eq!(with(99, 400, bounds), Err(vec![(Item::Pool(0), "preferred_lifetime")]));
-    assert_eq!(with(201, 400, bounds), Err(vec![(Item::Pool(0), "preferred_lifetime")]));
-    assert_eq!(with(150, 299, bounds), Err(vec![(Item::Pool(0), "valid_lifetime")]));
-    assert_eq!(with(150, 401, bounds), Err(vec![(Item::Pool(0), "valid_lifetime")]));
+    assert_eq!(
+        with(99, 400, bounds),
+        Err(vec![(Item::Pool(0), "preferred_lifetime")])
+    );
+    assert_eq!(
+        with(201, 400, bounds),
+        Err(vec![(Item::Pool(0), "preferred_lifetime")])
+    );
+    assert_eq!(
+        with(150, 299, bounds),
+        Err(vec![(Item::Pool(0), "valid_lifetime")])
+    );
+    assert_eq!(
+        with(150, 401, bounds),
+        Err(vec![(Item::Pool(0), "valid_lifetime")])
+    );
 }
 
 #[test]
@@ -112,7 +146,11 @@ fn class_lifetimes_are_clamped_to_pool_bounds() {
     })
     .unwrap();
     let desired = |preferred: Option<u32>, valid: Option<u32>| {
-        pool.desired(LifetimeHint { preferred: preferred.map(secs), valid: valid.map(secs), is_limit: false })
+        pool.desired(LifetimeHint {
+            preferred: preferred.map(secs),
+            valid: valid.map(secs),
+            is_limit: false,
+        })
     };
     assert_eq!(desired(None, None), (secs(1000), secs(2000)));
     assert_eq!(desired(Some(700), Some(2500)), (secs(700), secs(2500)));
@@ -132,7 +170,11 @@ fn class_lifetimes_are_clamped_to_pool_bounds() {
 #[test]
 fn pool_without_bounds_ignores_class_lifetimes() {
     let pool = pool(|_| {}).unwrap();
-    let hint = LifetimeHint { preferred: Some(secs(1)), valid: Some(secs(u32::MAX)), is_limit: false };
+    let hint = LifetimeHint {
+        preferred: Some(secs(1)),
+        valid: Some(secs(u32::MAX)),
+        is_limit: false,
+    };
     assert_eq!(pool.desired(hint), (pool.preferred, pool.valid));
 }
 
@@ -140,7 +182,10 @@ fn pool_without_bounds_ignores_class_lifetimes() {
 fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
     let with = |valid: u32| {
         pool(|pool| {
-            (pool.first, pool.last) = (bytes("2001:db8:1::"), bytes("2001:db8:1::ffff:ffff:ffff:ffff"));
+            (pool.first, pool.last) = (
+                bytes("2001:db8:1::"),
+                bytes("2001:db8:1::ffff:ffff:ffff:ffff"),
+            );
             pool.valid_lifetime_secs = valid;
         })
         .map(|pool| pool.mclt)
@@ -149,7 +194,11 @@ fn large_pool_mclt_defaults_to_valid_lifetime_capped_at_a_year() {
     assert_eq!(with(200_000), Ok(secs(200_000)));
     assert_eq!(with(year), Ok(secs(year)));
     assert_eq!(with(400 * 86_400), Ok(secs(year)));
-    assert_eq!(with(u32::MAX), Ok(secs(3600)), "infinity must be acknowledged first (FO-410)");
+    assert_eq!(
+        with(u32::MAX),
+        Ok(secs(3600)),
+        "infinity must be acknowledged first (FO-410)"
+    );
 }
 
 #[test]
@@ -169,8 +218,16 @@ fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges(
     };
     assert_eq!(kept(with("2001:db8:1::200", None)), Some(0));
     assert_eq!(kept(with("2001:db8:1::ffff", None)), Some(0));
-    assert_eq!(kept(with("2001:db8:1::1:ffff", None)), Some(9), "the default of its size");
-    assert_eq!(kept(with("2001:db8:1::200", Some(4))), Some(4), "explicit size");
+    assert_eq!(
+        kept(with("2001:db8:1::1:ffff", None)),
+        Some(9),
+        "the default of its size"
+    );
+    assert_eq!(
+        kept(with("2001:db8:1::200", Some(4))),
+        Some(4),
+        "explicit size"
+    );
     let mut another = with("2001:db8:1::200", None);
     another.pools[0].name = "another".into();
     assert_eq!(kept(another), Some(0), "renamed pool");
@@ -187,7 +244,11 @@ fn a_pool_that_grows_keeps_its_range_size_unless_there_would_be_too_many_ranges(
 #[test]
 fn sv_208_t1_must_not_exceed_t2() {
     let with = |t1_permille, t2_permille| {
-        let lifetimes = v1::Lifetimes { t1_permille, t2_permille, ..v1::Lifetimes::default() };
+        let lifetimes = v1::Lifetimes {
+            t1_permille,
+            t2_permille,
+            ..v1::Lifetimes::default()
+        };
         pool(|pool| pool.lifetimes = Some(lifetimes)).map(|_| ())
     };
     assert_eq!((with(500, 500), with(0, 1000)), (Ok(()), Ok(())));
@@ -206,9 +267,19 @@ fn in_order_allocator_limits_range_size() {
         })
     };
     let by_default = in_order(None).unwrap();
-    assert_eq!((by_default.in_order, by_default.geometry.range_bits()), (true, 16));
-    assert_eq!(in_order(Some(17)).unwrap_err(), [(Item::Pool(0), "range_size")]);
-    assert_eq!(pool(|_| {}).unwrap().geometry.range_bits(), 32, "hashed pools use larger ranges");
+    assert_eq!(
+        (by_default.in_order, by_default.geometry.range_bits()),
+        (true, 16)
+    );
+    assert_eq!(
+        in_order(Some(17)).unwrap_err(),
+        [(Item::Pool(0), "range_size")]
+    );
+    assert_eq!(
+        pool(|_| {}).unwrap().geometry.range_bits(),
+        32,
+        "hashed pools use larger ranges"
+    );
 }
 
 #[test]
@@ -216,17 +287,31 @@ fn pd_11_on_link_prefix_may_overlap_only_the_excluded_part() {
     let with = |prefix: &str, exclude: Option<(u32, u64)>| {
         let result = checked(|wire| {
             wire.links[0].prefixes.push(on_link(prefix));
-            wire.pools[1].exclude =
-                exclude.map(|(length_bits, subnet)| v1::PrefixExclude { length_bits, subnet });
+            wire.pools[1].exclude = exclude.map(|(length_bits, subnet)| v1::PrefixExclude {
+                length_bits,
+                subnet,
+            });
         });
         result.map(|_| ())
     };
     let clash = Err(vec![(Item::Pool(1), "prefixes")]);
     assert_eq!(with("2001:db8:8000:4ff::/64", None), clash);
     assert_eq!(with("2001:db8:8000:4ff::/64", Some((64, 0xff))), Ok(()));
-    assert_eq!(with("2001:db8:8000:4ff:8000::/65", Some((64, 0xff))), Ok(()), "inside the exclusion");
-    assert_eq!(with("2001:db8:8000:4fe::/64", Some((64, 0xff))), clash, "adjacent");
-    assert_eq!(with("2001:db8:8000:4fe::/63", Some((64, 0xff))), clash, "too large");
+    assert_eq!(
+        with("2001:db8:8000:4ff:8000::/65", Some((64, 0xff))),
+        Ok(()),
+        "inside the exclusion"
+    );
+    assert_eq!(
+        with("2001:db8:8000:4fe::/64", Some((64, 0xff))),
+        clash,
+        "adjacent"
+    );
+    assert_eq!(
+        with("2001:db8:8000:4fe::/63", Some((64, 0xff))),
+        clash,
+        "too large"
+    );
     assert_eq!(with("2001:db8:8000:400::/56", Some((64, 0xff))), clash);
     assert_eq!(with("2001:db8::/32", Some((64, 0xff))), clash);
     assert_eq!(with("2001:db8:8001::/64", None), Ok(()));
@@ -235,7 +320,13 @@ fn pd_11_on_link_prefix_may_overlap_only_the_excluded_part() {
 #[test]
 fn pd_08_excluded_prefix_must_be_a_subnet_of_the_delegated_one() {
     let with = |length_bits, subnet| {
-        checked(|wire| wire.pools[1].exclude = Some(v1::PrefixExclude { length_bits, subnet })).map(|_| ())
+        checked(|wire| {
+            wire.pools[1].exclude = Some(v1::PrefixExclude {
+                length_bits,
+                subnet,
+            })
+        })
+        .map(|_| ())
     };
     assert_eq!(with(64, 255), Ok(()));
     assert_eq!(with(64, 256), Err(vec![(Item::Pool(1), "exclude_subnet")]));
@@ -243,24 +334,43 @@ fn pd_08_excluded_prefix_must_be_a_subnet_of_the_delegated_one() {
     assert_eq!(with(129, 0), Err(vec![(Item::Pool(1), "exclude_length")]));
     // The overlap check must also cope with an invalid length.
     let errors = checked(|wire| {
-        wire.links[0].prefixes.push(on_link("2001:db8:8000:4ff::/64"));
-        wire.pools[1].exclude = Some(v1::PrefixExclude { length_bits: 136, subnet: 0 });
+        wire.links[0]
+            .prefixes
+            .push(on_link("2001:db8:8000:4ff::/64"));
+        wire.pools[1].exclude = Some(v1::PrefixExclude {
+            length_bits: 136,
+            subnet: 0,
+        });
     });
-    assert!(errors.map(|_| ()).is_err_and(|errors| errors.contains(&(Item::Pool(1), "exclude_length"))));
+    assert!(
+        errors
+            .map(|_| ())
+            .is_err_and(|errors| errors.contains(&(Item::Pool(1), "exclude_length")))
+    );
 }
 
 fn option(code: u32) -> v1::DhcpOption {
-    v1::DhcpOption { code, data: vec![1], forced: true }
+    v1::DhcpOption {
+        code,
+        data: vec![1],
+        forced: true,
+    }
 }
 
 #[test]
 fn item_counts_are_limited() {
     let with_options = |count| {
-        let options = Some(v1::DhcpOptions { options: vec![option(60_000); count], ..Default::default() });
+        let options = Some(v1::DhcpOptions {
+            options: vec![option(60_000); count],
+            ..Default::default()
+        });
         checked(|wire| wire.options = options).map(|_| ())
     };
     assert_eq!(with_options(super::options::OPTIONS_PER_SCOPE_MAX), Ok(()));
-    assert_eq!(with_options(super::options::OPTIONS_PER_SCOPE_MAX + 1), Err(vec![(Item::Global, "options")]));
+    assert_eq!(
+        with_options(super::options::OPTIONS_PER_SCOPE_MAX + 1),
+        Err(vec![(Item::Global, "options")])
+    );
     let class = |n: usize| v1::Class {
         name: format!("c{n}"),
         tests: vec![v1::ClientTest {
@@ -269,20 +379,34 @@ fn item_counts_are_limited() {
         }],
         ..Default::default()
     };
-    let with_classes = |count| checked(|wire| wire.classes = (0..count).map(class).collect()).map(|_| ());
+    let with_classes =
+        |count| checked(|wire| wire.classes = (0..count).map(class).collect()).map(|_| ());
     assert_eq!(with_classes(super::clients::CLASSES_MAX), Ok(()));
     let too_many = Err(vec![(Item::Class(super::clients::CLASSES_MAX), "name")]);
     assert_eq!(with_classes(super::clients::CLASSES_MAX + 1), too_many);
     // After a bound is exceeded, nothing else is checked, so there is one error.
     let with_tests = |count| {
-        let test = v1::ClientTest { field: v1::ClientField::Duid.into(), values: vec![vec![0, 3, 0, 1, 9]] };
-        checked(|wire| wire.classes = vec![v1::Class { tests: vec![test; count], ..class(0) }]).map(|_| ())
+        let test = v1::ClientTest {
+            field: v1::ClientField::Duid.into(),
+            values: vec![vec![0, 3, 0, 1, 9]],
+        };
+        checked(|wire| {
+            wire.classes = vec![v1::Class {
+                tests: vec![test; count],
+                ..class(0)
+            }]
+        })
+        .map(|_| ())
     };
     assert_eq!(with_tests(1000), Err(vec![(Item::Class(0), "name")]));
-    let link = v1::Link { name: "lan".into(), ..v1::Link::default() };
+    let link = v1::Link {
+        name: "lan".into(),
+        ..v1::Link::default()
+    };
     let links = checked(|wire| wire.links = vec![link; super::LINKS_MAX + 1]).unwrap_err();
     assert_eq!(links, [(Item::Link(super::LINKS_MAX), "name")]);
-    let pools = checked(|wire| wire.pools = vec![v1::Pool::default(); super::POOLS_MAX + 1]).unwrap_err();
+    let pools =
+        checked(|wire| wire.pools = vec![v1::Pool::default(); super::POOLS_MAX + 1]).unwrap_err();
     assert_eq!(pools, [(Item::Pool(super::POOLS_MAX), "name")]);
 }
 
@@ -300,7 +424,10 @@ fn oversized_configuration_is_refused() {
         checked(|wire| wire.classes = vec![class]).map(|_| ())
     };
     assert_eq!(with(super::BYTES_MAX - 10_000), Ok(()));
-    assert_eq!(with(super::BYTES_MAX + 1003), Err(vec![(Item::Global, "network")]));
+    assert_eq!(
+        with(super::BYTES_MAX + 1003),
+        Err(vec![(Item::Global, "network")])
+    );
 }
 
 #[test]
@@ -308,14 +435,22 @@ fn sv_176_relays_cannot_supply_reserved_options() {
     let with = |codes: &[u32]| checked(|wire| wire.relay_supplied = codes.to_vec()).map(|_| ());
     assert_eq!(with(&[65, 23, 60_000]), Ok(()));
     for code in [1, 3, 13, 25, 66] {
-        assert_eq!(with(&[65, code]), Err(vec![(Item::Global, "relay_supplied")]), "{code}");
+        assert_eq!(
+            with(&[65, code]),
+            Err(vec![(Item::Global, "relay_supplied")]),
+            "{code}"
+        );
     }
     assert_eq!(with(&[70_000]), Err(vec![(Item::Global, "relay_supplied")]));
     let codes = |wire: fn(&mut v1::Network)| checked(wire).unwrap().relay_supplied;
     assert_eq!(codes(|_| {}), [65]);
-    assert_eq!(codes(|wire| wire.relay_supplied = vec![65, 23, 65]), [23, 65]);
+    assert_eq!(
+        codes(|wire| wire.relay_supplied = vec![65, 23, 65]),
+        [23, 65]
+    );
     assert_eq!(codes(|wire| wire.no_relay_supplied = true), [0; 0]);
-    let both = refused_when_new(|wire| (wire.no_relay_supplied, wire.relay_supplied) = (true, vec![65]));
+    let both =
+        refused_when_new(|wire| (wire.no_relay_supplied, wire.relay_supplied) = (true, vec![65]));
     assert_eq!(both, [(Item::Global, "relay_supplied")]);
 }
 
@@ -323,8 +458,15 @@ fn sv_176_relays_cannot_supply_reserved_options() {
 fn sv_157_class_test_values_must_have_valid_lengths() {
     use v1::ClientField as Field;
     let with = |field: Field, len| {
-        let tests = vec![v1::ClientTest { field: field.into(), values: vec![vec![1; len]] }];
-        let class = v1::Class { name: "c".into(), tests, ..Default::default() };
+        let tests = vec![v1::ClientTest {
+            field: field.into(),
+            values: vec![vec![1; len]],
+        }];
+        let class = v1::Class {
+            name: "c".into(),
+            tests,
+            ..Default::default()
+        };
         checked(|wire| wire.classes = vec![class]).is_ok()
     };
     let lengths = [
@@ -357,17 +499,39 @@ fn sv_153_new_configuration_refuses_duplicate_selectors() {
     let with = |first: Vec<v1::LinkSelector>, second: Vec<v1::LinkSelector>| {
         refused_when_new(|wire| {
             wire.links[0].selectors = first;
-            wire.links.push(v1::Link { name: "b".into(), selectors: second, ..v1::Link::default() });
+            wire.links.push(v1::Link {
+                name: "b".into(),
+                selectors: second,
+                ..v1::Link::default()
+            });
         })
     };
-    let (one, other, both) = (selector(b"a", b""), selector(b"", b"aaa"), selector(b"a", b"aaa"));
-    assert_eq!(with(vec![one.clone()], vec![one.clone()]), [(Item::Link(1), "select")]);
+    let (one, other, both) = (
+        selector(b"a", b""),
+        selector(b"", b"aaa"),
+        selector(b"a", b"aaa"),
+    );
     assert_eq!(
-        with(vec![one.clone(), other.clone()], vec![both.clone(), other.clone()]),
+        with(vec![one.clone()], vec![one.clone()]),
         [(Item::Link(1), "select")]
     );
-    assert_eq!(with(vec![one.clone(), one.clone()], vec![other.clone()]), [], "twice on one link");
-    assert_eq!(with(vec![both], vec![one, other]), [], "broader selectors can still match");
+    assert_eq!(
+        with(
+            vec![one.clone(), other.clone()],
+            vec![both.clone(), other.clone()]
+        ),
+        [(Item::Link(1), "select")]
+    );
+    assert_eq!(
+        with(vec![one.clone(), one.clone()], vec![other.clone()]),
+        [],
+        "twice on one link"
+    );
+    assert_eq!(
+        with(vec![both], vec![one, other]),
+        [],
+        "broader selectors can still match"
+    );
 }
 
 #[test]
@@ -381,46 +545,88 @@ fn new_configuration_refuses_special_purpose_addresses() {
             });
         })
     };
-    for text in
-        ["fe80::/10", "fe80::/64", "febf:ffff::/32", "fe00::/8", "ff00::/8", "ff02::/16", "::/127", "::1/128"]
-    {
+    for text in [
+        "fe80::/10",
+        "fe80::/64",
+        "febf:ffff::/32",
+        "fe00::/8",
+        "ff00::/8",
+        "ff02::/16",
+        "::/127",
+        "::1/128",
+    ] {
         assert_eq!(link(text), [(Item::Link(1), "prefixes")], "{text}");
     }
-    for text in ["2001:db8:2::/64", "fc00::/7", "fec0::/10", "::2/127", "64:ff9b::/96"] {
+    for text in [
+        "2001:db8:2::/64",
+        "fc00::/7",
+        "fec0::/10",
+        "::2/127",
+        "64:ff9b::/96",
+    ] {
         assert_eq!(link(text), [], "{text}");
     }
     let delegated = |first: &str, last: &str| {
-        refused_when_new(|wire| (wire.pools[1].first, wire.pools[1].last) = (bytes(first), bytes(last)))
+        refused_when_new(|wire| {
+            (wire.pools[1].first, wire.pools[1].last) = (bytes(first), bytes(last))
+        })
     };
-    assert_eq!(delegated("ff00::", "ff00:0:0:ff00::"), [(Item::Pool(1), "prefixes")]);
-    assert_eq!(delegated("fe7f:ffff:ffff:ff00::", "fe80::"), [(Item::Pool(1), "prefixes")]);
-    assert_eq!(delegated("::", "0:0:0:ff00::"), [(Item::Pool(1), "prefixes")]);
-    assert_eq!(delegated("fe7f:ffff:ffff:ff00::", "fe7f:ffff:ffff:ff00::"), []);
+    assert_eq!(
+        delegated("ff00::", "ff00:0:0:ff00::"),
+        [(Item::Pool(1), "prefixes")]
+    );
+    assert_eq!(
+        delegated("fe7f:ffff:ffff:ff00::", "fe80::"),
+        [(Item::Pool(1), "prefixes")]
+    );
+    assert_eq!(
+        delegated("::", "0:0:0:ff00::"),
+        [(Item::Pool(1), "prefixes")]
+    );
+    assert_eq!(
+        delegated("fe7f:ffff:ffff:ff00::", "fe7f:ffff:ffff:ff00::"),
+        []
+    );
     let addresses = refused_when_new(|wire| {
         wire.links[0].prefixes.push(on_link("fe80::/64"));
         (wire.pools[0].first, wire.pools[0].last) = (bytes("fe80::1"), bytes("fe80::ffff"));
     });
-    assert_eq!(addresses, [(Item::Link(0), "prefixes"), (Item::Pool(0), "addresses")]);
+    assert_eq!(
+        addresses,
+        [(Item::Link(0), "prefixes"), (Item::Pool(0), "addresses")]
+    );
 }
 
 #[test]
 fn newly_reserved_options_are_refused_only_in_new_configurations() {
-    let option = |code, data: &[u8]| v1::DhcpOption { code, data: data.to_vec(), forced: false };
-    let options =
-        |options: Vec<v1::DhcpOption>| Some(v1::DhcpOptions { options, ..v1::DhcpOptions::default() });
+    let option = |code, data: &[u8]| v1::DhcpOption {
+        code,
+        data: data.to_vec(),
+        forced: false,
+    };
+    let options = |options: Vec<v1::DhcpOption>| {
+        Some(v1::DhcpOptions {
+            options,
+            ..v1::DhcpOptions::default()
+        })
+    };
     let refused = refused_when_new(|wire| {
         wire.options = options(vec![option(63, &[1, 2]), option(150, b"x")]);
         wire.links[0].options = options(vec![option(149, b"x")]);
         wire.pools[0].options = options(vec![option(149, b"x")]);
         wire.relay_supplied = vec![65, 150];
-        wire.definitions = [("mine", 150), ("softwire_border_relays", 250), ("fine", 251)]
-            .map(|(name, code)| v1::OptionDefinition {
-                name: name.into(),
-                code,
-                r#type: "opaque".into(),
-                enterprise: None,
-            })
-            .into();
+        wire.definitions = [
+            ("mine", 150),
+            ("softwire_border_relays", 250),
+            ("fine", 251),
+        ]
+        .map(|(name, code)| v1::OptionDefinition {
+            name: name.into(),
+            code,
+            r#type: "opaque".into(),
+            enterprise: None,
+        })
+        .into();
     });
     let expected = [
         (Item::Definition(0), "code"),

@@ -23,7 +23,12 @@ pub(super) fn warnings(network: &Network) -> Vec<NetworkError> {
     let mut warnings = Vec::new();
     for check in [relays, selectors, classes, pools, without_pools] {
         check(network, &mut |item, field, message| {
-            warnings.push(NetworkError { item, field, option: None, message });
+            warnings.push(NetworkError {
+                item,
+                field,
+                option: None,
+                message,
+            });
         });
     }
     warnings
@@ -58,10 +63,14 @@ fn relays(network: &Network, warn: Warn<'_>) {
 fn selectors(network: &Network, warn: Warn<'_>) {
     let mut earlier: BTreeMap<[&[u8]; 5], &str> = BTreeMap::new();
     for (i, link) in network.wire.links.iter().enumerate() {
-        let own = link.selectors.iter().map(|selector| selector_fields(selector).map(|(_, value)| value));
+        let own = link
+            .selectors
+            .iter()
+            .map(|selector| selector_fields(selector).map(|(_, value)| value));
         let mut subsets = own.clone().flat_map(|fields| {
-            (1..32)
-                .map(move |mask| std::array::from_fn(|at| if mask >> at & 1 == 1 { fields[at] } else { &[] }))
+            (1..32).map(move |mask| {
+                std::array::from_fn(|at| if mask >> at & 1 == 1 { fields[at] } else { &[] })
+            })
         });
         if let Some(other) = subsets.find_map(|subset: [&[u8]; 5]| earlier.get(&subset)) {
             let message = format!(
@@ -78,15 +87,26 @@ fn selectors(network: &Network, warn: Warn<'_>) {
 
 /// Finds contradictions between the classes of a link, those of its pools, and dropped classes.
 fn classes(network: &Network, warn: Warn<'_>) {
-    let names: Vec<&str> = network.classes.iter().map(|class| class.name.as_str()).collect();
+    let names: Vec<&str> = network
+        .classes
+        .iter()
+        .map(|class| class.name.as_str())
+        .collect();
     let decisive = decisive(network);
     let dropped = || network.classes.iter().filter(|class| class.drop);
     let is_dropped: Vec<Expression> = dropped()
         .filter_map(|class| Expression::parse(&format!("member('{}')", class.name), &names).ok())
         .collect();
-    let drop_tests = dropped().filter(|class| class.tests.is_empty()).flat_map(|class| &class.expression);
+    let drop_tests = dropped()
+        .filter(|class| class.tests.is_empty())
+        .flat_map(|class| &class.expression);
     let excluded: Vec<&Expression> = drop_tests.chain(&is_dropped).collect();
-    let cost = 1 + decisive.iter().flatten().chain(&excluded).map(|test| test.uses.size).sum::<usize>();
+    let cost = 1 + decisive
+        .iter()
+        .flatten()
+        .chain(&excluded)
+        .map(|test| test.uses.size)
+        .sum::<usize>();
     let mut attempts = 0..EFFORT_MAX / cost;
     let mut contradiction = |link: &Link, pool_classes: &[String]| {
         let mut message = None;
@@ -94,54 +114,88 @@ fn classes(network: &Network, warn: Warn<'_>) {
             for in_pool in alternatives(pool_classes) {
                 attempts.next()?;
                 let test =
-                    Expression::parse(&format!("link('{}'){on_link}{in_pool}", link.name), &names).ok()?;
+                    Expression::parse(&format!("link('{}'){on_link}{in_pool}", link.name), &names)
+                        .ok()?;
                 let reason = test.unsatisfiable_reason(&decisive, &excluded)?;
                 message = Some(match test.unsatisfiable_reason(&decisive, &[]) {
                     Some(reason) => format!("no client can match the required classes: {reason}"),
-                    None => format!("all of its clients are in a class with `drop = true`: {reason}"),
+                    None => {
+                        format!("all of its clients are in a class with `drop = true`: {reason}")
+                    }
                 });
             }
         }
         message
     };
     for (i, link) in network.links.iter().enumerate() {
-        let field = if link.classes.is_empty() { "name" } else { "classes" };
+        let field = if link.classes.is_empty() {
+            "name"
+        } else {
+            "classes"
+        };
         if let Some(message) = contradiction(link, &[]) {
-            warn(Item::Link(i), field, format!("link `{}` is never served, because {message}", link.name));
+            warn(
+                Item::Link(i),
+                field,
+                format!("link `{}` is never served, because {message}", link.name),
+            );
         }
     }
-    for (i, pool) in network.pools.iter().enumerate().filter(|(_, pool)| !pool.classes.is_empty()) {
-        if let Some(message) = network.link(pool.link).and_then(|link| contradiction(link, &pool.classes)) {
-            warn(Item::Pool(i), "classes", format!("pool `{}` is never used, because {message}", pool.name));
+    for (i, pool) in network
+        .pools
+        .iter()
+        .enumerate()
+        .filter(|(_, pool)| !pool.classes.is_empty())
+    {
+        if let Some(message) = network
+            .link(pool.link)
+            .and_then(|link| contradiction(link, &pool.classes))
+        {
+            warn(
+                Item::Pool(i),
+                "classes",
+                format!("pool `{}` is never used, because {message}", pool.name),
+            );
         }
     }
 }
 
 /// The ways to satisfy a `classes` key, as suffixes for an expression.
 fn alternatives(classes: &[String]) -> impl Iterator<Item = String> {
-    classes.iter().map(|class| format!(" and member('{class}')")).chain(classes.is_empty().then(String::new))
+    classes
+        .iter()
+        .map(|class| format!(" and member('{class}')"))
+        .chain(classes.is_empty().then(String::new))
 }
 
 fn pools(network: &Network, warn: Warn<'_>) {
-    let open: BTreeSet<_> =
-        network.pools.iter().filter(|pool| !pool.renew_only).map(|pool| pool.link).collect();
+    let open: BTreeSet<_> = network
+        .pools
+        .iter()
+        .filter(|pool| !pool.renew_only)
+        .map(|pool| pool.link)
+        .collect();
     for (i, pool) in network.pools.iter().enumerate() {
         if !open.contains(&pool.link) {
-            let message =
-                "is set on every pool of the link, so new clients get no lease without a reservation";
+            let message = "is set on every pool of the link, so new clients get no lease without a reservation";
             warn(Item::Pool(i), "renew_only", message.to_owned());
         }
         let first = pool.geometry.prefix_at(0);
-        let starts_there = |prefix: &Prefix| prefix.bits() == first.bits() && prefix.len_bits() < 127;
+        let starts_there =
+            |prefix: &Prefix| prefix.bits() == first.bits() && prefix.len_bits() < 127;
         let is_single = pool.kind == IaKind::Na && pool.geometry.last_slot() == 0;
-        if is_single && network.link(pool.link).is_some_and(|link| link.prefixes.iter().any(starts_there)) {
-            let message =
-                format!("contains only the subnet-router anycast address {first}, which is never assigned");
+        if is_single
+            && network
+                .link(pool.link)
+                .is_some_and(|link| link.prefixes.iter().any(starts_there))
+        {
+            let message = format!(
+                "contains only the subnet-router anycast address {first}, which is never assigned"
+            );
             warn(Item::Pool(i), "addresses", message);
         }
         if pool.autonomy < AUTONOMY_MIN {
-            let message =
-                "can expire before the store extends it, which stops all assignments; use at least 1s";
+            let message = "can expire before the store extends it, which stops all assignments; use at least 1s";
             warn(Item::Pool(i), "autonomy", message.to_owned());
         }
     }
@@ -149,10 +203,21 @@ fn pools(network: &Network, warn: Warn<'_>) {
 
 fn without_pools(network: &Network, warn: Warn<'_>) {
     let with_hosts: BTreeSet<&str> = network.hosts.iter().map(|host| host.key.link()).collect();
-    let mut shared = network.classes.iter().map(|class| &class.options).chain([&network.options]);
-    let has_shared = shared.any(|options| !options.values.is_empty() || !options.computed.is_empty())
+    let mut shared = network
+        .classes
+        .iter()
+        .map(|class| &class.options)
+        .chain([&network.options]);
+    let has_shared = shared
+        .any(|options| !options.values.is_empty() || !options.computed.is_empty())
         || with_hosts.contains("");
-    let links = || network.links.iter().enumerate().filter(|(_, link)| network.is_without_pool(link.id));
+    let links = || {
+        network
+            .links
+            .iter()
+            .enumerate()
+            .filter(|(_, link)| network.is_without_pool(link.id))
+    };
     for (i, link) in links() {
         let has_options = !link.options.values.is_empty() || !link.options.computed.is_empty();
         if !has_shared
@@ -169,8 +234,14 @@ fn without_pools(network: &Network, warn: Warn<'_>) {
         }
     }
     if links().next().is_none() {
-        for (i, _) in network.relationships.iter().enumerate().filter(|(_, r)| r.pools.is_empty()) {
-            let message = "the relationship has no clients, because other relationships serve every link";
+        for (i, _) in network
+            .relationships
+            .iter()
+            .enumerate()
+            .filter(|(_, r)| r.pools.is_empty())
+        {
+            let message =
+                "the relationship has no clients, because other relationships serve every link";
             warn(Item::Relationship(i), "pools", message.to_owned());
         }
     }

@@ -37,36 +37,68 @@ impl Scan {
         }
         scan.visit(Item::Global, &network.options, None, &[Origin::Global]);
         for (i, link) in network.links.iter().enumerate() {
-            scan.visit(Item::Link(i), &link.options, Some(link), &[Origin::Link(link.id), Origin::AnyLink]);
+            scan.visit(
+                Item::Link(i),
+                &link.options,
+                Some(link),
+                &[Origin::Link(link.id), Origin::AnyLink],
+            );
         }
         for (i, pool) in network.pools.iter().enumerate().rev() {
             let origins = [Origin::Link(pool.link), Origin::AnyLink];
-            scan.visit(Item::Pool(i), &pool.options, network.link(pool.link), &origins);
+            scan.visit(
+                Item::Pool(i),
+                &pool.options,
+                network.link(pool.link),
+                &origins,
+            );
         }
         for (i, class) in network.classes.iter().enumerate().rev() {
             scan.visit(Item::Class(i), &class.options, None, &[Origin::Class]);
         }
         for (i, host) in network.hosts.iter().enumerate() {
-            scan.visit(Item::Host(i), &host.settings().options, network.link_named(host.key.link()), &[]);
+            scan.visit(
+                Item::Host(i),
+                &host.settings().options,
+                network.link_named(host.key.link()),
+                &[],
+            );
         }
         scan
     }
 
     fn visit(&mut self, item: Item, options: &Options, link: Option<&Link>, origins: &[Origin]) {
-        for (at, value) in options.values.iter().enumerate().filter(|(_, value)| value.code == VENDOR_OPTS) {
+        for (at, value) in options
+            .values
+            .iter()
+            .enumerate()
+            .filter(|(_, value)| value.code == VENDOR_OPTS)
+        {
             if self.warnings.len() < WARNINGS_MAX
                 && let Some(message) = self.warning(options, value, link)
             {
-                self.warnings.push(NetworkError { item, field: "options", option: Some(at), message });
+                self.warnings.push(NetworkError {
+                    item,
+                    field: "options",
+                    option: Some(at),
+                    message,
+                });
             }
             for origin in origins {
-                self.seen.extend(sub_options(&value.data).map(|(code, _)| (*origin, value.key().1, code)));
+                self.seen.extend(
+                    sub_options(&value.data).map(|(code, _)| (*origin, value.key().1, code)),
+                );
             }
         }
     }
 
     /// Describes the first sub-option that merging adds to `value`, which is one of `options`.
-    fn warning(&self, options: &Options, value: &OptionValue, link: Option<&Link>) -> Option<String> {
+    fn warning(
+        &self,
+        options: &Options,
+        value: &OptionValue,
+        link: Option<&Link>,
+    ) -> Option<String> {
         let key @ (code, enterprise) = value.key();
         if code != VENDOR_OPTS || options.unsets(key, None) {
             return None;
@@ -77,11 +109,14 @@ impl Scan {
                 .map(|(_, _, code)| *code)
         };
         let is_added = |code: &u16| {
-            !options.unsets(key, Some(*code)) && sub_options(&value.data).all(|(own, _)| own != *code)
+            !options.unsets(key, Some(*code))
+                && sub_options(&value.data).all(|(own, _)| own != *code)
         };
         let added = from(Origin::Global)
             .filter(|code| link.is_none_or(|link| !link.options.unsets(key, Some(*code))))
-            .chain(from(link.map_or(Origin::AnyLink, |link| Origin::Link(link.id))))
+            .chain(from(
+                link.map_or(Origin::AnyLink, |link| Origin::Link(link.id)),
+            ))
             .chain(from(Origin::Class))
             .find(is_added)?;
         Some(format!(
@@ -109,7 +144,11 @@ impl Network {
         let warning = |host: &Arc<Host>| {
             let options = &host.settings().options;
             let warning = |value| scan.warning(options, value, self.link_named(host.key.link()));
-            Some(format!("warning: host {}: {}", host.name, options.values.iter().find_map(warning)?))
+            Some(format!(
+                "warning: host {}: {}",
+                host.name,
+                options.values.iter().find_map(warning)?
+            ))
         };
         hosts.filter_map(warning).take(WARNINGS_MAX).collect()
     }

@@ -22,7 +22,9 @@ pub enum TypeError {
     InvalidBounds { min: i64, max: i64, width: usize },
     #[error("code {0} exceeds the maximum of 65535")]
     CodeTooLarge(u32),
-    #[error("variable-length list items cannot be separated; add a length prefix, as in len16(string)*")]
+    #[error(
+        "variable-length list items cannot be separated; add a length prefix, as in len16(string)*"
+    )]
     OpenEndedItem,
     #[error("list items must be at least one byte long")]
     EmptyItem,
@@ -31,13 +33,20 @@ pub enum TypeError {
     #[error(
         "sub-options {first_code} `{first_name}` and {code} `{name}` conflict; codes and names must be unique"
     )]
-    ConflictingSubOptions { first_code: u16, first_name: String, code: u16, name: String },
+    ConflictingSubOptions {
+        first_code: u16,
+        first_name: String,
+        code: u16,
+        name: String,
+    },
     #[error("a record cannot mix named and unnamed fields")]
     MixedFields,
     #[error("a variable-length field must come last or be wrapped in len8() or len16()")]
     OpenEndedField,
     #[error("duplicate field name `{0}`")]
     DuplicateField(String),
-    #[error("the optional part in [] must be at least one byte long, so that its presence can be detected")]
+    #[error(
+        "the optional part in [] must be at least one byte long, so that its presence can be detected"
+    )]
     EmptyOptionalPart,
 }

@@ -99,7 +99,10 @@ pub enum Count {
 impl SubOption {
     /// Finds a sub-option by binary search, because there may be many custom ones.
     pub(super) fn by_code(known: &[Self], code: u16) -> Option<&Self> {
-        known.binary_search_by_key(&code, |sub| sub.code).ok().map(|at| &known[at])
+        known
+            .binary_search_by_key(&code, |sub| sub.code)
+            .ok()
+            .map(|at| &known[at])
     }
 }
 
@@ -121,7 +124,9 @@ impl Type {
     pub(crate) fn has_signed_integer(&self) -> bool {
         match self {
             Self::Integer { signed, .. } => *signed,
-            Self::List { item: inner, .. } | Self::Sized { inner, .. } => inner.has_signed_integer(),
+            Self::List { item: inner, .. } | Self::Sized { inner, .. } => {
+                inner.has_signed_integer()
+            }
             Self::Record { fields, .. } => fields.iter().any(|field| field.ty.has_signed_integer()),
             Self::SubOptions { known, .. } => known.iter().any(|sub| sub.ty.has_signed_integer()),
             _ => false,
@@ -141,11 +146,15 @@ impl Type {
 
     fn may_be_empty(&self) -> bool {
         match self {
-            Self::Empty | Self::Opaque | Self::SubOptions { exactly_one: false, .. } => true,
+            Self::Empty
+            | Self::Opaque
+            | Self::SubOptions {
+                exactly_one: false, ..
+            } => true,
             Self::List { non_empty, .. } => !non_empty,
-            Self::Record { fields, required } => {
-                fields[..*required].iter().all(|field| field.ty.may_be_empty())
-            }
+            Self::Record { fields, required } => fields[..*required]
+                .iter()
+                .all(|field| field.ty.may_be_empty()),
             _ => false,
         }
     }
@@ -169,8 +178,9 @@ impl Type {
                     return Err(TypeError::NoAlternatives);
                 }
                 for (i, sub) in known.iter().enumerate() {
-                    if let Some(other) =
-                        known[..i].iter().find(|other| other.code == sub.code || other.name == sub.name)
+                    if let Some(other) = known[..i]
+                        .iter()
+                        .find(|other| other.code == sub.code || other.name == sub.name)
                     {
                         return Err(TypeError::ConflictingSubOptions {
                             first_code: other.code,
@@ -204,7 +214,11 @@ fn check_record(fields: &[Field], required: usize) -> Result<(), TypeError> {
         }
         field.ty.check()?;
     }
-    if required < fields.len() && fields[required..].iter().all(|field| field.ty.may_be_empty()) {
+    if required < fields.len()
+        && fields[required..]
+            .iter()
+            .all(|field| field.ty.may_be_empty())
+    {
         return Err(TypeError::EmptyOptionalPart);
     }
     Ok(())

@@ -21,10 +21,17 @@ impl Type {
 }
 
 fn parse(text: &str) -> Result<Type, TypeError> {
-    let mut parser = Parser { rest: text, depth: 0 };
+    let mut parser = Parser {
+        rest: text,
+        depth: 0,
+    };
     let ty = parser.record(None)?;
     parser.skip_space();
-    if parser.rest.is_empty() { Ok(ty) } else { Err(parser.unexpected()) }
+    if parser.rest.is_empty() {
+        Ok(ty)
+    } else {
+        Err(parser.unexpected())
+    }
 }
 
 struct Parser<'t> {
@@ -41,7 +48,9 @@ impl<'t> Parser<'t> {
         if self.rest.is_empty() {
             TypeError::UnexpectedEnd
         } else {
-            TypeError::Syntax { rest: self.rest.to_owned() }
+            TypeError::Syntax {
+                rest: self.rest.to_owned(),
+            }
         }
     }
 
@@ -53,7 +62,11 @@ impl<'t> Parser<'t> {
     }
 
     fn expect(&mut self, token: &str) -> Result<(), TypeError> {
-        if self.eat(token) { Ok(()) } else { Err(self.unexpected()) }
+        if self.eat(token) {
+            Ok(())
+        } else {
+            Err(self.unexpected())
+        }
     }
 
     /// A word: letters, digits and `_`, beginning with a letter.
@@ -71,13 +84,19 @@ impl<'t> Parser<'t> {
 
     fn number(&mut self) -> Result<Option<u32>, TypeError> {
         self.skip_space();
-        let end = self.rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(self.rest.len());
+        let end = self
+            .rest
+            .find(|c: char| !c.is_ascii_digit())
+            .unwrap_or(self.rest.len());
         let (digits, rest) = self.rest.split_at(end);
         if digits.is_empty() {
             return Ok(None);
         }
         self.rest = rest;
-        digits.parse().map(Some).map_err(|_| TypeError::NumberTooLarge(digits.to_owned()))
+        digits
+            .parse()
+            .map(Some)
+            .map_err(|_| TypeError::NumberTooLarge(digits.to_owned()))
     }
 
     /// Reads items up to a closing bracket or the end. A single item without a name is not a record.
@@ -109,7 +128,10 @@ impl<'t> Parser<'t> {
         self.depth -= 1;
         match (&mut fields[..], required) {
             ([Field { name: None, .. }], None) => Ok(fields.swap_remove(0).ty),
-            _ => Ok(Type::Record { required: required.unwrap_or(fields.len()), fields }),
+            _ => Ok(Type::Record {
+                required: required.unwrap_or(fields.len()),
+                fields,
+            }),
         }
     }
 
@@ -118,16 +140,29 @@ impl<'t> Parser<'t> {
         if let Some(name) = self.word()
             && self.eat(":")
         {
-            return Ok(Field { name: Some(name.to_owned()), ty: self.item()? });
+            return Ok(Field {
+                name: Some(name.to_owned()),
+                ty: self.item()?,
+            });
         }
         self.rest = before;
-        Ok(Field { name: None, ty: self.item()? })
+        Ok(Field {
+            name: None,
+            ty: self.item()?,
+        })
     }
 
     fn item(&mut self) -> Result<Type, TypeError> {
         let ty = self.part()?;
         let non_empty = self.eat("+");
-        if non_empty || self.eat("*") { Ok(Type::List { item: Box::new(ty), non_empty }) } else { Ok(ty) }
+        if non_empty || self.eat("*") {
+            Ok(Type::List {
+                item: Box::new(ty),
+                non_empty,
+            })
+        } else {
+            Ok(ty)
+        }
     }
 
     fn part(&mut self) -> Result<Type, TypeError> {
@@ -139,7 +174,9 @@ impl<'t> Parser<'t> {
         }
         self.skip_space();
         let at = self.rest;
-        let Some(word) = self.word() else { return Err(self.unexpected()) };
+        let Some(word) = self.word() else {
+            return Err(self.unexpected());
+        };
         Ok(match word {
             "u8" | "i8" => self.integer(1, word == "i8")?,
             "u16" | "i16" => self.integer(2, word == "i16")?,
@@ -156,7 +193,10 @@ impl<'t> Parser<'t> {
             "len8" | "len16" => {
                 let width = if word == "len8" { 1 } else { 2 };
                 self.expect("(")?;
-                Type::Sized { width, inner: Box::new(self.record(Some(")"))?) }
+                Type::Sized {
+                    width,
+                    inner: Box::new(self.record(Some(")"))?),
+                }
             }
             "one" => {
                 self.expect("{")?;
@@ -184,12 +224,19 @@ impl<'t> Parser<'t> {
                 return Err(TypeError::InvalidBounds { min, max, width });
             }
         }
-        Ok(Type::Integer { width, signed, min, max })
+        Ok(Type::Integer {
+            width,
+            signed,
+            min,
+            max,
+        })
     }
 
     fn bound(&mut self) -> Result<Option<i64>, TypeError> {
         if self.eat("-") {
-            return Ok(Some(-i64::from(self.number()?.ok_or_else(|| self.unexpected())?)));
+            return Ok(Some(-i64::from(
+                self.number()?.ok_or_else(|| self.unexpected())?,
+            )));
         }
         Ok(self.number()?.map(i64::from))
     }
@@ -216,7 +263,9 @@ impl<'t> Parser<'t> {
     }
 
     fn sub_option(&mut self) -> Result<SubOption, TypeError> {
-        let Some(code) = self.number()? else { return Err(self.unexpected()) };
+        let Some(code) = self.number()? else {
+            return Err(self.unexpected());
+        };
         let code = u16::try_from(code).map_err(|_| TypeError::CodeTooLarge(code))?;
         let name = self.word().ok_or_else(|| self.unexpected())?.to_owned();
         let count = if self.eat("!") {
@@ -229,6 +278,11 @@ impl<'t> Parser<'t> {
             Count::AtMostOne
         };
         self.expect(":")?;
-        Ok(SubOption { code, name, count, ty: self.item()? })
+        Ok(SubOption {
+            code,
+            name,
+            count,
+            ty: self.item()?,
+        })
     }
 }

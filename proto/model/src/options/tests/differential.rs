@@ -23,16 +23,28 @@ fn dhcproto_decode(code: u16, data: &[u8]) -> DhcpOption {
 
 #[test]
 fn op_02_dhcproto_encodes_the_same() {
-    let addresses: Vec<Ipv6Addr> = vec!["2001:db8::1".parse().unwrap(), "2001:db8::2".parse().unwrap()];
+    let addresses: Vec<Ipv6Addr> = vec![
+        "2001:db8::1".parse().unwrap(),
+        "2001:db8::2".parse().unwrap(),
+    ];
     let dns = encoded("dns_servers", &texts(["2001:db8::1", "2001:db8::2"]));
-    assert_eq!(dns, [dhcproto_encode(&DhcpOption::DomainNameServers(addresses))]);
+    assert_eq!(
+        dns,
+        [dhcproto_encode(&DhcpOption::DomainNameServers(addresses))]
+    );
 
     let refresh = encoded("information_refresh_time", &number(86_400));
-    assert_eq!(refresh, [dhcproto_encode(&DhcpOption::InformationRefreshTime(86_400))]);
+    assert_eq!(
+        refresh,
+        [dhcproto_encode(&DhcpOption::InformationRefreshTime(86_400))]
+    );
 
     let ntp = encoded(
         "ntp_servers",
-        &list([table([("address", text("2001:db8::1"))]), table([("multicast", text("ff05::101"))])]),
+        &list([
+            table([("address", text("2001:db8::1"))]),
+            table([("multicast", text("ff05::101"))]),
+        ]),
     );
     let expected_ntp = ["2001:db8::1", "ff05::101"].map(|address| {
         let address: Ipv6Addr = address.parse().unwrap();
@@ -49,10 +61,16 @@ fn op_02_dhcproto_encodes_the_same() {
         .into_iter()
         .map(|(code, data)| DhcpOption::Unknown(UnknownOption::new(code.into(), data)))
         .collect();
-    let vendor = table([("4491", table([("37", text("0x0102")), ("32", text("tftp"))]))]);
+    let vendor = table([(
+        "4491",
+        table([("37", text("0x0102")), ("32", text("tftp"))]),
+    )]);
     assert_eq!(
         encoded("vendor_options", &vendor),
-        [dhcproto_encode(&DhcpOption::VendorOpts(VendorOpts { num: 4491, opts }))]
+        [dhcproto_encode(&DhcpOption::VendorOpts(VendorOpts {
+            num: 4491,
+            opts
+        }))]
     );
 }
 
@@ -62,12 +80,21 @@ fn op_02_dhcproto_decodes_encoded_names() {
     let DhcpOption::DomainSearchList(names) = dhcproto_decode(24, &search[0]) else {
         panic!("not a search list")
     };
-    let names: Vec<String> =
-        names.iter().map(|name| name.to_string().trim_end_matches('.').to_owned()).collect();
+    let names: Vec<String> = names
+        .iter()
+        .map(|name| name.to_string().trim_end_matches('.').to_owned())
+        .collect();
     assert_eq!(names, ["example.org", "a.example.org"]);
 
-    let ntp = encoded("ntp_servers", &list([table([("name", text("ntp.example.org"))])]));
-    let DhcpOption::NtpServer(servers) = dhcproto_decode(56, &ntp[0]) else { panic!("not time servers") };
-    let [NtpSuboption::FQDN(name)] = &servers[..] else { panic!("{servers:?}") };
+    let ntp = encoded(
+        "ntp_servers",
+        &list([table([("name", text("ntp.example.org"))])]),
+    );
+    let DhcpOption::NtpServer(servers) = dhcproto_decode(56, &ntp[0]) else {
+        panic!("not time servers")
+    };
+    let [NtpSuboption::FQDN(name)] = &servers[..] else {
+        panic!("{servers:?}")
+    };
     assert_eq!(name.to_string().trim_end_matches('.'), "ntp.example.org");
 }

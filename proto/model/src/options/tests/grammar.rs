@@ -19,14 +19,21 @@ fn catalogue_types_parse() {
 #[test]
 fn codes_and_names_of_the_catalogue_are_unique_and_in_order() {
     let ranges = CATALOGUE.iter().map(|entry| (entry.code, entry.code));
-    let reserved = RESERVED.iter().chain(NEWLY_RESERVED).map(|row| (row.first, row.last));
+    let reserved = RESERVED
+        .iter()
+        .chain(NEWLY_RESERVED)
+        .map(|row| (row.first, row.last));
     let mut all: Vec<_> = ranges.chain(reserved).collect();
     assert!(CATALOGUE.is_sorted_by(|a, b| a.code < b.code));
     assert!(RESERVED.is_sorted_by(|a, b| a.last < b.first));
     all.sort_unstable();
     assert!(all.windows(2).all(|pair| pair[0].1 < pair[1].0), "{all:?}");
     for (i, entry) in CATALOGUE.iter().enumerate() {
-        assert!(CATALOGUE[..i].iter().all(|other| other.name != entry.name), "{}", entry.name);
+        assert!(
+            CATALOGUE[..i].iter().all(|other| other.name != entry.name),
+            "{}",
+            entry.name
+        );
     }
 }
 
@@ -38,7 +45,11 @@ fn basic_types_encode_correctly() {
         ("u32", number(16_909_060), "01020304"),
         ("bool", Value::Bool(true), "01"),
         ("empty", Value::Bool(true), ""),
-        ("address", text("2001:db8::1"), "20010db8000000000000000000000001"),
+        (
+            "address",
+            text("2001:db8::1"),
+            "20010db8000000000000000000000001",
+        ),
         ("ipv4", text("192.0.2.1"), "c0000201"),
         ("prefix", text("2001:db8:8000::/33"), "21 20010db880"),
         ("prefix", text("::/0"), "00"),
@@ -49,7 +60,11 @@ fn basic_types_encode_correctly() {
         ("opaque", text("ab"), "6162"),
         ("address*", list([]), ""),
         ("len8(string)+", texts(["a", "bc"]), "01 61 02 6263"),
-        ("len16(u8*)*", list([list([]), list([number(7)])]), "0000 0001 07"),
+        (
+            "len16(u8*)*",
+            list([list([]), list([number(7)])]),
+            "0000 0001 07",
+        ),
         (
             "u16, address, len16(string)*",
             list([number(5), text("::1"), texts(["x"])]),
@@ -57,21 +72,48 @@ fn basic_types_encode_correctly() {
         ),
         (
             "(u8, ipv4)+",
-            list([list([number(1), text("0.0.0.1")]), list([number(2), text("0.0.0.2")])]),
+            list([
+                list([number(1), text("0.0.0.1")]),
+                list([number(2), text("0.0.0.2")]),
+            ]),
             "01 00000001 02 00000002",
         ),
-        ("a: u8, b: string", table([("b", text("z")), ("a", number(3))]), "03 7a"),
+        (
+            "a: u8, b: string",
+            table([("b", text("z")), ("a", number(3))]),
+            "03 7a",
+        ),
         ("i8*", list([-128, -1, 0, 127].map(number)), "80 ff 00 7f"),
-        ("i16(-5..-2), i32, u8", list([-2, -18_000, 255].map(number)), "fffe ffffb9b0 ff"),
+        (
+            "i16(-5..-2), i32, u8",
+            list([-2, -18_000, 255].map(number)),
+            "fffe ffffb9b0 ff",
+        ),
         ("u8, [u8, u16]", list([number(1)]), "01"),
-        ("u8, [u8, u16]", list([number(1), number(2), number(3)]), "01 02 0003"),
+        (
+            "u8, [u8, u16]",
+            list([number(1), number(2), number(3)]),
+            "01 02 0003",
+        ),
         (
             "{1 a: u8, 2 b*: ipv4}",
-            table([("b", texts(["0.0.0.1", "0.0.0.2"])), ("a", number(3)), ("9", text("0xff"))]),
+            table([
+                ("b", texts(["0.0.0.1", "0.0.0.2"])),
+                ("a", number(3)),
+                ("9", text("0xff")),
+            ]),
             "0001 0001 03 0002 0004 00000001 0002 0004 00000002 0009 0001 ff",
         ),
-        ("{}", table([("5", table([("type", text("u16")), ("value", number(1))]))]), "0005 0002 0001"),
-        ("{5 up: empty}", table([("up", Value::Bool(true))]), "0005 0000"),
+        (
+            "{}",
+            table([("5", table([("type", text("u16")), ("value", number(1))]))]),
+            "0005 0002 0001",
+        ),
+        (
+            "{5 up: empty}",
+            table([("up", Value::Bool(true))]),
+            "0005 0000",
+        ),
     ];
     for (ty, value, expected) in cases {
         let sent = encode_as(ty, &value).unwrap_or_else(|error| panic!("{ty}: {error}"));
@@ -105,13 +147,21 @@ fn invalid_types_are_refused_with_a_reason() {
         ("{1 a: u8, 2 a: u8}", "conflict"),
         ("{70000 a: u8}", "maximum of 65535"),
         ("((((((((((u8))))))))))", "nested more than"),
-        ("{1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: u8}}}}}}}}", "nested more than"),
+        (
+            "{1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: {1 a: u8}}}}}}}}",
+            "nested more than",
+        ),
     ];
     for (ty, expected) in cases {
         let error = Type::parse(ty).expect_err(ty).to_string();
         assert!(error.contains(expected), "{ty}: {error}");
     }
-    assert!(Type::parse(&"u8,".repeat(400)).unwrap_err().to_string().contains("longer than"));
+    assert!(
+        Type::parse(&"u8,".repeat(400))
+            .unwrap_err()
+            .to_string()
+            .contains("longer than")
+    );
 }
 
 proptest! {

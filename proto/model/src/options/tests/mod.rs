@@ -27,7 +27,12 @@ fn texts<const N: usize>(values: [&str; N]) -> Value {
 }
 
 fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
-    Value::Table(entries.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    Value::Table(
+        entries
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value))
+            .collect(),
+    )
 }
 
 /// Parses hex digits, ignoring whitespace.
@@ -37,7 +42,11 @@ fn hex(digits: &str) -> Vec<u8> {
 
 /// The data of all instances of a value.
 fn encoded(name: &str, value: &Value) -> Vec<Vec<u8>> {
-    let instances =
-        Dictionary::default().encode(name, value).unwrap_or_else(|error| panic!("{name}: {error}"));
-    instances.into_iter().map(|instance| instance.data).collect()
+    let instances = Dictionary::default()
+        .encode(name, value)
+        .unwrap_or_else(|error| panic!("{name}: {error}"));
+    instances
+        .into_iter()
+        .map(|instance| instance.data)
+        .collect()
 }

@@ -23,8 +23,10 @@ fn type_text() -> impl Strategy<Value = String> {
         let fields = proptest::collection::vec(inner.clone(), 1..4);
         let sub_options = proptest::collection::vec((inner.clone(), 0usize..4), 0..4);
         prop_oneof![
-            (inner.clone(), 0usize..2).prop_map(|(inner, some)| format!("({inner}){}", ["*", "+"][some])),
-            (inner, 0usize..2).prop_map(|(inner, len)| format!("{}({inner})", ["len8", "len16"][len])),
+            (inner.clone(), 0usize..2)
+                .prop_map(|(inner, some)| format!("({inner}){}", ["*", "+"][some])),
+            (inner, 0usize..2)
+                .prop_map(|(inner, len)| format!("{}({inner})", ["len8", "len16"][len])),
             (fields, any::<bool>(), 0usize..4)
                 .prop_map(|(fields, named, required)| record(&fields, named, required)),
             (sub_options, any::<bool>()).prop_map(|(subs, exactly_one)| braces(&subs, exactly_one)),
@@ -34,12 +36,25 @@ fn type_text() -> impl Strategy<Value = String> {
 
 /// A record with `required` mandatory fields, followed by optional ones.
 fn record(fields: &[String], named: bool, required: usize) -> String {
-    let field = |(i, ty): (usize, &String)| if named { format!("f{i}: {ty}") } else { ty.clone() };
+    let field = |(i, ty): (usize, &String)| {
+        if named {
+            format!("f{i}: {ty}")
+        } else {
+            ty.clone()
+        }
+    };
     let fields: Vec<String> = fields.iter().enumerate().map(field).collect();
     let (needed, optional) = fields.split_at(required.min(fields.len()));
-    let comma = if needed.is_empty() || optional.is_empty() { "" } else { ", " };
-    let optional =
-        if optional.is_empty() { String::new() } else { format!("{comma}[{}]", optional.join(", ")) };
+    let comma = if needed.is_empty() || optional.is_empty() {
+        ""
+    } else {
+        ", "
+    };
+    let optional = if optional.is_empty() {
+        String::new()
+    } else {
+        format!("{comma}[{}]", optional.join(", "))
+    };
     format!("({}{optional})", needed.join(", "))
 }
 
@@ -48,7 +63,11 @@ fn braces(subs: &[(String, usize)], exactly_one: bool) -> String {
         format!("{} s{i}{}: {ty}", i + 1, ["", "!", "*", "+"][*count])
     };
     let subs: Vec<String> = subs.iter().enumerate().map(sub).collect();
-    format!("{}{{{}}}", if exactly_one { "one" } else { "" }, subs.join(", "))
+    format!(
+        "{}{{{}}}",
+        if exactly_one { "one" } else { "" },
+        subs.join(", ")
+    )
 }
 
 /// Generates values from the test case's random bytes. Once they run out, every choice is 0.
@@ -71,12 +90,16 @@ impl Chooser<'_> {
             Type::Empty => Value::Bool(true),
             Type::Address => text(["::", "2001:db8::1"][usize::from(self.below(2))]),
             Type::Ipv4 => text("192.0.2.1"),
-            Type::Prefix => text(["::/0", "2001:db8::/33", "2001:db8::1/128"][usize::from(self.below(3))]),
+            Type::Prefix => {
+                text(["::/0", "2001:db8::/33", "2001:db8::1/128"][usize::from(self.below(3))])
+            }
             Type::Prefix4 => text("192.0.2.0/24"),
             Type::Name => text(["a", "b.example"][usize::from(self.below(2))]),
             Type::String => text(["a", "0x"][usize::from(self.below(2))]),
             Type::Opaque => text(["", "0x3078", "0x00"][usize::from(self.below(3))]),
-            Type::List { item, non_empty } => self.many(u8::from(*non_empty), |chooser| chooser.value(item)),
+            Type::List { item, non_empty } => {
+                self.many(u8::from(*non_empty), |chooser| chooser.value(item))
+            }
             Type::Sized { inner, .. } => self.value(inner),
             Type::Record { fields, required } => self.record(fields, *required),
             Type::SubOptions { known, exactly_one } => self.sub_options(known, *exactly_one),
@@ -84,12 +107,23 @@ impl Chooser<'_> {
     }
 
     fn record(&mut self, fields: &[Field], required: usize) -> Value {
-        let count = if self.below(2) == 0 { fields.len() } else { required };
+        let count = if self.below(2) == 0 {
+            fields.len()
+        } else {
+            required
+        };
         let named = fields.iter().any(|field| field.name.is_some());
-        let values = fields[..count].iter().map(|field| (field.name.clone(), self.value(&field.ty)));
+        let values = fields[..count]
+            .iter()
+            .map(|field| (field.name.clone(), self.value(&field.ty)));
         let values: Vec<_> = values.collect();
         if named {
-            Value::Table(values.into_iter().filter_map(|(name, value)| Some((name?, value))).collect())
+            Value::Table(
+                values
+                    .into_iter()
+                    .filter_map(|(name, value)| Some((name?, value)))
+                    .collect(),
+            )
         } else {
             list(values.into_iter().map(|(_, value)| value))
         }
@@ -99,7 +133,11 @@ impl Chooser<'_> {
         let chosen = usize::from(self.below(4));
         let mut entries = Vec::new();
         for (i, sub) in known.iter().enumerate() {
-            let wanted = if exactly_one { i == chosen % known.len() } else { self.below(2) == 1 };
+            let wanted = if exactly_one {
+                i == chosen % known.len()
+            } else {
+                self.below(2) == 1
+            };
             if wanted || sub.count.is_required() {
                 let min = u8::from(sub.count.is_required() || exactly_one);
                 let value = if sub.count.is_list() {
@@ -120,15 +158,35 @@ impl Chooser<'_> {
 #[test]
 fn op_02_nested_empty_values_round_trip() {
     let cases = [
-        ("labels: len8(u8*), id: u16", table([("labels", list([])), ("id", number(1))]), "00 0001"),
-        ("id: u16, [labels: len8(u8*)]", table([("id", number(1)), ("labels", list([]))]), "0001 00"),
-        ("sub: (c: u8*)", table([("sub", table([("c", list([]))]))]), ""),
+        (
+            "labels: len8(u8*), id: u16",
+            table([("labels", list([])), ("id", number(1))]),
+            "00 0001",
+        ),
+        (
+            "id: u16, [labels: len8(u8*)]",
+            table([("id", number(1)), ("labels", list([]))]),
+            "0001 00",
+        ),
+        (
+            "sub: (c: u8*)",
+            table([("sub", table([("c", list([]))]))]),
+            "",
+        ),
         ("sub: len8({1 a: u8})", table([("sub", table([]))]), "00"),
-        ("[n: len8(u8*), m: u8]", table([("n", list([])), ("m", number(2))]), "00 02"),
+        (
+            "[n: len8(u8*), m: u8]",
+            table([("n", list([])), ("m", number(2))]),
+            "00 02",
+        ),
     ];
     for (ty, value, expected) in cases {
-        let definition =
-            OptionDefinition { name: "own".to_owned(), code: 250, r#type: ty.to_owned(), enterprise: None };
+        let definition = OptionDefinition {
+            name: "own".to_owned(),
+            code: 250,
+            r#type: ty.to_owned(),
+            enterprise: None,
+        };
         let dictionary = Dictionary::new(&[definition]).unwrap();
         let instances = dictionary.encode("own", &value).unwrap();
         assert_eq!(instances[0].data, hex(expected), "{ty}");

@@ -19,7 +19,13 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
     let name = || text("example.org");
     // flags 1, 16 EA bits, 192.0.2.0/24, 2001:db8::/40, and port parameters 6, 8, 0x1200: RFC 7598 §4.1 and §4.5.
     let rule = "0059 0015 01 10 18 c0000200 28 20010db800 005d 0004 06 08 1200";
-    let ports = || table([("offset", number(6)), ("psid_length", number(8)), ("psid", number(0x1200))]);
+    let ports = || {
+        table([
+            ("offset", number(6)),
+            ("psid_length", number(8)),
+            ("psid", number(0x1200)),
+        ])
+    };
     let rules = || {
         list([table([
             ("flags", number(1)),
@@ -30,7 +36,11 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
         ])])
     };
     vec![
-        ("vendor_class", table([("343", texts(["HTTPClient"]))]), one("00000157 000a 48545450436c69656e74")),
+        (
+            "vendor_class",
+            table([("343", texts(["HTTPClient"]))]),
+            one("00000157 000a 48545450436c69656e74"),
+        ),
         (
             "vendor_options",
             table([
@@ -55,10 +65,22 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
         ("bcmcs_server_names", names(), two_names()),
         ("bcmcs_server_addresses", addresses(), two_addresses()),
         // The client's location (2), in Germany (DE), with one element: the city (3), Bonn.
-        ("civic_address", text("0x0244450304426f6e6e"), one("02 4445 03 04 426f6e6e")),
+        (
+            "civic_address",
+            text("0x0244450304426f6e6e"),
+            one("02 4445 03 04 426f6e6e"),
+        ),
         ("pana_agents", addresses(), two_addresses()),
-        ("posix_timezone", text("CET-1CEST"), one("4345542d3143455354")),
-        ("tzdb_timezone", text("Europe/Zürich"), one("4575726f70652f5ac3bc72696368")),
+        (
+            "posix_timezone",
+            text("CET-1CEST"),
+            one("4345542d3143455354"),
+        ),
+        (
+            "tzdb_timezone",
+            text("Europe/Zürich"),
+            one("4575726f70652f5ac3bc72696368"),
+        ),
         ("lost_server", name(), one(NAME)),
         ("capwap_controllers", addresses(), two_addresses()),
         (
@@ -81,11 +103,23 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
             text("tftp://[2001:db8::1]/a"),
             one("746674703a2f2f5b323030313a6462383a3a315d2f61"),
         ),
-        ("boot_file_parameters", texts(["root=/a", "b"]), one("0007 726f6f743d2f61 0001 62")),
-        ("architectures", list([number(16), number(7)]), one("0010 0007")),
+        (
+            "boot_file_parameters",
+            texts(["root=/a", "b"]),
+            one("0007 726f6f743d2f61 0001 62"),
+        ),
+        (
+            "architectures",
+            list([number(16), number(7)]),
+            one("0010 0007"),
+        ),
         (
             "network_interface",
-            table([("type", number(1)), ("major", number(3)), ("minor", number(2))]),
+            table([
+                ("type", number(1)),
+                ("major", number(3)),
+                ("minor", number(2)),
+            ]),
             one("01 03 02"),
         ),
         ("geolocation", text("0x18"), one("18")),
@@ -117,15 +151,25 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
             vec![format!("{ONE}{TWO}"), TWO.to_owned()],
         ),
         ("dhcp4o6_servers", list([]), one("")),
-        ("softwire_border_relays", texts(["2001:db8::1", "2001:db8::2"]), vec![ONE.into(), TWO.into()]),
+        (
+            "softwire_border_relays",
+            texts(["2001:db8::1", "2001:db8::2"]),
+            vec![ONE.into(), TWO.into()],
+        ),
         (
             "map_e",
-            list([table([("rules", rules()), ("border_relays", texts(["2001:db8::1"]))])]),
+            list([table([
+                ("rules", rules()),
+                ("border_relays", texts(["2001:db8::1"])),
+            ])]),
             one(&format!("{rule} 005a 0010 {ONE}")),
         ),
         (
             "map_t",
-            table([("rules", rules()), ("default_mapping", text("2001:db8:ffff::/64"))]),
+            table([
+                ("rules", rules()),
+                ("default_mapping", text("2001:db8:ffff::/64")),
+            ]),
             one(&format!("{rule} 005b 0009 40 20010db8ffff0000")),
         ),
         (
@@ -141,10 +185,20 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
                     ]),
                 ),
             ]),
-            one(&format!("005a 0010 {ONE} 005c 0014 c0000201 38 20010db8000000 005d 0004 06 08 1200")),
+            one(&format!(
+                "005a 0010 {ONE} 005c 0014 c0000201 38 20010db8000000 005d 0004 06 08 1200"
+            )),
         ),
-        ("captive_portal", text("https://example.org/p"), one("68747470733a2f2f6578616d706c652e6f72672f70")),
-        ("softwire_priority", list([number(94), number(64)]), one("005e 0040")),
+        (
+            "captive_portal",
+            text("https://example.org/p"),
+            one("68747470733a2f2f6578616d706c652e6f72672f70"),
+        ),
+        (
+            "softwire_priority",
+            list([number(94), number(64)]),
+            one("005e 0040"),
+        ),
         (
             "v6_prefix64",
             list([table([
@@ -152,14 +206,20 @@ fn vectors() -> Vec<(&'static str, Value, Vec<String>)> {
                 ("ssm", text("ff3e::/96")),
                 ("unicast", text("64:ff9b::/96")),
             ])]),
-            one("60 ff0e00000000000100000000 60 ff3e00000000000000000000 60 0064ff9b0000000000000000"),
+            one(
+                "60 ff0e00000000000100000000 60 ff3e00000000000000000000 60 0064ff9b0000000000000000",
+            ),
         ),
         (
             "sztp_redirect",
             texts(["https://a", "https://b:1"]),
             one("0009 68747470733a2f2f61 000b 68747470733a2f2f623a31"),
         ),
-        ("softwire_source_binding", text("2001:db8::/60"), one("3c 20010db800000000")),
+        (
+            "softwire_source_binding",
+            text("2001:db8::/60"),
+            one("3c 20010db800000000"),
+        ),
         ("dots_name", name(), one(NAME)),
         ("dots_addresses", addresses(), two_addresses()),
         ("andsf_addresses", addresses(), two_addresses()),
@@ -227,9 +287,16 @@ fn vectors_round_trip() {
     for (name, value, _) in vectors() {
         let instances = dictionary.encode(name, &value).unwrap();
         for instance in &instances {
-            assert_eq!(dictionary.check(instance.code.into(), &instance.data), Ok(()), "{name}");
+            assert_eq!(
+                dictionary.check(instance.code.into(), &instance.data),
+                Ok(()),
+                "{name}"
+            );
         }
-        let expected = DecodedOptions { named: vec![(name.to_owned(), value)], raw: Vec::new() };
+        let expected = DecodedOptions {
+            named: vec![(name.to_owned(), value)],
+            raw: Vec::new(),
+        };
         assert_eq!(dictionary.decode(&instances), expected);
     }
 }
@@ -242,8 +309,10 @@ fn truncated_data_is_refused_or_decodes() {
             for len in 0..instance.data.len() {
                 let truncated = &instance.data[..len];
                 if dictionary.check(instance.code.into(), truncated).is_ok() {
-                    let decoded =
-                        dictionary.decode(&[Instance { code: instance.code, data: truncated.to_vec() }]);
+                    let decoded = dictionary.decode(&[Instance {
+                        code: instance.code,
+                        data: truncated.to_vec(),
+                    }]);
                     assert!(decoded.raw.is_empty(), "{name} truncated to {len} bytes");
                 }
             }

@@ -15,7 +15,9 @@ use crate::machine::rules::leases::{quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
 use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::sessions::{opening, predecessor, termination};
-use crate::machine::rules::{changes, handover, held, holds, old_promises, reconfigure, unconfirmed};
+use crate::machine::rules::{
+    changes, handover, held, holds, old_promises, reconfigure, unconfirmed,
+};
 use crate::machine::tables::RowKey;
 use leasehold_model::session::{BatchOutcome, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -36,7 +38,11 @@ impl Machine {
     }
 
     /// Like [`Machine::apply`], but also returns the changes for the lease history, in order.
-    pub fn apply_with_changes(&mut self, index: LogIndex, batch: &CommandBatch) -> (Applied, Vec<Change>) {
+    pub fn apply_with_changes(
+        &mut self,
+        index: LogIndex,
+        batch: &CommandBatch,
+    ) -> (Applied, Vec<Change>) {
         self.apply_entry(index, batch, true)
     }
 
@@ -46,11 +52,16 @@ impl Machine {
         batch: &CommandBatch,
         with_changes: bool,
     ) -> (Applied, Vec<Change>) {
-        assert!(index > self.cluster.applied, "log index {index} applied after {}", self.cluster.applied);
+        assert!(
+            index > self.cluster.applied,
+            "log index {index} applied after {}",
+            self.cluster.applied
+        );
         // Restored leases are not new, so they cause no events.
         let has_hooks = !self.hooks.by_id.is_empty() && self.cluster.identity.is_some();
         self.activity.changes = (with_changes || has_hooks).then(Vec::new);
-        self.activity.requested = (has_hooks && batch.format >= FORMAT_REQUEST_EVENTS).then(Default::default);
+        self.activity.requested =
+            (has_hooks && batch.format >= FORMAT_REQUEST_EVENTS).then(Default::default);
         let reported_before = held::all_reported_until(&self.cluster, &self.sessions);
         let network_before = self.cluster.network.clone();
         self.cluster.applied = index;
@@ -89,8 +100,10 @@ impl Machine {
         self.session_writer().defer_blocked_leases();
         self.reclaimer().free_acknowledged(&mut out);
         self.settle(&mut out);
-        self.host_writer()
-            .settle_reservations(!out.events.is_empty() || !batch.commands.is_empty(), &mut out);
+        self.host_writer().settle_reservations(
+            !out.events.is_empty() || !batch.commands.is_empty(),
+            &mut out,
+        );
         let leases = self.leases.take_changed();
         held::collect_held_changes(
             &self.cluster,
@@ -105,7 +118,8 @@ impl Machine {
             self.name_writer().sync(change);
         }
         let released = std::mem::take(&mut self.hosts.released_hostnames);
-        self.name_writer().sync_hosts(released, network_before.as_ref(), &out.events);
+        self.name_writer()
+            .sync_hosts(released, network_before.as_ref(), &out.events);
         let changes = self.activity.changes.take().unwrap_or_default();
         if has_hooks {
             let requested = self.activity.requested.take().unwrap_or_default();
@@ -122,7 +136,12 @@ impl Machine {
             && self.old_promises_may_hold()
         {
             // The wait stays as long as it was, but random ranges must know where prefixes were delegated.
-            holds::cover_pools(&mut self.cluster, &self.pools, &self.reservations, holds::Origin::Known);
+            holds::cover_pools(
+                &mut self.cluster,
+                &self.pools,
+                &self.reservations,
+                holds::Origin::Known,
+            );
         }
         self.cluster.format = format;
         // Lease migration between pools depends on the format, so successor pools are prepared when it changes.
@@ -140,9 +159,11 @@ impl Machine {
     fn dispatch(&mut self, command: &Command, out: &mut Applied) -> Outcome {
         match command {
             Command::Bootstrap(params) => self.bootstrap(params),
-            Command::ReportSession { frontend, session, sent } => {
-                self.report_session(frontend, session, *sent, out)
-            }
+            Command::ReportSession {
+                frontend,
+                session,
+                sent,
+            } => self.report_session(frontend, session, *sent, out),
             Command::SkipRecovery => self.skip_recovery(out),
             Command::OpenPools(request) => self.open_pools(request),
             Command::Vouch(vouch) => self.vouch(*vouch, out),
@@ -151,19 +172,29 @@ impl Machine {
             {
                 Outcome::DataLost
             }
-            Command::OpenSession { frontend, host, working_set } => {
-                opening::open(&mut self.session_writer(), frontend, *host, working_set.as_deref(), out)
-            }
+            Command::OpenSession {
+                frontend,
+                host,
+                working_set,
+            } => opening::open(
+                &mut self.session_writer(),
+                frontend,
+                *host,
+                working_set.as_deref(),
+                out,
+            ),
             Command::Session(batch) => match self.sessions.get(&batch.epoch) {
-                Some(session) if session.journal_accepted => {
-                    Outcome::BatchRepeated { applied: session.applied_sequence }
-                }
+                Some(session) if session.journal_accepted => Outcome::BatchRepeated {
+                    applied: session.applied_sequence,
+                },
                 _ => self.apply_batch(batch, out),
             },
             Command::JournalBatch { offer, batch } => self.apply_journal_batch(offer, batch, out),
-            Command::ApplyNetwork { expected_version, network, about } => {
-                self.apply_network(*expected_version, network, about, out)
-            }
+            Command::ApplyNetwork {
+                expected_version,
+                network,
+                about,
+            } => self.apply_network(*expected_version, network, about, out),
             Command::SaveSource(source) => versions::save_source(&mut self.cluster, source),
             Command::RestoreRows { first, rows } => self.restore_rows(*first, &rows.0),
             Command::DeclareDown { frontend, newest } => {
@@ -172,16 +203,21 @@ impl Machine {
             Command::WithdrawDown { frontend } => {
                 termination::withdraw_down(&mut self.session_writer(), frontend, out)
             }
-            Command::RemoveFrontend { frontend, newest } => self.remove_frontend(frontend, *newest, out),
+            Command::RemoveFrontend { frontend, newest } => {
+                self.remove_frontend(frontend, *newest, out)
+            }
             Command::FreeLease(prefix) => {
-                let was_fixed = fixed_leases::force_free_fixed(&mut self.host_writer(), *prefix, out);
+                let was_fixed =
+                    fixed_leases::force_free_fixed(&mut self.host_writer(), *prefix, out);
                 Outcome::LeaseFreed(self.lease_writer().force_free(*prefix, out) || was_fixed)
             }
             Command::PutHosts { hosts, replace } => {
                 edit::put_hosts(&mut self.host_writer(), hosts, *replace, out)
             }
             Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
-            Command::ChangeAnswers(change) => edit::change_answers(&mut self.host_writer(), change, out),
+            Command::ChangeAnswers(change) => {
+                edit::change_answers(&mut self.host_writer(), change, out)
+            }
             Command::SwapHost(swap) => edit::swap_host(&mut self.host_writer(), swap, out),
             Command::ImportLeases(import) => self.import_leases(import, out),
             Command::NameResults(results) => self.name_writer().apply_results(results),
@@ -189,19 +225,27 @@ impl Machine {
             Command::PutHook(settings) => self.hooks.put(settings),
             Command::RemoveHook(name) => self.hooks.remove(name),
             Command::HookResults(results) => self.hooks.apply_results(results, self.cluster.time),
-            Command::RecordEvents(events) => {
-                self.journal.record(events, self.cluster.successor_since_unix_ms)
-            }
+            Command::RecordEvents(events) => self
+                .journal
+                .record(events, self.cluster.successor_since_unix_ms),
             Command::RecordSample(sample) => self.samples.record(sample),
-            Command::RecordCalls(records) => self.audit.record(records, self.cluster.successor_since_unix_ms),
-            Command::Quarantine(request) => quarantine::apply_request(&mut self.lease_writer(), request, out),
+            Command::RecordCalls(records) => self
+                .audit
+                .record(records, self.cluster.successor_since_unix_ms),
+            Command::Quarantine(request) => {
+                quarantine::apply_request(&mut self.lease_writer(), request, out)
+            }
             Command::Credentials(change) => self.change_credentials(change),
             Command::Rebalance => self.rebalance(out),
             Command::Drain { frontend, on } => self.drain(frontend, *on, out),
             Command::InitSecret(secret) => reconfigure::init_secret(&mut self.cluster, secret, out),
-            Command::Reconfigure { target, message } => {
-                reconfigure::request_reconfigure(&mut self.cluster, &self.pools, target, *message, out)
-            }
+            Command::Reconfigure { target, message } => reconfigure::request_reconfigure(
+                &mut self.cluster,
+                &self.pools,
+                target,
+                *message,
+                out,
+            ),
         }
     }
 
@@ -216,7 +260,8 @@ impl Machine {
         batch: &SessionBatch,
         out: &mut Applied,
     ) -> Outcome {
-        if batch.epoch != offer.journal.author.epoch || self.next_journal_batch(offer) != Some(batch.sequence)
+        if batch.epoch != offer.journal.author.epoch
+            || self.next_journal_batch(offer) != Some(batch.sequence)
         {
             return Outcome::JournalRefused;
         }
@@ -229,7 +274,9 @@ impl Machine {
     /// Applies each batch exactly once, in sequence order (docs/design/safety.md#message-ordering).
     fn apply_batch(&mut self, batch: &SessionBatch, out: &mut Applied) -> Outcome {
         let epoch = batch.epoch;
-        let Some(session) = self.sessions.get(&epoch) else { return Outcome::UnknownSession };
+        let Some(session) = self.sessions.get(&epoch) else {
+            return Outcome::UnknownSession;
+        };
         let (applied, is_terminated) = (session.applied_sequence, session.is_terminated());
         if batch.sequence <= applied && !is_off(Mechanism::Idempotence) {
             return Outcome::BatchRepeated { applied };
@@ -253,7 +300,8 @@ impl Machine {
         if is_terminated {
             // A fully expired session's updates are refused (R4). Reclaim its ranges first, so that it cannot return
             // them as if it had closed cleanly.
-            self.session_writer().reopen_expired_ranges(epoch, usize::MAX, out);
+            self.session_writer()
+                .reopen_expired_ranges(epoch, usize::MAX, out);
         }
         if joins_late {
             // From now on it counts as a session that may have extended leases that ended.
@@ -265,7 +313,8 @@ impl Machine {
         }
         unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed, out);
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
-        self.registrar().apply_updates(epoch, &batch.registrations, out);
+        self.registrar()
+            .apply_updates(epoch, &batch.registrations, out);
         // R6: a terminated session's ranges are closed, or about to be.
         if !is_terminated {
             ownership::free_returned(&self.pools, &mut self.ranges, epoch, &batch.returned, out);
@@ -295,9 +344,12 @@ impl Machine {
             match action {
                 Ok(Import::Record(lease)) => self.put_imported(lease, out),
                 Ok(Import::Fixed(lease, _)) => {
-                    let displaced =
-                        self.leases.get(&lease.prefix).filter(|old| old.binding.duid != lease.binding.duid);
-                    if let Some(ended) = displaced.and_then(|old| import::expired_record(&self.cluster, &old))
+                    let displaced = self
+                        .leases
+                        .get(&lease.prefix)
+                        .filter(|old| old.binding.duid != lease.binding.duid);
+                    if let Some(ended) =
+                        displaced.and_then(|old| import::expired_record(&self.cluster, &old))
                     {
                         self.put_imported(ended, out);
                     }
@@ -322,7 +374,11 @@ impl Machine {
         }
         let is_displaced = |old: &Arc<Lease>| old.binding != lease.binding;
         if let Some(old) = self.leases.get(&lease.prefix).filter(is_displaced) {
-            let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
+            let ended = Lease {
+                state: LeaseState::PendingFree,
+                epoch: Epoch::NONE,
+                ..Lease::clone(&old)
+            };
             changes::record_lease_change(
                 &self.sessions,
                 &self.pools,
@@ -339,8 +395,14 @@ impl Machine {
         self.lease_writer().put(lease);
     }
 
-    fn remove_frontend(&mut self, frontend: &FrontendId, newest: Epoch, out: &mut Applied) -> Outcome {
-        let outcome = termination::remove_frontend(&mut self.session_writer(), frontend, newest, out);
+    fn remove_frontend(
+        &mut self,
+        frontend: &FrontendId,
+        newest: Epoch,
+        out: &mut Applied,
+    ) -> Outcome {
+        let outcome =
+            termination::remove_frontend(&mut self.session_writer(), frontend, newest, out);
         if matches!(outcome, Outcome::Declared(_)) && self.cluster.draining.remove(frontend) {
             self.cluster.touch(RowKey::Draining);
         }

@@ -65,12 +65,31 @@ impl Machine {
 
     /// Drops the rows of an earlier attempt, which may be from another export.
     fn discard_staged_rows(&mut self) {
-        let keys: Vec<RowKey> = self.rows().filter_map(|(key, _)| RowKey::decode(&key).ok()).collect();
-        let (applied, time, format) = (self.cluster.applied, self.cluster.time, self.cluster.format);
-        let (counters, changed) =
-            (std::mem::take(&mut self.activity.counters), std::mem::take(&mut self.cluster.changed));
-        let cluster = Cluster { applied, time, format, changed, ..Cluster::default() };
-        *self = Self { cluster, activity: Activity { counters, ..Activity::default() }, ..Self::default() };
+        let keys: Vec<RowKey> = self
+            .rows()
+            .filter_map(|(key, _)| RowKey::decode(&key).ok())
+            .collect();
+        let (applied, time, format) =
+            (self.cluster.applied, self.cluster.time, self.cluster.format);
+        let (counters, changed) = (
+            std::mem::take(&mut self.activity.counters),
+            std::mem::take(&mut self.cluster.changed),
+        );
+        let cluster = Cluster {
+            applied,
+            time,
+            format,
+            changed,
+            ..Cluster::default()
+        };
+        *self = Self {
+            cluster,
+            activity: Activity {
+                counters,
+                ..Activity::default()
+            },
+            ..Self::default()
+        };
         for key in keys {
             self.cluster.touch(key);
         }
@@ -91,7 +110,9 @@ impl Machine {
                 self.cluster.applied = applied;
                 self.cluster.restoring = true;
             }
-            RowKey::Session(epoch) => return handover::record_old_session(&mut self.cluster, epoch, value),
+            RowKey::Session(epoch) => {
+                return handover::record_old_session(&mut self.cluster, epoch, value);
+            }
             RowKey::Handover => return handover::record_old_predecessors(&mut self.cluster, value),
             _ => self.load_row(kind, value)?,
         }
@@ -124,7 +145,8 @@ impl Machine {
                 }
             }
             RowKey::Registration(address) => {
-                if let Some(registration) = self.registrations.get_mut(&address).map(Arc::make_mut) {
+                if let Some(registration) = self.registrations.get_mut(&address).map(Arc::make_mut)
+                {
                     (registration.epoch, registration.version) = (Epoch::NONE, applied);
                 }
             }
@@ -145,8 +167,12 @@ impl Machine {
             ClusterTime::ZERO
         };
         let lost = std::mem::take(&mut self.cluster.data_loss);
-        let waits = lost.records().iter().map(|record| self.cluster.time + record.session.wait);
-        let until = old_promises::expiry(&self.cluster, &self.pools, &self.leases, &self.reservations);
+        let waits = lost
+            .records()
+            .iter()
+            .map(|record| self.cluster.time + record.session.wait);
+        let until =
+            old_promises::expiry(&self.cluster, &self.pools, &self.leases, &self.reservations);
         let until = waits.fold(until.max(inherited_wait), Ord::max);
         let is_recovery = self.cluster.format >= FORMAT_RECOVERY;
         self.cluster.old_promises_until = match self.cluster.network {
@@ -161,11 +187,23 @@ impl Machine {
         if is_recovery {
             self.cluster.successor_since_unix_ms = Some(0);
             self.cluster.touch(RowKey::DataLoss);
-            handover::succeed(&mut self.cluster, &options.predecessors, lost.records(), until);
+            handover::succeed(
+                &mut self.cluster,
+                &options.predecessors,
+                lost.records(),
+                until,
+            );
         }
         if self.cluster.format >= FORMAT_POOL_WAITS {
-            self.cluster.holds.inherit(self.cluster.time, inherited_wait);
-            holds::cover_rows(&mut self.cluster, &self.pools, &self.leases, &self.reservations);
+            self.cluster
+                .holds
+                .inherit(self.cluster.time, inherited_wait);
+            holds::cover_rows(
+                &mut self.cluster,
+                &self.pools,
+                &self.leases,
+                &self.reservations,
+            );
             for record in lost.records() {
                 holds::cover_report(&mut self.cluster, record);
             }
@@ -176,7 +214,12 @@ impl Machine {
             trust_renewals: options.trust_renewals,
             same_hosts: same_network,
         };
-        unconfirmed::mark_restored(&mut self.cluster, &mut self.leases, &mut self.reservations, evidence);
+        unconfirmed::mark_restored(
+            &mut self.cluster,
+            &mut self.leases,
+            &mut self.reservations,
+            evidence,
+        );
         versions::save_initial_version(&mut self.cluster);
         self.rebuild_indexes();
         // The old cluster may have run on after the export, and added or extended pools that these rows do not show
@@ -215,12 +258,18 @@ impl Machine {
     /// Whether a frontend that the configuration does not list may connect, because it may have a newer one.
     #[must_use]
     pub(crate) fn expects_handover(&self, frontend: &FrontendId) -> bool {
-        self.cluster.accepts_handover() && !self.frontends_handed_over().any(|name| name == frontend)
+        self.cluster.accepts_handover()
+            && !self.frontends_handed_over().any(|name| name == frontend)
     }
 
     /// The frontends that have finished their handover, whether or not it proved anything.
     pub fn frontends_handed_over(&self) -> impl Iterator<Item = &FrontendId> {
-        self.cluster.old_frontends.by_name.iter().filter(|(_, old)| old.is_finished).map(|(name, _)| name)
+        self.cluster
+            .old_frontends
+            .by_name
+            .iter()
+            .filter(|(_, old)| old.is_finished)
+            .map(|(name, _)| name)
     }
 
     /// Whether rows have been staged for a restore that is not yet complete.
@@ -231,9 +280,24 @@ impl Machine {
 }
 
 /// The rows of a rolled-back cluster were saved recently, but their leases are older by the time that it lost.
-fn age_of_leases(time: ClusterTime, saved: Option<Duration>, lost: &[DataLoss]) -> Option<Duration> {
-    let reported = lost.iter().filter(|record| record.is_rollback).map(|record| record.session.time);
-    let missing =
-        reported.map(|at| if at == ClusterTime::ZERO { Duration::MAX } else { at.saturating_since(time) });
-    missing.max().map(|missing| missing.saturating_add(saved.unwrap_or_default())).or(saved)
+fn age_of_leases(
+    time: ClusterTime,
+    saved: Option<Duration>,
+    lost: &[DataLoss],
+) -> Option<Duration> {
+    let reported = lost
+        .iter()
+        .filter(|record| record.is_rollback)
+        .map(|record| record.session.time);
+    let missing = reported.map(|at| {
+        if at == ClusterTime::ZERO {
+            Duration::MAX
+        } else {
+            at.saturating_since(time)
+        }
+    });
+    missing
+        .max()
+        .map(|missing| missing.saturating_add(saved.unwrap_or_default()))
+        .or(saved)
 }

@@ -32,7 +32,9 @@ impl Machine {
     #[must_use]
     pub fn api_token(&self, hash: &[u8], unix_secs: i64) -> Option<&TokenRow> {
         let is_valid = |info: &TokenInfo| info.api && unix_secs < info.expires_unix_secs;
-        self.tokens().iter().find(|row| row.hash == hash && row.info.as_ref().is_some_and(is_valid))
+        self.tokens()
+            .iter()
+            .find(|row| row.hash == hash && row.info.as_ref().is_some_and(is_valid))
     }
 
     /// The nodes and users that have joined or were revoked.
@@ -44,17 +46,30 @@ impl Machine {
     /// The node or user that joined under this name, unless it was revoked or removed from the store.
     #[must_use]
     pub fn joined(&self, role: &str, name: &str) -> Option<&HolderRow> {
-        self.credentials.holder(role, name).filter(|holder| !holder.key_hash.is_empty())
+        self.credentials
+            .holder(role, name)
+            .filter(|holder| !holder.key_hash.is_empty())
     }
 
     /// The frontends in the relationships and under `[auto]`.
     #[must_use]
     pub fn configured_frontends(&self) -> BTreeSet<String> {
-        let relationships = self.cluster.network.iter().flat_map(|network| &network.relationships);
+        let relationships = self
+            .cluster
+            .network
+            .iter()
+            .flat_map(|network| &network.relationships);
         let partners = relationships.flat_map(|r| std::iter::once(&r.primary).chain(&r.secondary));
-        let auto =
-            self.cluster.written.iter().flat_map(|written| &written.auto).flat_map(|auto| &auto.frontends);
-        partners.map(|name| name.as_str().to_owned()).chain(auto.cloned()).collect()
+        let auto = self
+            .cluster
+            .written
+            .iter()
+            .flat_map(|written| &written.auto)
+            .flat_map(|auto| &auto.frontends);
+        partners
+            .map(|name| name.as_str().to_owned())
+            .chain(auto.cloned())
+            .collect()
     }
 
     /// Returns the token that `new` presents and, for a retry, the record of its first attempt.

@@ -71,7 +71,12 @@ impl Machine {
             out,
         );
         if !self.is_rolled_back() {
-            data_loss::suspend_reservations(&self.cluster, &mut self.reservations, &session.spans, out);
+            data_loss::suspend_reservations(
+                &self.cluster,
+                &mut self.reservations,
+                &session.spans,
+                out,
+            );
         }
         Outcome::DataLost
     }

@@ -27,10 +27,17 @@ impl Machine {
         let restored_at = old.succession.restored_at;
         self.cluster.accepts_handover()
             && age(restored_at) < READER_PATIENCE.1
-            && old.by_name.values().filter(|old| !old.is_finished).any(|old| {
-                age(self.sessions.get(&old.sender).map_or(restored_at, |sender| sender.extended_at))
-                    < READER_PATIENCE.0
-            })
+            && old
+                .by_name
+                .values()
+                .filter(|old| !old.is_finished)
+                .any(|old| {
+                    age(self
+                        .sessions
+                        .get(&old.sender)
+                        .map_or(restored_at, |sender| sender.extended_at))
+                        < READER_PATIENCE.0
+                })
     }
 
     /// Applies one part of a frontend's handover. `epoch` is its session in the new cluster.
@@ -39,9 +46,17 @@ impl Machine {
             out.record_violation("the session that hands over is missing");
             return;
         };
-        let (frontend, shift) =
-            (session.frontend.clone(), TimeShift { from: part.time, to: session.opened_at });
-        if self.cluster.format < FORMAT_RECOVERY || part.cluster.is_none() || self.predecessors().is_empty() {
+        let (frontend, shift) = (
+            session.frontend.clone(),
+            TimeShift {
+                from: part.time,
+                to: session.opened_at,
+            },
+        );
+        if self.cluster.format < FORMAT_RECOVERY
+            || part.cluster.is_none()
+            || self.predecessors().is_empty()
+        {
             return self.apply_leases_only(&frontend, epoch, part, out);
         }
         if !self.cluster.accepts_handover() || !self.cluster.is_predecessor(part.cluster) {
@@ -51,7 +66,14 @@ impl Machine {
         let index = handover::index_of(&self.cluster.old_frontends, &frontend, part);
         if let Some(header) = &part.header {
             self.apply_header(&frontend, index, header, shift, out);
-            handover::begin(&mut self.cluster.old_frontends, &frontend, epoch, index, part, header);
+            handover::begin(
+                &mut self.cluster.old_frontends,
+                &frontend,
+                epoch,
+                index,
+                part,
+                header,
+            );
             return;
         }
         let has_holds = self.cluster.format >= FORMAT_POOL_WAITS;
@@ -62,13 +84,28 @@ impl Machine {
             }
         }
         // Of a frontend's processes, only the one with the newest state hands over more than its leases.
-        let old = self.cluster.old_frontends.by_name.get_mut(&frontend).filter(|old| old.sender == epoch);
+        let old = self
+            .cluster
+            .old_frontends
+            .by_name
+            .get_mut(&frontend)
+            .filter(|old| old.sender == epoch);
         let covered = old.map(|old| hosts::advance(&mut old.reached, part));
         if let Some(covered) = &covered {
-            HostMerge { writer: self.host_writer(), frontend: &frontend, index, shift }
-                .merge_hosts(covered, part, out);
+            HostMerge {
+                writer: self.host_writer(),
+                frontend: &frontend,
+                index,
+                shift,
+            }
+            .merge_hosts(covered, part, out);
             for reservation in &part.reservations {
-                let merge = HostMerge { writer: self.host_writer(), frontend: &frontend, index, shift };
+                let merge = HostMerge {
+                    writer: self.host_writer(),
+                    frontend: &frontend,
+                    index,
+                    shift,
+                };
                 if let Some(record) = merge.merged_reservation(reservation) {
                     if record.wait.is_none() {
                         leases::free_overlapping(&mut self.lease_writer(), reservation.prefix, out);
@@ -78,21 +115,33 @@ impl Machine {
             }
         }
         if !is_off(Mechanism::HandedOverLeases) {
-            for (first, last) in leases::record_all(&mut self.lease_writer(), epoch, index, shift, part, out)
+            for (first, last) in
+                leases::record_all(&mut self.lease_writer(), epoch, index, shift, part, out)
             {
                 self.cluster.old_frontends.closed.add(first, last);
-                self.cluster.old_frontends.succession.unrecorded.add(first, last);
+                self.cluster
+                    .old_frontends
+                    .succession
+                    .unrecorded
+                    .add(first, last);
                 if has_holds {
                     holds::cover_former_pool(&mut self.cluster, (first, last));
                 }
             }
         }
-        self.registrar().apply_handover(epoch, shift, &part.registrations, out);
+        self.registrar()
+            .apply_handover(epoch, shift, &part.registrations, out);
         if covered.is_some() && index > UNRELATED {
             leases::end_freed_in(&mut self.lease_writer(), &part.owned, index, out);
             on_hold::open_proven(&mut self.range_allocator(), &part.owned);
         }
-        handover::record_progress(&mut self.cluster.old_frontends, &frontend, epoch, index, part);
+        handover::record_progress(
+            &mut self.cluster.old_frontends,
+            &frontend,
+            epoch,
+            index,
+            part,
+        );
     }
 
     fn apply_header(
@@ -126,8 +175,15 @@ impl Machine {
     }
 
     /// The handover of release 0.2.0, whose ids and times mean something only if the network is unchanged.
-    fn apply_leases_only(&mut self, frontend: &FrontendId, epoch: Epoch, part: &Handover, out: &mut Applied) {
-        let from_previous_cluster = part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
+    fn apply_leases_only(
+        &mut self,
+        frontend: &FrontendId,
+        epoch: Epoch,
+        part: &Handover,
+        out: &mut Applied,
+    ) {
+        let from_previous_cluster =
+            part.epoch.incarnation().checked_add(1) == Some(epoch.incarnation());
         let old = self.cluster.old_frontends.by_name.get(frontend);
         if !self.cluster.old_promises_may_hold()
             || !from_previous_cluster
@@ -136,13 +192,16 @@ impl Machine {
             return;
         }
         // If the frontend saw a newer network than the export has, pool ids may differ and frontends may have joined.
-        let is_known = old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
+        let is_known =
+            old.is_some() && part.network_version <= self.cluster.old_frontends.network_version;
         // If it saw an older one, its session may belong to an empty cluster bootstrapped by mistake.
-        let mut consistent = is_known && part.network_version == self.cluster.old_frontends.network_version;
+        let mut consistent =
+            is_known && part.network_version == self.cluster.old_frontends.network_version;
         if is_known {
             if !is_off(Mechanism::HandedOverLeases) {
                 for lease in &part.leases {
-                    consistent &= leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
+                    consistent &=
+                        leases::apply_handover_lease(&mut self.lease_writer(), lease, out);
                 }
             }
             for range in &part.ranges {

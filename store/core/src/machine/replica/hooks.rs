@@ -44,28 +44,51 @@ impl Machine {
         changes: &[Change],
         requested: &BTreeSet<Prefix>,
     ) {
-        for (place, (kind, lease, frontend)) in (0..).zip(self.lease_events(held, changes, requested)) {
+        for (place, (kind, lease, frontend)) in
+            (0..).zip(self.lease_events(held, changes, requested))
+        {
             let is_requested = kind == ChangeKind::Renewed && requested.contains(&lease.prefix);
-            let link = self.cluster.network.as_ref().and_then(|network| network.link(lease.binding.link));
+            let link = self
+                .cluster
+                .network
+                .as_ref()
+                .and_then(|network| network.link(lease.binding.link));
             let link = link.map_or("", |link| &link.name);
             // Reserving a lease takes it out of its pool, but a hook for that pool must still see it end.
-            let covering =
-                || self.cluster.network.as_ref()?.pools_at(lease.prefix).next().map(|pool| &*pool.name);
+            let covering = || {
+                self.cluster
+                    .network
+                    .as_ref()?
+                    .pools_at(lease.prefix)
+                    .next()
+                    .map(|pool| &*pool.name)
+            };
             let pool = self
                 .pools
                 .get(&lease.pool)
                 .map(|state| &*state.pool.name)
                 .or_else(covering)
                 .map_or("", configured_name);
-            let allows = |names: &[String], name: &str| names.is_empty() || names.iter().any(|n| n == name);
+            let allows =
+                |names: &[String], name: &str| names.is_empty() || names.iter().any(|n| n == name);
             let is_end = !matches!(kind, ChangeKind::Leased | ChangeKind::Renewed);
             let mut wanted_by = Vec::new();
             for (id, hook) in self.hooks.iter() {
-                let v1::HookSettings { events, links, pools, accounting, kea, .. } = &hook.settings;
+                let v1::HookSettings {
+                    events,
+                    links,
+                    pools,
+                    accounting,
+                    kea,
+                    ..
+                } = &hook.settings;
                 let is_listed = events.contains(&hook_event_type(kind).into())
                     || *kea && is_requested && events.contains(&HookEventType::Assigned.into());
                 let is_selected = allows(links, link) && allows(pools, pool);
-                let is_wanted = match (accounting, self.hooks.sessions.contains_key(&(id, lease.prefix))) {
+                let is_wanted = match (
+                    accounting,
+                    self.hooks.sessions.contains_key(&(id, lease.prefix)),
+                ) {
                     (false, _) => is_listed && is_selected,
                     // A lease that is older than the hook starts its session when it is renewed.
                     (true, false) => is_selected && !is_end,
@@ -96,8 +119,12 @@ impl Machine {
                 row.session = is_accounting.then(|| self.accounting_session(id, &lease, &row));
                 match &row.session {
                     Some(_) if is_end => drop(self.hooks.sessions.remove(&(id, lease.prefix))),
-                    Some(session) if self.hooks.sessions.get(&(id, lease.prefix)) != Some(session) => {
-                        self.hooks.sessions.insert((id, lease.prefix), session.clone());
+                    Some(session)
+                        if self.hooks.sessions.get(&(id, lease.prefix)) != Some(session) =>
+                    {
+                        self.hooks
+                            .sessions
+                            .insert((id, lease.prefix), session.clone());
                     }
                     _ => {}
                 }
@@ -119,9 +146,19 @@ impl Machine {
         {
             return session.clone();
         }
-        let link = self.cluster.network.as_ref().and_then(|network| network.link(lease.binding.link));
-        let (duid, relay) = (lease.binding.duid.as_bytes(), lease.extra.as_ref().and_then(LeaseExtra::relay));
-        let host = link.and_then(|link| self.hosts.answer(&AnswerKeys::of_client(link, duid, relay)?));
+        let link = self
+            .cluster
+            .network
+            .as_ref()
+            .and_then(|network| network.link(lease.binding.link));
+        let (duid, relay) = (
+            lease.binding.duid.as_bytes(),
+            lease.extra.as_ref().and_then(LeaseExtra::relay),
+        );
+        let host = link.and_then(|link| {
+            self.hosts
+                .answer(&AnswerKeys::of_client(link, duid, relay)?)
+        });
         v1::AccountingSession {
             cluster_id: event.cluster_id,
             index: event.index,
@@ -137,32 +174,55 @@ impl Machine {
         changes: &[Change],
         requested: &BTreeSet<Prefix>,
     ) -> Vec<LeaseEvent> {
-        let held_now = |at| held_at(&self.cluster, &self.sessions, &self.leases, &self.reservations, at);
+        let held_now = |at| {
+            held_at(
+                &self.cluster,
+                &self.sessions,
+                &self.leases,
+                &self.reservations,
+                at,
+            )
+        };
         // The lease of each changed address, according to the events so far.
         let mut announced: BTreeMap<Prefix, Option<Arc<Lease>>> = held
             .iter()
-            .filter_map(|HeldChange { old, new }| Some((old.as_ref().or(new.as_ref())?.prefix, old.clone())))
+            .filter_map(|HeldChange { old, new }| {
+                Some((old.as_ref().or(new.as_ref())?.prefix, old.clone()))
+            })
             .collect();
-        let early_ends =
-            changes.iter().filter_map(|Change { kind, record, frontend }| match (kind, record) {
+        let early_ends = changes.iter().filter_map(
+            |Change {
+                 kind,
+                 record,
+                 frontend,
+             }| match (kind, record) {
                 (
                     ChangeKind::Released | ChangeKind::Declined | ChangeKind::Ended,
                     ChangedRecord::Lease(lease, _),
                 ) => Some((kind, lease, frontend)),
                 _ => None,
-            });
-        let fixed = early_ends.clone().filter(|(_, lease, _)| lease.pool == PoolId(0));
-        let fixed: BTreeMap<_, _> = fixed.map(|(_, lease, _)| (lease.prefix, &lease.binding)).collect();
+            },
+        );
+        let fixed = early_ends
+            .clone()
+            .filter(|(_, lease, _)| lease.pool == PoolId(0));
+        let fixed: BTreeMap<_, _> = fixed
+            .map(|(_, lease, _)| (lease.prefix, &lease.binding))
+            .collect();
         let mut events = Vec::new();
         for (kind, lease, frontend) in early_ends {
             // A recently reserved lease has two records, which end together.
             if lease.pool != PoolId(0) && fixed.get(&lease.prefix) == Some(&&lease.binding) {
                 continue;
             }
-            let last = announced.entry(lease.prefix).or_insert_with(|| held_now(lease.prefix));
+            let last = announced
+                .entry(lease.prefix)
+                .or_insert_with(|| held_now(lease.prefix));
             // A fixed lease can be released after its expiry was announced.
             if lease.version == self.cluster.applied
-                || last.as_ref().is_some_and(|last| last.binding == lease.binding)
+                || last
+                    .as_ref()
+                    .is_some_and(|last| last.binding == lease.binding)
             {
                 self.compare(last.take().as_ref(), Some(lease), &mut events);
                 events.push((*kind, Arc::clone(lease), frontend.clone()));
@@ -187,21 +247,33 @@ impl Machine {
     }
 
     fn frontend_of(&self, lease: &Lease) -> Option<FrontendId> {
-        self.sessions.get(&lease.epoch).map(|session| session.frontend.clone())
+        self.sessions
+            .get(&lease.epoch)
+            .map(|session| session.frontend.clone())
     }
 
     /// Adds the events that lead from one lease of an address to the next.
-    fn compare(&self, old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>, events: &mut Vec<LeaseEvent>) {
+    fn compare(
+        &self,
+        old: Option<&Arc<Lease>>,
+        new: Option<&Arc<Lease>>,
+        events: &mut Vec<LeaseEvent>,
+    ) {
         if let Some((old, new)) = old.zip(new).filter(|(old, new)| old.binding == new.binding) {
             // The store's own changes, such as a handover after a restore, are not renewals.
-            if !new.epoch.is_none() && (old.valid_until, &old.extra) != (new.valid_until, &new.extra) {
+            if !new.epoch.is_none()
+                && (old.valid_until, &old.extra) != (new.valid_until, &new.extra)
+            {
                 events.push((ChangeKind::Renewed, Arc::clone(new), self.frontend_of(new)));
             }
             return;
         }
         if let Some(old) = old {
-            let kind =
-                if old.valid_until <= self.cluster.time { ChangeKind::Expired } else { ChangeKind::Ended };
+            let kind = if old.valid_until <= self.cluster.time {
+                ChangeKind::Expired
+            } else {
+                ChangeKind::Ended
+            };
             events.push((kind, Arc::clone(old), None));
         }
         if let Some(new) = new {

@@ -54,10 +54,15 @@ pub fn leases_do_not_overlap(machine: &Machine) -> Result<(), InvariantError> {
 /// Identifies the offending spans.
 pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), InvariantError> {
     let spans = machine.ranges.granted_before.spans();
-    match spans.clone().zip(spans.skip(1)).find(|((_, last), (next, _))| last.saturating_add(1) >= *next) {
-        Some(((first, _), (next, _))) => {
-            Err(InvariantError::SpansTouch(Prefix::address(first), Prefix::address(next)))
-        }
+    match spans
+        .clone()
+        .zip(spans.skip(1))
+        .find(|((_, last), (next, _))| last.saturating_add(1) >= *next)
+    {
+        Some(((first, _), (next, _))) => Err(InvariantError::SpansTouch(
+            Prefix::address(first),
+            Prefix::address(next),
+        )),
         None => Ok(()),
     }
 }
@@ -70,9 +75,13 @@ pub fn granted_spans_are_disjoint(machine: &Machine) -> Result<(), InvariantErro
 pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), InvariantError> {
     for (address, registration) in machine.registrations.iter() {
         let at = Prefix::address(*address);
-        let conflicts =
-            |l: &Lease| l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid);
-        if machine.lease_covering(*address).is_some_and(|l| conflicts(&l)) {
+        let conflicts = |l: &Lease| {
+            l.state != LeaseState::Free && !l.is_prefix_of(registration.link, &registration.duid)
+        };
+        if machine
+            .lease_covering(*address)
+            .is_some_and(|l| conflicts(&l))
+        {
             return Err(InvariantError::RegisteredAndLeased(at));
         }
         if registration.address != *address || registration.has_ended() {
@@ -91,12 +100,18 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
     for (range, state) in machine.ranges.iter() {
         let Some(owner) = state.owner() else { continue };
         let Some(session) = machine.sessions.get(&owner) else {
-            return Err(InvariantError::UnknownOwner { range: *range, owner });
+            return Err(InvariantError::UnknownOwner {
+                range: *range,
+                owner,
+            });
         };
         let may_take_steps =
             machine.cluster.format >= FORMAT_GRADUAL_RELEASE && machine.ranges.len() > STEP_MAX;
         if session.is_terminated() && !may_take_steps && state.used == RangeUse::Granted(owner) {
-            return Err(InvariantError::TerminatedOwner { range: *range, owner });
+            return Err(InvariantError::TerminatedOwner {
+                range: *range,
+                owner,
+            });
         }
     }
     Ok(())
@@ -108,12 +123,21 @@ pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
 /// Identifies the pool.
 pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), InvariantError> {
     for (id, pool) in machine.pools.iter().filter(|(_, p)| p.retired.is_none()) {
-        let ascending =
-            if machine.predecessors().is_empty() { first_random_index(pool).min(1 << 25) } else { 0 };
+        let ascending = if machine.predecessors().is_empty() {
+            first_random_index(pool).min(1 << 25)
+        } else {
+            0
+        };
         let near = pool.next_fresh_index.max(ascending);
-        let records = machine.ranges.keys().filter(|r| r.pool == *id && r.index < near);
+        let records = machine
+            .ranges
+            .keys()
+            .filter(|r| r.pool == *id && r.index < near);
         if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
-            return Err(InvariantError::MissingRange { pool: *id, below: pool.next_fresh_index });
+            return Err(InvariantError::MissingRange {
+                pool: *id,
+                below: pool.next_fresh_index,
+            });
         }
     }
     Ok(())
@@ -136,7 +160,11 @@ pub fn owned_ranges_do_not_overlap(machine: &Machine) -> Result<(), InvariantErr
         // If the pool was truncated within this range, the owner may use only the part before the new end.
         let last = last.min(pool.offered_last_slot);
         if first <= last {
-            spans.push((geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits(), range));
+            spans.push((
+                geometry.prefix_at(first).bits(),
+                geometry.prefix_at(last).last_bits(),
+                range,
+            ));
         }
     }
     spans.sort_unstable();
@@ -150,21 +178,35 @@ impl Machine {
     fn check_hosts(&self) -> Result<(), InvariantError> {
         self.hosts.check()?;
         self.reservations.check()?;
-        for host in self.hosts.values().chain(self.cluster.network.iter().flat_map(|network| &network.hosts))
-        {
+        for host in self.hosts.values().chain(
+            self.cluster
+                .network
+                .iter()
+                .flat_map(|network| &network.hosts),
+        ) {
             if lookup::host_named(&self.cluster, &self.hosts, &host.name) != Some(host)
                 || lookup::host_with(&self.cluster, &self.hosts, &host.key) != Some(host)
             {
                 return Err(InvariantError::HostNotFound(host.name.to_string()));
             }
             let host_of = |prefix| self.reservations.shared(prefix)?.host.as_ref();
-            if let Some(prefix) = host.fixed.iter().find(|prefix| host_of(**prefix) != Some(&host.key)) {
-                return Err(InvariantError::NotReserved { prefix: *prefix, host: host.name.to_string() });
+            if let Some(prefix) = host
+                .fixed
+                .iter()
+                .find(|prefix| host_of(**prefix) != Some(&host.key))
+            {
+                return Err(InvariantError::NotReserved {
+                    prefix: *prefix,
+                    host: host.name.to_string(),
+                });
             }
         }
         for record in self.reservations.iter() {
             if let Some(fault) = self.reservation_fault(record) {
-                return Err(InvariantError::Reservation { prefix: record.shared.prefix, fault });
+                return Err(InvariantError::Reservation {
+                    prefix: record.shared.prefix,
+                    fault,
+                });
             }
         }
         Ok(())
@@ -173,7 +215,8 @@ impl Machine {
     fn reservation_fault(&self, record: &ReservationRecord) -> Option<&'static str> {
         let (shared, waits) = (&record.shared, record.wait.is_some());
         let Some(key) = &shared.host else {
-            return (!waits || shared.access != Access::Nobody).then_some("has no host, and does not end");
+            return (!waits || shared.access != Access::Nobody)
+                .then_some("has no host, and does not end");
         };
         let access_valid = match shared.access {
             Access::Nobody => waits,
@@ -181,8 +224,11 @@ impl Machine {
             Access::Only(_) => (waits || key.is_port()) && record.assigned_since.is_some(),
             Access::Paused(_) => waits && key.is_port(),
         };
-        let others =
-            || self.reservations.overlapping(shared.prefix).filter(|r| r.shared.prefix != shared.prefix);
+        let others = || {
+            self.reservations
+                .overlapping(shared.prefix)
+                .filter(|r| r.shared.prefix != shared.prefix)
+        };
         let faults = [
             (!access_valid, "has an access that does not fit its state"),
             (
@@ -190,13 +236,21 @@ impl Machine {
                     .is_none_or(|host| !host.fixed.contains(&shared.prefix)),
                 "is not its host's",
             ),
-            (others().any(|other| other.shared.host.is_some()), "overlaps with one that does not end"),
-            (!waits && others().any(|other| other.shared.lease.is_some()), "overlaps with a fixed lease"),
+            (
+                others().any(|other| other.shared.host.is_some()),
+                "overlaps with one that does not end",
+            ),
+            (
+                !waits && others().any(|other| other.shared.lease.is_some()),
+                "overlaps with a fixed lease",
+            ),
             (
                 !waits && self.obstacles().pool_leases(shared.prefix).next().is_some(),
                 "overlaps with a lease of a pool",
             ),
         ];
-        faults.into_iter().find_map(|(violated, fault)| violated.then_some(fault))
+        faults
+            .into_iter()
+            .find_map(|(violated, fault)| violated.then_some(fault))
     }
 }

@@ -29,7 +29,9 @@ impl Machine {
 
     /// Leases starting at `from`, in prefix order. Read them in chunks to avoid holding the lock for long.
     pub fn leases_from(&self, from: Bound<Prefix>) -> impl Iterator<Item = Arc<Lease>> {
-        self.leases.range((from, Bound::Unbounded)).map(|lease| lease.unpack())
+        self.leases
+            .range((from, Bound::Unbounded))
+            .map(|lease| lease.unpack())
     }
 
     /// Every lease of one client on one link.
@@ -40,15 +42,24 @@ impl Machine {
     /// All leases that clients may be using, in unspecified order.
     #[must_use]
     pub fn all_held(&self) -> Vec<SharedLease> {
-        held::all(&self.cluster, &self.sessions, &self.leases, &self.reservations)
+        held::all(
+            &self.cluster,
+            &self.sessions,
+            &self.leases,
+            &self.reservations,
+        )
     }
 
     /// The compact form of a pool lease or fixed lease that was read since the last apply.
     #[must_use]
     pub fn share(&self, lease: Arc<Lease>) -> SharedLease {
         // A fixed lease has no pool.
-        let record =
-            self.leases.share(lease.prefix..=lease.prefix, |record| record.pool == lease.pool).next();
+        let record = self
+            .leases
+            .share(lease.prefix..=lease.prefix, |record| {
+                record.pool == lease.pool
+            })
+            .next();
         record.unwrap_or_else(|| lease.into())
     }
 }

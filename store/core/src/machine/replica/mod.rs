@@ -57,13 +57,47 @@ pub struct Machine {
 
 impl Machine {
     fn session_writer(&mut self) -> SessionWriter<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, reservations, timers, activity, .. } = self;
-        SessionWriter { cluster, sessions, pools, ranges, leases, reservations, timers, activity }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            timers,
+            activity,
+            ..
+        } = self;
+        SessionWriter {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            timers,
+            activity,
+        }
     }
 
     fn range_allocator(&mut self) -> RangeAllocator<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
-        RangeAllocator { cluster, sessions, pools, ranges, leases, reservations }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            ..
+        } = self;
+        RangeAllocator {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+        }
     }
 
     fn lease_writer(&mut self) -> LeaseWriter<'_> {
@@ -95,27 +129,106 @@ impl Machine {
     }
 
     fn registrar(&mut self) -> Registrar<'_> {
-        let Self { cluster, sessions, pools, leases, registrations, timers, activity, .. } = self;
-        Registrar { cluster, sessions, pools, leases, registrations, timers, activity }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+            ..
+        } = self;
+        Registrar {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+        }
     }
 
     fn host_writer(&mut self) -> HostWriter<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, hosts, reservations, activity, .. } = self;
-        HostWriter { cluster, sessions, pools, ranges, leases, hosts, reservations, activity }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            hosts,
+            reservations,
+            activity,
+            ..
+        } = self;
+        HostWriter {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            hosts,
+            reservations,
+            activity,
+        }
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
-        Obstacles { cluster, sessions, pools, ranges, leases, reservations }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            ..
+        } = self;
+        Obstacles {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+        }
     }
 
     fn name_writer(&mut self) -> NameWriter<'_> {
-        let Self { cluster, sessions, leases, hosts, reservations, dns, .. } = self;
-        NameWriter { cluster, sessions, leases, hosts, reservations, dns }
+        let Self {
+            cluster,
+            sessions,
+            leases,
+            hosts,
+            reservations,
+            dns,
+            ..
+        } = self;
+        NameWriter {
+            cluster,
+            sessions,
+            leases,
+            hosts,
+            reservations,
+            dns,
+        }
     }
 
     fn import_checker(&self) -> ImportChecker<'_> {
-        let Self { cluster, sessions, pools, leases, reservations, .. } = self;
-        ImportChecker { cluster, sessions, pools, leases, reservations }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            reservations,
+            ..
+        } = self;
+        ImportChecker {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            reservations,
+        }
     }
 }

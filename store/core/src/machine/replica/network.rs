@@ -38,14 +38,19 @@ impl Machine {
         match numbered {
             Ok(network) => {
                 let old = &self.cluster.old_frontends;
-                let is_unknown =
-                    self.cluster.accepts_handover() && !old.is_complete() && !old.succession.is_same_network;
+                let is_unknown = self.cluster.accepts_handover()
+                    && !old.is_complete()
+                    && !old.succession.is_same_network;
                 let version = self.activate_network(network, versions::unexpanded(wire), out);
                 if is_unknown {
                     old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);
                 }
                 if self.cluster.format >= FORMAT_POOL_WAITS && self.old_promises_may_hold() {
-                    let origin = if is_unknown { Origin::Possible } else { Origin::New };
+                    let origin = if is_unknown {
+                        Origin::Possible
+                    } else {
+                        Origin::New
+                    };
                     holds::cover_pools(&mut self.cluster, &self.pools, &self.reservations, origin);
                 }
                 versions::save_written(&mut self.cluster, wire);
@@ -57,12 +62,18 @@ impl Machine {
     }
 
     /// Activates the expanded configuration that a frontend has handed over, with its server DUIDs and shards.
-    pub(super) fn adopt_network(&mut self, frontend: &FrontendId, old: &Network, out: &mut Applied) {
+    pub(super) fn adopt_network(
+        &mut self,
+        frontend: &FrontendId,
+        old: &Network,
+        out: &mut Applied,
+    ) {
         let (wire, written) = (old.to_wire(), old.to_unexpanded_wire());
         let newest_id = wire.relationships.iter().map(|r| r.id).max().unwrap_or(0);
         let is_sane = wire.auto.is_none() && newest_id < u32::MAX / 2 && old.version < u64::MAX / 2;
         if !is_sane
-            || rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, &written).is_err()
+            || rebalance::expand_network(&self.cluster, &self.sessions, &self.pools, &written)
+                .is_err()
         {
             return;
         }
@@ -70,15 +81,27 @@ impl Machine {
         self.cluster.next_id = self.cluster.next_id.max(newest_id);
         if self.fit_hosts(old).is_err() {
             // The hosts are outdated too, and the frontend sends its own next.
-            let names: Vec<String> = self.hosts.values().map(|host| host.name.to_string()).collect();
+            let names: Vec<String> = self
+                .hosts
+                .values()
+                .map(|host| host.name.to_string())
+                .collect();
             edit::remove_hosts(&mut self.host_writer(), &names, out);
         }
-        let version = old.version.max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
-        let Ok(network) = self.number_network(wire.clone(), version) else { return };
+        let version = old
+            .version
+            .max(self.cluster.network.as_ref().map_or(0, |n| n.version) + 1);
+        let Ok(network) = self.number_network(wire.clone(), version) else {
+            return;
+        };
         self.activate_network(network, versions::unexpanded(&written), out);
         versions::save_written(&mut self.cluster, &written);
         let note = "handed over after a restore".to_owned();
-        let about = v1::VersionNote { at_unix_ms: self.cluster.unix_ms, by: frontend.to_string(), note };
+        let about = v1::VersionNote {
+            at_unix_ms: self.cluster.unix_ms,
+            by: frontend.to_string(),
+            note,
+        };
         versions::save_version(&mut self.cluster, about);
     }
 
@@ -91,7 +114,12 @@ impl Machine {
         wire.version = version;
         clear_ids(&mut wire);
         let (last_id, relationships) = (self.cluster.next_id, wire.relationships.clone());
-        install::number_links_and_relationships(&mut self.cluster, &self.sessions, &self.pools, &mut wire);
+        install::number_links_and_relationships(
+            &mut self.cluster,
+            &self.sessions,
+            &self.pools,
+            &mut wire,
+        );
         // Parsing takes most of the time, so a valid configuration is parsed only once.
         let parsed = Network::from_wire(&wire);
         // A configuration that is invalid even without ids and generated DUIDs must not use up any.
@@ -106,8 +134,13 @@ impl Machine {
         };
         self.cluster.next_id = next_id;
         let network = parsed.map_err(invalid)?;
-        let numbered =
-            install::number_pools(&mut self.cluster, &self.pools, &self.ranges, &self.leases, network)?;
+        let numbered = install::number_pools(
+            &mut self.cluster,
+            &self.pools,
+            &self.ranges,
+            &self.leases,
+            network,
+        )?;
         Ok((numbered, renumbered))
     }
 
@@ -130,7 +163,12 @@ impl Machine {
         numbered.unexpanded = unexpanded;
         let version = numbered.version;
         let changes_deadlines = install::changes_deadlines(&self.pools, &numbered);
-        if self.cluster.network.as_ref().is_none_or(|old| old.timing != numbered.timing) {
+        if self
+            .cluster
+            .network
+            .as_ref()
+            .is_none_or(|old| old.timing != numbered.timing)
+        {
             self.cluster.margins.update(numbered.timing);
         }
         install::update_members(&self.cluster, &mut self.sessions, &numbered);
@@ -149,8 +187,17 @@ impl Machine {
         let old = self.cluster.network.replace(Arc::clone(&network));
         self.registrar().close_registrations();
         self.cluster.touch(RowKey::Network);
-        out.emit(Audience::Everyone, StoreEvent::Network(Arc::clone(&network)));
-        edit::follow_network(&mut self.host_writer(), old.as_deref(), &network, renumbered, out);
+        out.emit(
+            Audience::Everyone,
+            StoreEvent::Network(Arc::clone(&network)),
+        );
+        edit::follow_network(
+            &mut self.host_writer(),
+            old.as_deref(),
+            &network,
+            renumbered,
+            out,
+        );
         if changes_deadlines {
             self.rebuild_timers();
         } else {
@@ -162,13 +209,20 @@ impl Machine {
 
     /// Performs the next rebalancing step, if any.
     pub(super) fn rebalance(&mut self, out: &mut Applied) -> Outcome {
-        let Some(next) = rebalance::next_rebalance_step(&self.cluster, &self.sessions, &self.pools) else {
+        let Some(next) = rebalance::next_rebalance_step(&self.cluster, &self.sessions, &self.pools)
+        else {
             return Outcome::Rebalanced(None);
         };
         let version = self.cluster.network.as_ref().map_or(0, |n| n.version) + 1;
-        let unexpanded = self.cluster.written.as_deref().and_then(versions::unexpanded);
+        let unexpanded = self
+            .cluster
+            .written
+            .as_deref()
+            .and_then(versions::unexpanded);
         match self.number_network(next, version) {
-            Ok(network) => Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out))),
+            Ok(network) => {
+                Outcome::Rebalanced(Some(self.activate_network(network, unexpanded, out)))
+            }
             Err(refusal) => Outcome::NetworkRefused(refusal),
         }
     }
@@ -200,7 +254,8 @@ impl Machine {
             self.session_writer().schedule_sessions();
         }
         former_partners::settle_former_partners(&mut self.session_writer(), &mut budget, out);
-        self.session_writer().withdraw_remaining_ranges(&mut budget, out);
+        self.session_writer()
+            .withdraw_remaining_ranges(&mut budget, out);
         self.pools.more_to_settle = budget == 0;
     }
 
@@ -213,8 +268,12 @@ impl Machine {
         if !has_suffixes {
             return Vec::new();
         }
-        let Some(old) = &self.cluster.network else { return Vec::new() };
-        let Ok(new) = Network::from_wire(&self.expand(written)) else { return Vec::new() };
+        let Some(old) = &self.cluster.network else {
+            return Vec::new();
+        };
+        let Ok(new) = Network::from_wire(&self.expand(written)) else {
+            return Vec::new();
+        };
         renumber::preview(&self.hosts, old, &new)
     }
 
@@ -227,7 +286,8 @@ impl Machine {
     /// The concrete form of a valid configuration, without ids.
     #[must_use]
     pub fn expand(&self, written: &v1::Network) -> v1::Network {
-        let mut concrete = rebalance::expand_valid(&self.cluster, &self.sessions, &self.pools, written);
+        let mut concrete =
+            rebalance::expand_valid(&self.cluster, &self.sessions, &self.pools, written);
         clear_ids(&mut concrete);
         concrete
     }

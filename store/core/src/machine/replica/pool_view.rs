@@ -94,24 +94,42 @@ impl Machine {
     /// Each frontend's share of a pool. Scans all its leases, so it returns nothing for large pools.
     #[must_use]
     pub fn pool_shares(&self, id: PoolId) -> Vec<PoolShare> {
-        let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX) else {
+        let Some(state) = self
+            .pools
+            .get(&id)
+            .filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX)
+        else {
             return Vec::new();
         };
         let set_aside = self.slots_set_aside(id);
         let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
-        for (range, used) in
-            self.ranges.range(RangeId { pool: id, index: 0 }..=RangeId { pool: id, index: u64::MAX })
-        {
-            let RangeUse::Granted(owner) = used.used else { continue };
-            let Some(session) = self.sessions.get(&owner) else { continue };
-            let Some((first, last)) = state.pool.geometry.slots_of(range.index) else { continue };
+        for (range, used) in self.ranges.range(
+            RangeId { pool: id, index: 0 }..=RangeId {
+                pool: id,
+                index: u64::MAX,
+            },
+        ) {
+            let RangeUse::Granted(owner) = used.used else {
+                continue;
+            };
+            let Some(session) = self.sessions.get(&owner) else {
+                continue;
+            };
+            let Some((first, last)) = state.pool.geometry.slots_of(range.index) else {
+                continue;
+            };
             let slots = (last.min(state.offered_last_slot) + 1).saturating_sub(first);
-            let new = || PoolShare { frontend: session.frontend.clone(), granted: 0, free: 0 };
+            let new = || PoolShare {
+                frontend: session.frontend.clone(),
+                granted: 0,
+                free: 0,
+            };
             let share = shares.entry(&session.frontend).or_insert_with(new);
             share.granted += slots;
             if !state.pool.renew_only {
-                share.free += slots
-                    .saturating_sub(self.leases_in(*range) + set_aside.range(first..=last).count() as u64);
+                share.free += slots.saturating_sub(
+                    self.leases_in(*range) + set_aside.range(first..=last).count() as u64,
+                );
             }
         }
         shares.into_values().collect()
@@ -120,33 +138,54 @@ impl Machine {
     /// The utilisation of each pool that accepts new clients.
     pub(crate) fn pool_fills(&self, from: PoolId) -> impl Iterator<Item = PoolFill<'_>> {
         let pools = self.pools.range(from..).map(|(_, state)| state);
-        pools.filter(|state| state.retired.is_none() && !state.pool.renew_only).map(|state| {
-            let leases = self.leases.of_pool(state.pool.id);
-            let used = (leases.all() - leases.in_state(LeaseState::Free)).into();
-            PoolFill {
-                name: &state.pool.name,
-                id: state.pool.id,
-                used,
-                slots: u128::from(state.offered_last_slot) + 1,
-            }
-        })
+        pools
+            .filter(|state| state.retired.is_none() && !state.pool.renew_only)
+            .map(|state| {
+                let leases = self.leases.of_pool(state.pool.id);
+                let used = (leases.all() - leases.in_state(LeaseState::Free)).into();
+                PoolFill {
+                    name: &state.pool.name,
+                    id: state.pool.id,
+                    used,
+                    slots: u128::from(state.offered_last_slot) + 1,
+                }
+            })
     }
 
     /// Unleased slots that cannot be assigned because they are reserved, registered or a link's anycast address.
     /// Requires a full scan, so it returns nothing for large pools.
     #[must_use]
     pub(crate) fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
-        let Some(state) = self.pools.get(&id).filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX) else {
+        let Some(state) = self
+            .pools
+            .get(&id)
+            .filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX)
+        else {
             return BTreeSet::new();
         };
         let geometry = &state.pool.geometry;
-        let (head, last) = (geometry.prefix_at(0), geometry.prefix_at(state.offered_last_slot).last_bits());
-        let reserved =
-            self.reservations.above(Some(head)).take_while(|reservation| reservation.prefix.bits() <= last);
-        let reserved = self.reservations.at(head).chain(reserved).map(|reservation| reservation.prefix);
-        let registered =
-            self.registrations.range(head.bits()..=last).map(|(address, _)| Prefix::address(*address));
-        let link = self.cluster.network.as_ref().and_then(|network| network.link(state.pool.link));
+        let (head, last) = (
+            geometry.prefix_at(0),
+            geometry.prefix_at(state.offered_last_slot).last_bits(),
+        );
+        let reserved = self
+            .reservations
+            .above(Some(head))
+            .take_while(|reservation| reservation.prefix.bits() <= last);
+        let reserved = self
+            .reservations
+            .at(head)
+            .chain(reserved)
+            .map(|reservation| reservation.prefix);
+        let registered = self
+            .registrations
+            .range(head.bits()..=last)
+            .map(|(address, _)| Prefix::address(*address));
+        let link = self
+            .cluster
+            .network
+            .as_ref()
+            .and_then(|network| network.link(state.pool.link));
         let on_link: &[Prefix] = match link {
             Some(link) if head.is_address() => &link.prefixes,
             _ => &[],
@@ -156,12 +195,18 @@ impl Machine {
             .filter(|prefix| prefix.len_bits() < 127)
             .map(|prefix| Prefix::address(prefix.bits()));
         let spans = reserved.chain(registered).chain(anycast);
-        let spans =
-            spans.filter_map(|prefix| geometry.slots_between(prefix.bits(), prefix.last_bits().min(last)));
+        let spans = spans.filter_map(|prefix| {
+            geometry.slots_between(prefix.bits(), prefix.last_bits().min(last))
+        });
         let has_no_lease = |slot: &u64| {
-            self.leases.packed(geometry.prefix_at(*slot)).is_none_or(|lease| lease.state == LeaseState::Free)
+            self.leases
+                .packed(geometry.prefix_at(*slot))
+                .is_none_or(|lease| lease.state == LeaseState::Free)
         };
-        spans.flat_map(|(first, last)| first..=last).filter(has_no_lease).collect()
+        spans
+            .flat_map(|(first, last)| first..=last)
+            .filter(has_no_lease)
+            .collect()
     }
 
     /// The names of all pool generations.
@@ -175,7 +220,9 @@ impl Machine {
         let mut held = BTreeMap::new();
         for state in self.pools.values() {
             if let Some(until) = held_until(&self.cluster, state) {
-                let latest = held.entry(configured_name(&state.pool.name)).or_insert(until);
+                let latest = held
+                    .entry(configured_name(&state.pool.name))
+                    .or_insert(until);
                 *latest = until.max(*latest);
             }
         }
@@ -187,8 +234,10 @@ impl Machine {
         let grants = |state: &&PoolState| {
             held_until(&self.cluster, state).is_none() || grants_during_wait(state, &self.ranges)
         };
-        let pools =
-            self.pools.values().filter(|state| state.retired.is_none() && self.cluster.grants_are_held());
+        let pools = self
+            .pools
+            .values()
+            .filter(|state| state.retired.is_none() && self.cluster.grants_are_held());
         pools.filter(grants).map(|state| state.pool.name.as_str())
     }
 
@@ -199,25 +248,38 @@ impl Machine {
 
     /// How many of the slots that a pool offers lie in owned ranges, including ranges of former pools.
     fn owned_slots(&self, state: &PoolState) -> u128 {
-        let owned = std::iter::once(state).chain(self.pools.former_pools(state)).filter_map(|source| {
-            let (from, to) = slots_within(source, state)?;
-            let (id, geometry, ranges) =
-                (source.pool.id, &source.pool.geometry, self.ranges.of_pool(source.pool.id));
-            let count = match (geometry.range_index_of(from), geometry.range_index_of(to)) {
-                (0, last) if last == geometry.last_range_index() => {
-                    ranges.granted + ranges.closed.values().sum::<u64>()
-                }
-                (first, last) => self.ranges.owned_between(id, first, last).count() as u64,
-            };
-            // The first and last range may extend beyond the pool.
-            let is_owned = |slot| {
-                self.ranges.is_owned_between(id, geometry.range_index_of(slot), geometry.range_index_of(slot))
-            };
-            let mask = (1u64 << geometry.range_bits()) - 1;
-            let before = if is_owned(from) { from & mask } else { 0 };
-            let after = if is_owned(to) { mask - (to & mask) } else { 0 };
-            Some((u128::from(count) << geometry.range_bits()) - u128::from(before) - u128::from(after))
-        });
+        let owned = std::iter::once(state)
+            .chain(self.pools.former_pools(state))
+            .filter_map(|source| {
+                let (from, to) = slots_within(source, state)?;
+                let (id, geometry, ranges) = (
+                    source.pool.id,
+                    &source.pool.geometry,
+                    self.ranges.of_pool(source.pool.id),
+                );
+                let count = match (geometry.range_index_of(from), geometry.range_index_of(to)) {
+                    (0, last) if last == geometry.last_range_index() => {
+                        ranges.granted + ranges.closed.values().sum::<u64>()
+                    }
+                    (first, last) => self.ranges.owned_between(id, first, last).count() as u64,
+                };
+                // The first and last range may extend beyond the pool.
+                let is_owned = |slot| {
+                    self.ranges.is_owned_between(
+                        id,
+                        geometry.range_index_of(slot),
+                        geometry.range_index_of(slot),
+                    )
+                };
+                let mask = (1u64 << geometry.range_bits()) - 1;
+                let before = if is_owned(from) { from & mask } else { 0 };
+                let after = if is_owned(to) { mask - (to & mask) } else { 0 };
+                Some(
+                    (u128::from(count) << geometry.range_bits())
+                        - u128::from(before)
+                        - u128::from(after),
+                )
+            });
         owned.sum()
     }
 
@@ -226,27 +288,49 @@ impl Machine {
         let (ranges, leases) = (self.ranges.of_pool(id), self.leases.of_pool(id));
         let geometry = &state.pool.geometry;
         let last = geometry.last_range_index();
-        let missing =
-            ((u128::from(last) + 1) << geometry.range_bits()) - (u128::from(geometry.last_slot()) + 1);
-        let last_range = self.ranges.get(&RangeId { pool: id, index: last }).map(|range| range.used);
+        let missing = ((u128::from(last) + 1) << geometry.range_bits())
+            - (u128::from(geometry.last_slot()) + 1);
+        let last_range = self
+            .ranges
+            .get(&RangeId {
+                pool: id,
+                index: last,
+            })
+            .map(|range| range.used);
         let slots_of = |ranges: u64, has_last: bool| {
             (u128::from(ranges) << geometry.range_bits()) - if has_last { missing } else { 0 }
         };
-        let granted = slots_of(ranges.granted, matches!(last_range, Some(RangeUse::Granted(_))));
-        let closed = slots_of(ranges.closed.values().sum(), matches!(last_range, Some(RangeUse::Closed(_))));
+        let granted = slots_of(
+            ranges.granted,
+            matches!(last_range, Some(RangeUse::Granted(_))),
+        );
+        let closed = slots_of(
+            ranges.closed.values().sum(),
+            matches!(last_range, Some(RangeUse::Closed(_))),
+        );
         let expiries = ranges
             .closed
             .keys()
             .filter_map(|epoch| self.sessions.get(epoch))
             .map(|session| full_expiry(&self.cluster, session, state, ClusterTime::ZERO));
         let closed_until = expiries.fold(None, |until: Option<ClosedUntil>, expiry| {
-            Some(until.map_or(ClosedUntil { first: expiry, last: expiry }, |u| ClosedUntil {
-                first: u.first.min(expiry),
-                last: u.last.max(expiry),
-            }))
+            Some(until.map_or(
+                ClosedUntil {
+                    first: expiry,
+                    last: expiry,
+                },
+                |u| ClosedUntil {
+                    first: u.first.min(expiry),
+                    last: u.last.max(expiry),
+                },
+            ))
         });
         let retired = state.retired.is_some();
-        let slots = if retired { 0 } else { u128::from(state.offered_last_slot) + 1 };
+        let slots = if retired {
+            0
+        } else {
+            u128::from(state.offered_last_slot) + 1
+        };
         let (held_until, span) = (held_until(&self.cluster, state), state.offered_span());
         let is_partly_held = !retired
             && !has_random_ranges(&self.cluster, state)
@@ -269,16 +353,23 @@ impl Machine {
             closed,
             closed_until,
             free: slots.saturating_sub(self.owned_slots(state)),
-            leases: LeaseState::ALL.iter().map(|s| (*s, leases.in_state(*s))).collect(),
+            leases: LeaseState::ALL
+                .iter()
+                .map(|s| (*s, leases.in_state(*s)))
+                .collect(),
         }
     }
 
     /// The number of non-free leases in a range.
     #[must_use]
     pub fn leases_in(&self, range: RangeId) -> u64 {
-        let Some(state) = self.pools.get(&range.pool) else { return 0 };
+        let Some(state) = self.pools.get(&range.pool) else {
+            return 0;
+        };
         let geometry = &state.pool.geometry;
-        let Some((first, last)) = geometry.slots_of(range.index) else { return 0 };
+        let Some((first, last)) = geometry.slots_of(range.index) else {
+            return 0;
+        };
         let held = self
             .leases
             .range(geometry.prefix_at(first)..=geometry.prefix_at(last))

@@ -24,7 +24,8 @@ use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{
-    ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId, UpdateSeq,
+    ClusterId, Duid, Epoch, FrontendId, LinkId, LogIndex, PoolId, Prefix, RangeId, RelationshipId,
+    UpdateSeq,
 };
 use leasehold_proto::v1::{self, AuditRecord, EventRow, NameRow};
 use prost::Message;
@@ -86,8 +87,13 @@ impl Machine {
     /// Whether there are records of leases in a relationship.
     #[must_use]
     pub(crate) fn has_leases_of(&self, relationship: RelationshipId) -> bool {
-        let pools = self.pools.values().filter(|state| state.pool.relationship == relationship);
-        pools.map(|state| self.leases.of_pool(state.pool.id)).any(|leases| leases.all() > 0)
+        let pools = self
+            .pools
+            .values()
+            .filter(|state| state.pool.relationship == relationship);
+        pools
+            .map(|state| self.leases.of_pool(state.pool.id))
+            .any(|leases| leases.all() > 0)
     }
 
     /// Cluster time as of the last entry applied.
@@ -106,13 +112,20 @@ impl Machine {
     /// that can read the log can read the rows.
     #[must_use]
     pub fn format(&self) -> u32 {
-        if self.cluster.format == 0 { FORMAT_VERSION } else { self.cluster.format }
+        if self.cluster.format == 0 {
+            FORMAT_VERSION
+        } else {
+            self.cluster.format
+        }
     }
 
     /// The cluster's name and incarnation, once bootstrapped.
     #[must_use]
     pub fn cluster(&self) -> Option<(&str, u16)> {
-        self.cluster.identity.as_ref().map(|c| (c.name.as_str(), c.incarnation))
+        self.cluster
+            .identity
+            .as_ref()
+            .map(|c| (c.name.as_str(), c.incarnation))
     }
 
     /// `ClusterId::NONE` until the cluster is bootstrapped.
@@ -141,10 +154,9 @@ impl Machine {
     /// The epoch of the most recently opened session.
     #[must_use]
     pub fn newest_epoch(&self) -> Epoch {
-        self.cluster
-            .identity
-            .as_ref()
-            .map_or(Epoch::NONE, |c| Epoch::new(c.incarnation, self.sessions.epoch_counter))
+        self.cluster.identity.as_ref().map_or(Epoch::NONE, |c| {
+            Epoch::new(c.incarnation, self.sessions.epoch_counter)
+        })
     }
 
     #[must_use]
@@ -180,7 +192,9 @@ impl Machine {
             Audience::Session(e) => e == epoch,
             Audience::Everyone => true,
             Audience::Relationship(r) => self.sessions.is_member(r, frontend),
-            Audience::RelationshipExcept(r, e) => e != epoch && self.sessions.is_member(r, frontend),
+            Audience::RelationshipExcept(r, e) => {
+                e != epoch && self.sessions.is_member(r, frontend)
+            }
         }
     }
 
@@ -188,7 +202,10 @@ impl Machine {
     #[must_use]
     pub(crate) fn concerns_frontend(&self, audience: Audience, frontend: &FrontendId) -> bool {
         match audience {
-            Audience::Session(epoch) => self.sessions.get(&epoch).is_some_and(|s| s.frontend == *frontend),
+            Audience::Session(epoch) => self
+                .sessions
+                .get(&epoch)
+                .is_some_and(|s| s.frontend == *frontend),
             _ => false,
         }
     }
@@ -202,20 +219,28 @@ impl Machine {
     /// Whether a frontend is, or recently was, a partner in the pool's relationship.
     #[must_use]
     pub(crate) fn pool_concerns(&self, pool: PoolId, frontend: &FrontendId) -> bool {
-        self.pools.get(&pool).is_some_and(|p| self.sessions.is_member(p.pool.relationship, frontend))
+        self.pools
+            .get(&pool)
+            .is_some_and(|p| self.sessions.is_member(p.pool.relationship, frontend))
     }
 
     /// All ranges ever granted, by pool and range index.
     pub fn ranges(&self) -> impl Iterator<Item = RangeView> {
         self.ranges.iter().map(|(range, state)| {
-            let session = state.owner().and_then(|epoch| self.sessions.get_key_value(&epoch));
+            let session = state
+                .owner()
+                .and_then(|epoch| self.sessions.get_key_value(&epoch));
             let owner = session.map(|(epoch, session)| (*epoch, session.frontend.clone()));
             let status = match state.used {
                 RangeUse::Granted(_) => RangeStatus::Granted,
                 RangeUse::Closed(_) => RangeStatus::Closed,
                 RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
             };
-            RangeView { range: *range, owner, status }
+            RangeView {
+                range: *range,
+                owner,
+                status,
+            }
         })
     }
 
@@ -227,14 +252,29 @@ impl Machine {
     }
 
     /// Owned ranges after `after`, in order. Read them in chunks to avoid holding the lock for long.
-    pub(crate) fn owned_ranges_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeRecord> {
+    pub(crate) fn owned_ranges_above(
+        &self,
+        after: Option<RangeId>,
+    ) -> impl Iterator<Item = RangeRecord> {
         self.ranges.owned_above(after).filter_map(|range| {
             let state = self.ranges.get(&range)?;
             let used = state.used;
-            let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else { return None };
-            let frontend = self.sessions.get(&owner).map(|session| session.frontend.clone());
+            let (RangeUse::Granted(owner) | RangeUse::Closed(owner)) = used else {
+                return None;
+            };
+            let frontend = self
+                .sessions
+                .get(&owner)
+                .map(|session| session.frontend.clone());
             let closed = matches!(used, RangeUse::Closed(_));
-            Some(RangeRecord { range, owner, frontend, closed, fresh: false, replaced: state.replaced })
+            Some(RangeRecord {
+                range,
+                owner,
+                frontend,
+                closed,
+                fresh: false,
+                replaced: state.replaced,
+            })
         })
     }
 
@@ -245,14 +285,17 @@ impl Machine {
 
     /// The audit records after `number`, oldest first.
     pub fn audit_after(&self, number: u64) -> impl Iterator<Item = (u64, &AuditRecord)> {
-        self.audit.range((Bound::Excluded(number), Bound::Unbounded)).map(|(number, call)| (*number, call))
+        self.audit
+            .range((Bound::Excluded(number), Bound::Unbounded))
+            .map(|(number, call)| (*number, call))
     }
 
     /// The frontends that have yet to hand over before the wait ends early. Empty if the wait cannot end early.
     pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
         let old = &self.cluster.old_frontends;
         // A frontend hands over only once.
-        let is_possible = old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
+        let is_possible =
+            old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
         let mut awaited = Vec::new();
         if is_possible && self.cluster.grants_are_held() {
             awaited.extend(old.awaited());
@@ -267,7 +310,10 @@ impl Machine {
     }
 
     /// A reservation's obstacles, each with the current upper bound on when it clears.
-    pub fn obstacles_of(&self, prefix: Prefix) -> impl Iterator<Item = (Obstacle<'_>, ClusterTime)> {
+    pub fn obstacles_of(
+        &self,
+        prefix: Prefix,
+    ) -> impl Iterator<Item = (Obstacle<'_>, ClusterTime)> {
         self.obstacles().at(prefix).into_iter()
     }
 
@@ -288,7 +334,10 @@ impl Machine {
     }
 
     /// Like [`Self::reservations_above`], but only those waiting to start, change clients or end.
-    pub fn waiting_reservations_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
+    pub fn waiting_reservations_above(
+        &self,
+        after: Option<Prefix>,
+    ) -> impl Iterator<Item = &Reservation> {
         self.reservations.waiting_above(after)
     }
 
@@ -357,9 +406,15 @@ impl Machine {
     /// The oldest frontends that read the network and the hosts correctly. Scans all hosts.
     #[must_use]
     pub(crate) fn frontend_level(&self) -> FrontendLevel {
-        let least = if self.has_hosts() { FrontendLevel::SECOND } else { FrontendLevel::FIRST };
+        let least = if self.has_hosts() {
+            FrontendLevel::SECOND
+        } else {
+            FrontendLevel::FIRST
+        };
         let hosts = self.hosts.values().map(|host| host.frontend_level());
-        hosts.chain(self.network().map(|network| network.frontend_level())).fold(least, Ord::max)
+        hosts
+            .chain(self.network().map(|network| network.frontend_level()))
+            .fold(least, Ord::max)
     }
 
     /// The wall-clock time of the last applied entry, in Unix milliseconds; 0 if unknown.
@@ -376,7 +431,10 @@ impl Machine {
     /// The numbers of active leases and of reservations that are unconfirmed after a restore (R11).
     #[must_use]
     pub fn unconfirmed(&self) -> (u64, u64) {
-        (self.leases.unconfirmed_active(), self.reservations.unconfirmed().len() as u64)
+        (
+            self.leases.unconfirmed_active(),
+            self.reservations.unconfirmed().len() as u64,
+        )
     }
 
     /// The number of the latest event; 0 if there is none.
@@ -407,7 +465,10 @@ impl Machine {
 
     /// The latest conflicts by number, oldest first. Numbers only grow.
     pub fn conflicts(&self) -> impl Iterator<Item = (u64, &Conflict)> {
-        self.leases.conflicts.iter().map(|(number, conflict)| (*number, conflict))
+        self.leases
+            .conflicts
+            .iter()
+            .map(|(number, conflict)| (*number, conflict))
     }
 
     /// Dry run: returns the results without importing.
@@ -495,7 +556,10 @@ impl Machine {
     /// Whether the configuration uses `[auto]`.
     #[must_use]
     pub fn uses_auto(&self) -> bool {
-        self.cluster.written.as_ref().is_some_and(|written| written.auto.is_some())
+        self.cluster
+            .written
+            .as_ref()
+            .is_some_and(|written| written.auto.is_some())
     }
 
     /// Checks whether a change that is based on version `expected` may be applied. 0 accepts any version.
@@ -508,7 +572,10 @@ impl Machine {
 
     /// The kept versions by number, oldest first, each with who applied it.
     pub fn versions(&self) -> impl DoubleEndedIterator<Item = (u64, v1::VersionNote)> {
-        self.cluster.versions.iter().map(|(number, row)| (*number, row.about.clone().unwrap_or_default()))
+        self.cluster
+            .versions
+            .iter()
+            .map(|(number, row)| (*number, row.about.clone().unwrap_or_default()))
     }
 
     /// The configuration of a kept version, as it was written, with the server DUIDs of that time.
@@ -541,9 +608,14 @@ impl Machine {
     }
 
     /// Registrations after `after`, in address order. Read them in chunks to avoid holding the lock for long.
-    pub fn registrations_above(&self, after: Option<u128>) -> impl Iterator<Item = &Arc<Registration>> {
+    pub fn registrations_above(
+        &self,
+        after: Option<u128>,
+    ) -> impl Iterator<Item = &Arc<Registration>> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.registrations.range((from, Bound::Unbounded)).map(|(_, r)| r)
+        self.registrations
+            .range((from, Bound::Unbounded))
+            .map(|(_, r)| r)
     }
 
     #[must_use]
@@ -576,6 +648,13 @@ impl Machine {
     /// frontend may keep its session while it may have promises to report.
     #[must_use]
     pub fn admits(&self, frontend: &FrontendId, epoch: Epoch) -> bool {
-        admits(&self.cluster, &self.sessions, &self.pools, &self.leases, frontend, epoch)
+        admits(
+            &self.cluster,
+            &self.sessions,
+            &self.pools,
+            &self.leases,
+            frontend,
+            epoch,
+        )
     }
 }

@@ -9,8 +9,8 @@ use crate::machine::format::check_format;
 use crate::machine::outcome::{Applied, RecordKey};
 use crate::machine::rules::network::{cleanup, versions};
 use crate::machine::tables::{
-    Conflict, DataLossTable, Holds, Identity, LeaseChange, Margins, Members, OldFrontends, PoolState,
-    RangeState, Reconfigure, RowKey, Session,
+    Conflict, DataLossTable, Holds, Identity, LeaseChange, Margins, Members, OldFrontends,
+    PoolState, RangeState, Reconfigure, RowKey, Session,
 };
 use crate::row::{Row, RowError};
 use leasehold_model::host::Host;
@@ -31,46 +31,121 @@ impl Machine {
         // Cluster time and the log index are in one small row, which changes with every entry.
         let mut changed = vec![RowKey::Cluster];
         changed.extend(std::mem::take(&mut self.cluster.changed));
-        changed.extend(self.sessions.relationships.take_changed().into_iter().map(RowKey::Relationship));
+        changed.extend(
+            self.sessions
+                .relationships
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Relationship),
+        );
         changed.extend(self.pools.take_changed().into_iter().map(RowKey::Pool));
-        changed.extend(self.sessions.take_changed().into_iter().map(RowKey::Session));
+        changed.extend(
+            self.sessions
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Session),
+        );
         changed.extend(self.ranges.take_changed().into_iter().map(RowKey::Range));
-        changed.extend(self.leases.conflicts.take_changed().into_iter().map(RowKey::Conflict));
-        changed.extend(self.registrations.take_changed().into_iter().map(RowKey::Registration));
-        changed.extend(self.ranges.granted_before.take_changed().into_iter().map(RowKey::GrantedBefore));
-        changed.extend(self.cluster.versions.take_changed().into_iter().map(RowKey::Version));
+        changed.extend(
+            self.leases
+                .conflicts
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Conflict),
+        );
+        changed.extend(
+            self.registrations
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Registration),
+        );
+        changed.extend(
+            self.ranges
+                .granted_before
+                .take_changed()
+                .into_iter()
+                .map(RowKey::GrantedBefore),
+        );
+        changed.extend(
+            self.cluster
+                .versions
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Version),
+        );
         changed.extend(self.hosts.take_changed().into_iter().map(RowKey::Host));
-        changed.extend(self.reservations.take_changed().into_iter().map(RowKey::Reservation));
+        changed.extend(
+            self.reservations
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Reservation),
+        );
         changed.extend(self.journal.take_changed().into_iter().map(RowKey::Event));
         changed.extend(self.dns.take_changed().into_iter().map(RowKey::Name));
         changed.extend(self.audit.take_changed().into_iter().map(RowKey::Audit));
-        changed.extend(self.leases.quarantines.take_changed().into_iter().map(RowKey::Quarantine));
+        changed.extend(
+            self.leases
+                .quarantines
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Quarantine),
+        );
         if self.cluster.holds.take_changed() {
             changed.push(RowKey::Holds);
         }
-        changed.extend(self.hooks.by_id.take_changed().into_iter().map(RowKey::Hook));
-        changed.extend(self.hooks.events.take_changed().into_iter().map(RowKey::HookEvent));
-        changed.extend(self.hooks.sessions.take_changed().into_iter().map(RowKey::AccountingSession));
+        changed.extend(
+            self.hooks
+                .by_id
+                .take_changed()
+                .into_iter()
+                .map(RowKey::Hook),
+        );
+        changed.extend(
+            self.hooks
+                .events
+                .take_changed()
+                .into_iter()
+                .map(RowKey::HookEvent),
+        );
+        changed.extend(
+            self.hooks
+                .sessions
+                .take_changed()
+                .into_iter()
+                .map(RowKey::AccountingSession),
+        );
         changed.extend(self.samples.take_changed().into_iter().map(RowKey::Sample));
         // A restore marks lease rows directly. All leases then take the slower path, which deduplicates keys.
         if changed.iter().any(|key| matches!(key, RowKey::Lease(_))) {
-            changed.extend(std::mem::take(&mut leases).iter().map(|change| RowKey::Lease(change.prefix)));
+            changed.extend(
+                std::mem::take(&mut leases)
+                    .iter()
+                    .map(|change| RowKey::Lease(change.prefix)),
+            );
         }
         changed.sort();
         changed.dedup();
-        out.reindex.extend(changed.iter().filter_map(|key| match *key {
-            RowKey::Registration(address) => Some(RecordKey::Registration(address)),
-            RowKey::Host(number) => Some(RecordKey::Host(number + 1)),
-            _ => None,
-        }));
-        let row = |key: &RowKey| Row { key: key.encode(), value: self.row(*key) };
-        let (before, after) =
-            changed.split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
-        out.rows.reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
+        out.reindex
+            .extend(changed.iter().filter_map(|key| match *key {
+                RowKey::Registration(address) => Some(RecordKey::Registration(address)),
+                RowKey::Host(number) => Some(RecordKey::Host(number + 1)),
+                _ => None,
+            }));
+        let row = |key: &RowKey| Row {
+            key: key.encode(),
+            value: self.row(*key),
+        };
+        let (before, after) = changed
+            .split_at(changed.partition_point(|key| *key < RowKey::Lease(Prefix::address(0))));
+        out.rows
+            .reserve(changed.len() + leases.len(), TYPICAL_LEASE_LEN);
         out.rows.extend(before.iter().map(row));
         for LeaseChange { prefix, new, .. } in leases {
-            let value = new.as_ref().map(|lease| |bytes: &mut Vec<u8>| lease.encode(bytes));
-            out.rows.write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
+            let value = new
+                .as_ref()
+                .map(|lease| |bytes: &mut Vec<u8>| lease.encode(bytes));
+            out.rows
+                .write(|bytes| RowKey::Lease(*prefix).write(bytes), value);
         }
         out.rows.extend(after.iter().map(row));
     }
@@ -79,28 +154,60 @@ impl Machine {
     pub fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         let keys = [RowKey::Cluster, RowKey::Network]
             .into_iter()
-            .chain(self.sessions.relationships.keys().map(|k| RowKey::Relationship(*k)))
+            .chain(
+                self.sessions
+                    .relationships
+                    .keys()
+                    .map(|k| RowKey::Relationship(*k)),
+            )
             .chain(self.pools.keys().map(|k| RowKey::Pool(*k)))
             .chain(self.sessions.keys().map(|k| RowKey::Session(*k)))
             .chain(self.ranges.keys().map(|k| RowKey::Range(*k)))
-            .chain(self.leases.range(..).map(|lease| RowKey::Lease(lease.prefix)))
+            .chain(
+                self.leases
+                    .range(..)
+                    .map(|lease| RowKey::Lease(lease.prefix)),
+            )
             .chain([RowKey::Draining])
             .chain(self.leases.conflicts.keys().map(|k| RowKey::Conflict(*k)))
             .chain([RowKey::Written])
             .chain(self.registrations.keys().map(|k| RowKey::Registration(*k)))
-            .chain(self.ranges.granted_before.spans().map(|(first, _)| RowKey::GrantedBefore(first)))
+            .chain(
+                self.ranges
+                    .granted_before
+                    .spans()
+                    .map(|(first, _)| RowKey::GrantedBefore(first)),
+            )
             .chain(self.cluster.versions.keys().map(|k| RowKey::Version(*k)))
-            .chain(self.hosts.rows_from(0).map(|(number, _)| RowKey::Host(number)))
-            .chain(self.reservations.iter().map(|record| RowKey::Reservation(record.shared.prefix)))
+            .chain(
+                self.hosts
+                    .rows_from(0)
+                    .map(|(number, _)| RowKey::Host(number)),
+            )
+            .chain(
+                self.reservations
+                    .iter()
+                    .map(|record| RowKey::Reservation(record.shared.prefix)),
+            )
             .chain([RowKey::Handover])
             .chain(self.journal.keys().map(|k| RowKey::Event(*k)))
             .chain(self.dns.keys().map(|k| RowKey::Name(*k)))
             .chain(self.audit.keys().map(|k| RowKey::Audit(*k)))
-            .chain(self.leases.quarantines.keys().map(|k| RowKey::Quarantine(*k)))
+            .chain(
+                self.leases
+                    .quarantines
+                    .keys()
+                    .map(|k| RowKey::Quarantine(*k)),
+            )
             .chain([RowKey::Holds, RowKey::DataLoss, RowKey::Credentials])
             .chain(self.hooks.by_id.keys().map(|k| RowKey::Hook(*k)))
             .chain(self.hooks.events.keys().map(|k| RowKey::HookEvent(*k)))
-            .chain(self.hooks.sessions.keys().map(|k| RowKey::AccountingSession(*k)))
+            .chain(
+                self.hooks
+                    .sessions
+                    .keys()
+                    .map(|k| RowKey::AccountingSession(*k)),
+            )
             .chain(self.samples.keys().map(|k| RowKey::Sample(*k)));
         keys.filter_map(|k| self.row(k).map(|value| (k.encode(), value)))
     }
@@ -110,7 +217,12 @@ impl Machine {
         Some(match key {
             RowKey::Cluster => self.cluster_row().encode_to_vec(),
             RowKey::Network => self.cluster.network.as_ref()?.to_wire().encode_to_vec(),
-            RowKey::Relationship(id) => self.sessions.relationships.get(&id)?.to_row(id).encode_to_vec(),
+            RowKey::Relationship(id) => self
+                .sessions
+                .relationships
+                .get(&id)?
+                .to_row(id)
+                .encode_to_vec(),
             RowKey::Pool(id) => self.pools.get(&id)?.to_row().encode_to_vec(),
             RowKey::Session(epoch) => self.sessions.get(&epoch)?.to_row(epoch).encode_to_vec(),
             RowKey::Range(range) => self.ranges.get(&range)?.to_row(range).encode_to_vec(),
@@ -119,10 +231,20 @@ impl Machine {
                 if self.cluster.draining.is_empty() {
                     return None;
                 }
-                let frontends = self.cluster.draining.iter().map(|f| f.as_str().to_owned()).collect();
+                let frontends = self
+                    .cluster
+                    .draining
+                    .iter()
+                    .map(|f| f.as_str().to_owned())
+                    .collect();
                 v1::DrainingRow { frontends }.encode_to_vec()
             }
-            RowKey::Conflict(number) => self.leases.conflicts.get(&number)?.to_row(number).encode_to_vec(),
+            RowKey::Conflict(number) => self
+                .leases
+                .conflicts
+                .get(&number)?
+                .to_row(number)
+                .encode_to_vec(),
             RowKey::Holds => self.cluster.holds.to_row()?.encode_to_vec(),
             RowKey::DataLoss => self.cluster.data_loss.to_row()?.encode_to_vec(),
             RowKey::Credentials => self.credentials.to_row()?.encode_to_vec(),
@@ -132,23 +254,40 @@ impl Machine {
             RowKey::Written => self.cluster.written.as_ref()?.encode_to_vec(),
             RowKey::Registration(address) => {
                 let registration = Some(self.registrations.get(&address)?.as_ref().into());
-                v1::RegistrationRow { format_version: self.format(), registration }.encode_to_vec()
+                v1::RegistrationRow {
+                    format_version: self.format(),
+                    registration,
+                }
+                .encode_to_vec()
             }
             RowKey::GrantedBefore(first) => {
-                let last = self.ranges.granted_before.last_of(first)?.to_be_bytes().to_vec();
-                v1::HistoryRow { format_version: self.format(), first: first.to_be_bytes().to_vec(), last }
-                    .encode_to_vec()
+                let last = self
+                    .ranges
+                    .granted_before
+                    .last_of(first)?
+                    .to_be_bytes()
+                    .to_vec();
+                v1::HistoryRow {
+                    format_version: self.format(),
+                    first: first.to_be_bytes().to_vec(),
+                    last,
+                }
+                .encode_to_vec()
             }
-            RowKey::Handover => self.cluster.old_frontends.to_row(self.format())?.encode_to_vec(),
+            RowKey::Handover => self
+                .cluster
+                .old_frontends
+                .to_row(self.format())?
+                .encode_to_vec(),
             RowKey::Version(number) => self.cluster.versions.get(&number)?.encode_to_vec(),
             RowKey::Name(address) => self.dns.get(&address)?.encode_to_vec(),
             RowKey::Event(number) => self.journal.get(&number)?.encode_to_vec(),
             RowKey::Sample(number) => self.samples.get(&number)?.encode_to_vec(),
             RowKey::Audit(number) => self.audit.get(&number)?.encode_to_vec(),
-            RowKey::Quarantine(prefix) => {
-                v1::QuarantineRow { until_ms: self.leases.quarantines.get(&prefix)?.as_millis() }
-                    .encode_to_vec()
+            RowKey::Quarantine(prefix) => v1::QuarantineRow {
+                until_ms: self.leases.quarantines.get(&prefix)?.as_millis(),
             }
+            .encode_to_vec(),
             RowKey::Host(number) => self.hosts.get(number)?.encode_to_vec(),
             RowKey::Reservation(prefix) => self.reservations.get(&prefix)?.to_row().encode_to_vec(),
         })
@@ -156,7 +295,11 @@ impl Machine {
 
     fn cluster_row(&self) -> v1::ClusterRow {
         let (cluster, incarnation, seed) = match &self.cluster.identity {
-            Some(c) => (c.name.clone(), u32::from(c.incarnation), c.server_duid_seed.to_vec()),
+            Some(c) => (
+                c.name.clone(),
+                u32::from(c.incarnation),
+                c.server_duid_seed.to_vec(),
+            ),
             None => Default::default(),
         };
         let (timing_max, timing_lowering) = self.cluster.margins.to_row();
@@ -202,7 +345,10 @@ impl Machine {
     /// If the row is invalid or was written by a newer release.
     pub fn load(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
         let result = RowKey::decode(key).and_then(|kind| self.load_row(kind, value));
-        result.map_err(|error| RowError { key: key.to_vec(), detail: error.to_string() })
+        result.map_err(|error| RowError {
+            key: key.to_vec(),
+            detail: error.to_string(),
+        })
     }
 
     pub fn finish_loading(&mut self) {
@@ -239,25 +385,35 @@ impl Machine {
         match kind {
             RowKey::Cluster => self.load_cluster(&decode(value)?)?,
             RowKey::Network => {
-                let network = Network::from_wire(&decode(value)?)
-                    .map_err(|e| InvalidRow::Network(e.iter().map(ToString::to_string).collect()))?;
+                let network = Network::from_wire(&decode(value)?).map_err(|e| {
+                    InvalidRow::Network(e.iter().map(ToString::to_string).collect())
+                })?;
                 self.cluster.network = Some(Arc::new(network));
             }
-            RowKey::Relationship(id) => {
-                self.sessions.relationships.load(id, Members::from_row(&decode(value)?)?)
-            }
+            RowKey::Relationship(id) => self
+                .sessions
+                .relationships
+                .load(id, Members::from_row(&decode(value)?)?),
             RowKey::Pool(id) => self.pools.load(id, PoolState::from_row(&decode(value)?)?),
-            RowKey::Session(epoch) => self.sessions.load(epoch, Session::from_row(&decode(value)?)?),
-            RowKey::Range(range) => self.ranges.load(range, RangeState::from_row(&decode(value)?)),
+            RowKey::Session(epoch) => self
+                .sessions
+                .load(epoch, Session::from_row(&decode(value)?)?),
+            RowKey::Range(range) => self
+                .ranges
+                .load(range, RangeState::from_row(&decode(value)?)),
             RowKey::Lease(_) => self.leases.load(&Lease::decode(value)?),
             RowKey::Draining => {
                 let row: v1::DrainingRow = decode(value)?;
                 for frontend in &row.frontends {
-                    self.cluster.draining.insert(FrontendId::new(frontend).map_err(ConvertError::from)?);
+                    self.cluster
+                        .draining
+                        .insert(FrontendId::new(frontend).map_err(ConvertError::from)?);
                 }
             }
             RowKey::Conflict(number) => {
-                self.leases.conflicts.load(number, Conflict::from_row(&decode(value)?)?);
+                self.leases
+                    .conflicts
+                    .load(number, Conflict::from_row(&decode(value)?)?);
             }
             RowKey::Holds => self.cluster.holds = Holds::from_row(&decode(value)?)?,
             RowKey::DataLoss => self.cluster.data_loss = DataLossTable::from_row(&decode(value)?)?,
@@ -275,8 +431,12 @@ impl Machine {
             RowKey::Registration(address) => {
                 let row: v1::RegistrationRow = decode(value)?;
                 check_format(row.format_version)?;
-                let raw = row.registration.as_ref().ok_or(ConvertError::Missing("registration"))?;
-                self.registrations.load(address, Arc::new(Registration::try_from(raw)?));
+                let raw = row
+                    .registration
+                    .as_ref()
+                    .ok_or(ConvertError::Missing("registration"))?;
+                self.registrations
+                    .load(address, Arc::new(Registration::try_from(raw)?));
             }
             RowKey::GrantedBefore(first) => {
                 let row: v1::HistoryRow = decode(value)?;
@@ -299,7 +459,9 @@ impl Machine {
             RowKey::Audit(number) => self.audit.load(number, decode(value)?),
             RowKey::Quarantine(prefix) => {
                 let row: v1::QuarantineRow = decode(value)?;
-                self.leases.quarantines.load(prefix, ClusterTime::from_millis(row.until_ms));
+                self.leases
+                    .quarantines
+                    .load(prefix, ClusterTime::from_millis(row.until_ms));
             }
             RowKey::Host(number) => self.hosts.load(number, Host::decode(value)?),
             RowKey::Reservation(_) => self.reservations.load(decode(value)?)?,
@@ -326,7 +488,8 @@ impl Machine {
         self.cluster.unix_ms = row.unix_ms;
         self.sessions.epoch_counter = row.epoch_counter;
         self.cluster.next_id = row.next_id;
-        self.leases.load_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
+        self.leases
+            .load_acked_until_max(ClusterTime::from_millis(row.acked_until_max_ms));
         self.cluster.applied = LogIndex(row.applied_index);
         self.cluster.old_promises_until = ClusterTime::from_millis(row.grants_held_until_ms);
         self.cluster.restoring = row.restoring;
@@ -335,8 +498,15 @@ impl Machine {
         if let Some(state) = &row.reservations {
             self.reservations.load_state(state)?;
         }
-        let secret = row.reconfigure_secret.as_ref().map(ReconfigureSecret::try_from).transpose()?;
-        self.cluster.reconfigure = Reconfigure { secret, requests: row.reconfigure_orders };
+        let secret = row
+            .reconfigure_secret
+            .as_ref()
+            .map(ReconfigureSecret::try_from)
+            .transpose()?;
+        self.cluster.reconfigure = Reconfigure {
+            secret,
+            requests: row.reconfigure_orders,
+        };
         Ok(())
     }
 }

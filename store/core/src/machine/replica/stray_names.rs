@@ -30,21 +30,37 @@ impl Machine {
     /// Whether an AAAA record is for one of this cluster's addresses, and provably belongs to no lease. `is_owner`
     /// checks a DUID against the name's DHCID.
     #[must_use]
-    pub fn is_stray_name(&self, address: u128, fqdn: &str, is_owner: impl Fn(&[u8]) -> bool) -> bool {
-        let (cluster, prefix, row) = (&self.cluster, Prefix::address(address), self.dns.get(&address));
+    pub fn is_stray_name(
+        &self,
+        address: u128,
+        fqdn: &str,
+        is_owner: impl Fn(&[u8]) -> bool,
+    ) -> bool {
+        let (cluster, prefix, row) = (
+            &self.cluster,
+            Prefix::address(address),
+            self.dns.get(&address),
+        );
         if row.is_some_and(|row| row.fqdn == fqdn) || self.registration(address).is_some() {
             return false;
         }
         let is_accounted_for =
             !cluster.grants_are_held() && !cluster.is_closed_by_old_cluster(address, address);
-        let is_stale = match held_at(cluster, &self.sessions, &self.leases, &self.reservations, prefix) {
+        let is_stale = match held_at(
+            cluster,
+            &self.sessions,
+            &self.leases,
+            &self.reservations,
+            prefix,
+        ) {
             Some(lease) => {
                 let name = lease.extra.as_ref().and_then(|extra| extra.name());
                 // Unless the store maintains its AAAA record, the client or an earlier server may have added one.
                 name.is_none_or(|name| name.fqdn != fqdn)
                     && (row.is_some_and(|row| row.forward.is_some())
                         || !is_owner(lease.binding.duid.as_bytes()))
-                    && (is_accounted_for || !is_unconfirmed(&self.leases, &self.reservations, prefix))
+                    && (is_accounted_for
+                        || !is_unconfirmed(&self.leases, &self.reservations, prefix))
             }
             None => is_accounted_for,
         };
@@ -52,9 +68,12 @@ impl Machine {
     }
 
     fn publishes_names_for(&self, prefix: Prefix) -> bool {
-        let Some(network) = &self.cluster.network else { return false };
+        let Some(network) = &self.cluster.network else {
+            return false;
+        };
         let mut pools = self.pools.overlapping(prefix.bits(), prefix.last_bits());
-        let is_assignable = self.reservation(prefix).is_some() || pools.any(|pool| pool.offers(prefix));
+        let is_assignable =
+            self.reservation(prefix).is_some() || pools.any(|pool| pool.offers(prefix));
         is_assignable
             && network.links.iter().any(|link| {
                 link.names.as_ref().is_some_and(|names| names.updates())

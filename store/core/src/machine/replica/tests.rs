@@ -44,29 +44,50 @@ fn a_violation_is_reported_and_counted_but_changes_no_row() {
     // The simulation does not check after every entry.
     faulty.pools.unsettled.clear();
     assert!(faulty.apply(LogIndex(3), &batch).violations.is_empty());
-    assert_eq!(invariants::check(&faulty), Err(InvariantError::Reported(description)));
+    assert_eq!(
+        invariants::check(&faulty),
+        Err(InvariantError::Reported(description))
+    );
 }
 
 #[test]
 fn the_latest_samples_survive_a_restart() {
-    let sample =
-        |unix_ms| Command::RecordSample(leasehold_proto::v1::SampleRow { unix_ms, ..Default::default() });
-    let batch = CommandBatch::new(ClusterTime::ZERO, (0..SAMPLES_MAX as u64 + 2).map(sample).collect());
+    let sample = |unix_ms| {
+        Command::RecordSample(leasehold_proto::v1::SampleRow {
+            unix_ms,
+            ..Default::default()
+        })
+    };
+    let batch = CommandBatch::new(
+        ClusterTime::ZERO,
+        (0..SAMPLES_MAX as u64 + 2).map(sample).collect(),
+    );
     let mut machine = Machine::default();
     machine.apply(LogIndex(1), &CommandBatch::decode(&batch.encode()).unwrap());
     let machine = Machine::from_rows(&mut machine.rows()).unwrap();
-    assert!(machine.samples().map(|sample| sample.unix_ms).eq(2..SAMPLES_MAX as u64 + 2));
+    assert!(
+        machine
+            .samples()
+            .map(|sample| sample.unix_ms)
+            .eq(2..SAMPLES_MAX as u64 + 2)
+    );
 }
 
 #[test]
 fn journal_is_bounded_and_numbering_survives_restart() {
     let batch = |count| {
-        CommandBatch::new(ClusterTime::ZERO, vec![Command::RecordEvents(vec![EventRow::default(); count])])
+        CommandBatch::new(
+            ClusterTime::ZERO,
+            vec![Command::RecordEvents(vec![EventRow::default(); count])],
+        )
     };
     let mut machine = Machine::default();
     machine.apply(LogIndex(1), &batch(EVENTS_MAX + 10));
     let mut machine = Machine::from_rows(&mut machine.rows()).unwrap();
-    machine.apply(LogIndex(2), &CommandBatch::decode(&batch(1).encode()).unwrap());
+    machine.apply(
+        LogIndex(2),
+        &CommandBatch::decode(&batch(1).encode()).unwrap(),
+    );
     let numbers: Vec<u64> = machine.events_after(0).map(|(number, _)| number).collect();
     assert_eq!(numbers, (12..=10_011).collect::<Vec<_>>());
     assert_eq!(machine.events_after(u64::MAX).count(), 0);
@@ -74,7 +95,11 @@ fn journal_is_bounded_and_numbering_survives_restart() {
 
 #[test]
 fn result_updates_its_call_after_restart_and_oldest_record_is_dropped() {
-    let record = |id, result: &str| AuditRecord { id, result: result.into(), ..Default::default() };
+    let record = |id, result: &str| AuditRecord {
+        id,
+        result: result.into(),
+        ..Default::default()
+    };
     let batch = |records| CommandBatch::new(ClusterTime::ZERO, vec![Command::RecordCalls(records)]);
     let mut machine = Machine::default();
     let last = RECORDS_MAX as u64;
@@ -83,7 +108,10 @@ fn result_updates_its_call_after_restart_and_oldest_record_is_dropped() {
     let mut machine = Machine::from_rows(&mut machine.rows()).unwrap();
     let more = batch(vec![record(0, ""), record(last, "refused")]);
     machine.apply(LogIndex(2), &CommandBatch::decode(&more.encode()).unwrap());
-    let latest: Vec<_> = machine.audit_after(last - 1).map(|(n, call)| (n, call.result.as_str())).collect();
+    let latest: Vec<_> = machine
+        .audit_after(last - 1)
+        .map(|(n, call)| (n, call.result.as_str()))
+        .collect();
     assert_eq!(latest, [(last, "refused"), (last + 1, "")]);
     assert_eq!(machine.audit_after(0).next().unwrap().0, 2);
 }

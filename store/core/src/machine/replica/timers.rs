@@ -31,10 +31,17 @@ impl Machine {
                 .chain(self.leases.earliest_timer())
                 .min()
         };
-        let next_scan =
-            if self.cluster.restoring { None } else { self.reservations.next_due(self.cluster.time) };
-        let next_confirmation = unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations);
-        [deadline, next_scan, next_confirmation].into_iter().flatten().min()
+        let next_scan = if self.cluster.restoring {
+            None
+        } else {
+            self.reservations.next_due(self.cluster.time)
+        };
+        let next_confirmation =
+            unconfirmed::next_due(&self.cluster, &self.leases, &self.reservations);
+        [deadline, next_scan, next_confirmation]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Fires due timers, making at most [`STEP_MAX`] changes. Stale timers do not count, so replicas with different
@@ -42,13 +49,21 @@ impl Machine {
     pub(super) fn run_due(&mut self, out: &mut Applied) {
         let mut fired = 0;
         while fired < STEP_MAX {
-            let Some((deadline, timer)) = self.pop_due() else { return };
+            let Some((deadline, timer)) = self.pop_due() else {
+                return;
+            };
             let actual = match timer {
                 Timer::Session(epoch) => self.session_writer().next_session_timer(epoch),
-                Timer::Lease(prefix) => lease_deadline(&self.cluster, &self.pools, &self.leases, prefix),
-                Timer::Free(prefix) => {
-                    free_deadline(&self.cluster, &self.sessions, &self.pools, &self.leases, prefix)
+                Timer::Lease(prefix) => {
+                    lease_deadline(&self.cluster, &self.pools, &self.leases, prefix)
                 }
+                Timer::Free(prefix) => free_deadline(
+                    &self.cluster,
+                    &self.sessions,
+                    &self.pools,
+                    &self.leases,
+                    prefix,
+                ),
                 Timer::Registration(address) => {
                     registrations::registration_deadline(&self.registrations, address.to_bits())
                 }
@@ -65,9 +80,10 @@ impl Machine {
                 Timer::Session(epoch) => self.session_writer().session_due(epoch, out),
                 Timer::Lease(prefix) => self.lease_writer().lease_due(prefix, out).into(),
                 Timer::Free(prefix) => self.reclaimer().free_due(prefix, out).into(),
-                Timer::Registration(address) => {
-                    self.registrar().registration_due(address.to_bits(), out).into()
-                }
+                Timer::Registration(address) => self
+                    .registrar()
+                    .registration_due(address.to_bits(), out)
+                    .into(),
             };
         }
     }
@@ -75,7 +91,10 @@ impl Machine {
     /// Removes the earliest timer if it is due.
     fn pop_due(&mut self) -> Option<(ClusterTime, Timer)> {
         let now = self.cluster.time;
-        let of_lease = self.leases.first_due(now).map(|(deadline, prefix)| (deadline, Timer::Lease(prefix)));
+        let of_lease = self
+            .leases
+            .first_due(now)
+            .map(|(deadline, prefix)| (deadline, Timer::Lease(prefix)));
         let other = self.timers.first().filter(|(deadline, _)| *deadline <= now);
         let (deadline, timer) = of_lease.into_iter().chain(other).min()?;
         match timer {

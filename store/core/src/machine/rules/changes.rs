@@ -3,7 +3,9 @@
 //! Hook events are derived from the early ends of leases, which are therefore part of the log format.
 
 use crate::machine::outcome::{Change, ChangedRecord};
-use crate::machine::tables::{Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable};
+use crate::machine::tables::{
+    Activity, Cluster, LeaseTable, PoolTable, RegistrationTable, SessionTable,
+};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
@@ -39,7 +41,8 @@ pub(crate) fn record_lease_change(
             // A restored record has no session. Always record its first renewal, because the history may show it
             // as ended.
             let is_first = old.epoch.is_none() && !new.epoch.is_none();
-            if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra {
+            if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra
+            {
                 return;
             }
             (ChangeKind::Renewed, Arc::clone(new))
@@ -54,7 +57,13 @@ pub(crate) fn record_lease_change(
         (Some(old), _) => (ChangeKind::Ended, old),
     };
     let pool = pools.get(&lease.pool).map(|state| Arc::clone(&state.pool));
-    push_change(sessions, activity, kind, ChangedRecord::Lease(lease, pool), new.epoch);
+    push_change(
+        sessions,
+        activity,
+        kind,
+        ChangedRecord::Lease(lease, pool),
+        new.epoch,
+    );
 }
 
 /// Records that a lease passes from its client to another on the same line.
@@ -86,7 +95,13 @@ pub(super) fn record_registration(
 ) {
     let kind = match registrations.get(&new.address).cloned() {
         Some(old) if old.duid != new.duid => {
-            push_change(sessions, activity, ChangeKind::Ended, ChangedRecord::Registration(old), new.epoch);
+            push_change(
+                sessions,
+                activity,
+                ChangeKind::Ended,
+                ChangedRecord::Registration(old),
+                new.epoch,
+            );
             ChangeKind::Registered
         }
         Some(old)
@@ -100,7 +115,13 @@ pub(super) fn record_registration(
         Some(_) => ChangeKind::Renewed,
         None => ChangeKind::Registered,
     };
-    push_change(sessions, activity, kind, ChangedRecord::Registration(Arc::clone(new)), new.epoch);
+    push_change(
+        sessions,
+        activity,
+        kind,
+        ChangedRecord::Registration(Arc::clone(new)),
+        new.epoch,
+    );
 }
 
 /// Records the end of a registration. `epoch` is the reporting session, if any.
@@ -116,7 +137,13 @@ pub(super) fn record_registration_end(
         true if ended.valid_until <= cluster.time => ChangeKind::Expired,
         true => ChangeKind::Ended,
     };
-    push_change(sessions, activity, kind, ChangedRecord::Registration(Arc::clone(ended)), epoch);
+    push_change(
+        sessions,
+        activity,
+        kind,
+        ChangedRecord::Registration(Arc::clone(ended)),
+        epoch,
+    );
 }
 
 fn push_change(
@@ -128,6 +155,10 @@ fn push_change(
 ) {
     if let Some(changes) = &mut activity.changes {
         let frontend = sessions.get(&epoch).map(|session| session.frontend.clone());
-        changes.push(Change { kind, record, frontend });
+        changes.push(Change {
+            kind,
+            record,
+            frontend,
+        });
     }
 }

@@ -38,7 +38,11 @@ pub(crate) fn origin_of(
         return SessionOrigin::Replaced;
     }
     let unknown = |is_rollback: bool| {
-        if is_off(if is_rollback { Mechanism::RolledBack } else { Mechanism::OtherCluster }) {
+        if is_off(if is_rollback {
+            Mechanism::RolledBack
+        } else {
+            Mechanism::OtherCluster
+        }) {
             SessionOrigin::Replaced
         } else if cluster.data_loss.has_room_for(frontend) {
             SessionOrigin::Unknown { is_rollback }
@@ -46,9 +50,13 @@ pub(crate) fn origin_of(
             SessionOrigin::Lost
         }
     };
-    let incarnation = cluster.identity.as_ref().map_or(0, |identity| identity.incarnation);
+    let incarnation = cluster
+        .identity
+        .as_ref()
+        .map_or(0, |identity| identity.incarnation);
     let known = sessions.get(&reported.epoch);
-    let is_ahead = reported.epoch > Epoch::new(incarnation, sessions.epoch_counter) || reported.index > sent;
+    let is_ahead =
+        reported.epoch > Epoch::new(incarnation, sessions.epoch_counter) || reported.index > sent;
     // A cluster that was bootstrapped by mistake has no session of a frontend that kept running.
     let has_served_here = sessions.current(frontend).is_some();
     if reported.cluster.is_none() {
@@ -62,9 +70,13 @@ pub(crate) fn origin_of(
         }
     } else if reported.cluster == cluster.id() {
         // After a rollback, the log grows again and epochs are reused, but the session's record stays behind.
-        let differs =
-            known.is_some_and(|s| s.frontend != *frontend || s.applied_sequence < reported.answered);
-        if is_ahead || differs { unknown(true) } else { SessionOrigin::Own }
+        let differs = known
+            .is_some_and(|s| s.frontend != *frontend || s.applied_sequence < reported.answered);
+        if is_ahead || differs {
+            unknown(true)
+        } else {
+            SessionOrigin::Own
+        }
     } else if cluster.is_predecessor(reported.cluster) || reported.network_version == 0 {
         // A cluster without a network configuration had nothing to lose.
         SessionOrigin::Replaced
@@ -86,20 +98,41 @@ pub(crate) fn set_held_ranges_closed(
     // After a rollback it is enough to notify the connected sessions, because no other can connect. A restore would
     // take closed ranges in these rows for those of a crashed session.
     let changes_rows = !(closed && cluster.data_loss.is_rolled_back());
-    for (&owner, session) in sessions.iter().filter(|(_, session)| !session.is_terminated()) {
+    for (&owner, session) in sessions
+        .iter()
+        .filter(|(_, session)| !session.is_terminated())
+    {
         for range in ranges.owned_by(owner, None) {
-            let is_held =
-                pools.get(&range.pool).is_some_and(|state| cluster.data_loss.holds_pool(&state.pool));
+            let is_held = pools
+                .get(&range.pool)
+                .is_some_and(|state| cluster.data_loss.holds_pool(&state.pool));
             if !is_held {
                 continue;
             }
-            let Some(state) = ranges.get(&range).copied() else { continue };
+            let Some(state) = ranges.get(&range).copied() else {
+                continue;
+            };
             if changes_rows {
-                let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
+                let used = if closed {
+                    RangeUse::Closed(owner)
+                } else {
+                    RangeUse::Granted(owner)
+                };
                 ranges.set(range, RangeState { used, ..state });
             }
             let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
-            emit_range(pools, RangeRecord { range, owner, frontend, closed, fresh: false, replaced }, out);
+            emit_range(
+                pools,
+                RangeRecord {
+                    range,
+                    owner,
+                    frontend,
+                    closed,
+                    fresh: false,
+                    replaced,
+                },
+                out,
+            );
         }
     }
 }
@@ -112,8 +145,9 @@ pub(crate) fn suspend_reservations(
     out: &mut Applied,
 ) {
     for (first, last) in spans {
-        let open =
-            reservations.intersecting(*first, *last).filter(|record| record.shared.access == Access::Open);
+        let open = reservations
+            .intersecting(*first, *last)
+            .filter(|record| record.shared.access == Access::Open);
         for mut record in open.cloned().collect::<Vec<_>>() {
             record.stop(cluster.applied, cluster.time);
             reservations.put(record, out);

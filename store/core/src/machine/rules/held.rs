@@ -4,7 +4,9 @@
 //! DN-15). Likewise, a fixed lease counts until every session has reported after its expiry.
 
 use crate::machine::outcome::{Applied, HeldChange};
-use crate::machine::tables::{Cluster, LeaseChange, LeaseTable, ReservationTable, SessionTable, SharedLease};
+use crate::machine::tables::{
+    Cluster, LeaseChange, LeaseTable, ReservationTable, SessionTable, SharedLease,
+};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
@@ -17,7 +19,8 @@ fn held<'l>(
     pool_lease: Option<&'l Arc<Lease>>,
     reported_until: ClusterTime,
 ) -> Option<&'l Arc<Lease>> {
-    let fixed = fixed.filter(|lease| lease.state == LeaseState::Active && reported_until < lease.valid_until);
+    let fixed = fixed
+        .filter(|lease| lease.state == LeaseState::Active && reported_until < lease.valid_until);
     fixed.or(pool_lease.filter(|lease| is_held(lease.state)))
 }
 
@@ -31,7 +34,11 @@ fn is_equivalent(old: &Lease, new: &Lease) -> bool {
 
 /// The time up to which every session that may have made promises has reported.
 pub(crate) fn all_reported_until(cluster: &Cluster, sessions: &SessionTable) -> ClusterTime {
-    sessions.values().filter(|session| !session.closed).map(|s| s.extended_at).fold(cluster.time, Ord::min)
+    sessions
+        .values()
+        .filter(|session| !session.closed)
+        .map(|s| s.extended_at)
+        .fold(cluster.time, Ord::min)
 }
 
 pub(crate) fn held_at(
@@ -57,12 +64,18 @@ pub(crate) fn all(
     reservations: &ReservationTable,
 ) -> Vec<SharedLease> {
     let reported_until = all_reported_until(cluster, sessions);
-    let fixed =
-        reservations.above(None).filter_map(|reserved| held(reserved.lease.as_ref(), None, reported_until));
+    let fixed = reservations
+        .above(None)
+        .filter_map(|reserved| held(reserved.lease.as_ref(), None, reported_until));
     let pool_leases = leases.share(.., |lease| {
-        is_held(lease.state) && held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none()
+        is_held(lease.state)
+            && held(reservations.fixed_lease(lease.prefix), None, reported_until).is_none()
     });
-    fixed.cloned().map(SharedLease::from).chain(pool_leases).collect()
+    fixed
+        .cloned()
+        .map(SharedLease::from)
+        .chain(pool_leases)
+        .collect()
 }
 
 /// Collects the entry's changes to held leases, and the leases to reindex. `reported_before` is
@@ -93,23 +106,47 @@ pub(crate) fn collect_held_changes(
         out.reindex_lease(*prefix, old.as_ref(), new.as_ref());
     }
     let mut push = |old: Option<&Arc<Lease>>, new: Option<&Arc<Lease>>| {
-        if old.zip(new).map_or(old.is_some() || new.is_some(), |(old, new)| !is_equivalent(old, new)) {
-            out.held.push(HeldChange { old: old.cloned(), new: new.cloned() });
+        if old
+            .zip(new)
+            .map_or(old.is_some() || new.is_some(), |(old, new)| {
+                !is_equivalent(old, new)
+            })
+        {
+            out.held.push(HeldChange {
+                old: old.cloned(),
+                new: new.cloned(),
+            });
         }
     };
     for LeaseChange { prefix, old, new } in pool_leases {
-        let (fixed, before) = (reservations.fixed_lease(*prefix), fixed_before.remove(prefix));
+        let (fixed, before) = (
+            reservations.fixed_lease(*prefix),
+            fixed_before.remove(prefix),
+        );
         let before = before.as_ref().map_or(fixed, Option::as_ref);
-        push(held(before, old.as_ref(), reported_before), held(fixed, new.as_ref(), reported_until));
+        push(
+            held(before, old.as_ref(), reported_before),
+            held(fixed, new.as_ref(), reported_until),
+        );
     }
     for (prefix, before) in &fixed_before {
         let pool_lease = leases.get(prefix);
         push(
             held(before.as_ref(), pool_lease.as_ref(), reported_before),
-            held(reservations.fixed_lease(*prefix), pool_lease.as_ref(), reported_until),
+            held(
+                reservations.fixed_lease(*prefix),
+                pool_lease.as_ref(),
+                reported_until,
+            ),
         );
     }
     if !fixed_before.is_empty() {
-        out.held.sort_by_key(|change| change.new.as_ref().or(change.old.as_ref()).map(|lease| lease.prefix));
+        out.held.sort_by_key(|change| {
+            change
+                .new
+                .as_ref()
+                .or(change.old.as_ref())
+                .map(|lease| lease.prefix)
+        });
     }
 }

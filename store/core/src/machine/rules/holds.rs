@@ -50,9 +50,14 @@ fn cover_pool(
     origin: Origin,
 ) {
     let span = (pool.geometry.first_bits(), pool.geometry.last_bits());
-    let fixed = reservations.intersecting(span.0, span.1).map(|record| fixed_promise(record.shared.bounds));
+    let fixed = reservations
+        .intersecting(span.0, span.1)
+        .map(|record| fixed_promise(record.shared.bounds));
     let hold = Hold {
-        until: after(cluster, fixed.fold(pool.longest_promise(limits.autonomy, limits.mclt), Ord::max)),
+        until: after(
+            cluster,
+            fixed.fold(pool.longest_promise(limits.autonomy, limits.mclt), Ord::max),
+        ),
         is_known: origin == Origin::Known,
         has_prefixes: pool.kind == IaKind::Pd,
         is_opened: false,
@@ -73,16 +78,33 @@ pub(crate) fn cover_pools(
         cluster.holds = Default::default();
         cluster.holds.inherit(cluster.time, ClusterTime::ZERO);
     }
-    for state in pools.values().filter(|state| state.retired.is_none() || origin == Origin::Known) {
-        cover_pool(cluster, reservations, (&state.pool, state.worst_case_limits()), origin);
+    for state in pools
+        .values()
+        .filter(|state| state.retired.is_none() || origin == Origin::Known)
+    {
+        cover_pool(
+            cluster,
+            reservations,
+            (&state.pool, state.worst_case_limits()),
+            origin,
+        );
     }
 }
 
 /// Covers a lease that a disconnected frontend may keep renewing until `until` (R4).
 fn cover_lease(cluster: &mut Cluster, prefix: Prefix, until: ClusterTime) {
     let remaining = until.saturating_since(cluster.old_frontends.succession.restored_at);
-    let until = if until < ClusterTime::NEVER { after(cluster, remaining) } else { ClusterTime::ZERO };
-    let hold = Hold { until, is_known: true, has_prefixes: !prefix.is_address(), is_opened: false };
+    let until = if until < ClusterTime::NEVER {
+        after(cluster, remaining)
+    } else {
+        ClusterTime::ZERO
+    };
+    let hold = Hold {
+        until,
+        is_known: true,
+        has_prefixes: !prefix.is_address(),
+        is_opened: false,
+    };
     cluster.holds.raise(span_of(prefix), hold);
 }
 
@@ -95,15 +117,25 @@ pub(crate) fn cover_rows(
 ) {
     cover_pools(cluster, pools, reservations, Origin::Known);
     for lease in leases.range(..) {
-        let mclt = pools.get(&lease.pool).map(|state| state.worst_case_limits().mclt).unwrap_or_default();
-        cover_lease(cluster, lease.prefix, lease.without_extra().acked_until + mclt);
+        let mclt = pools
+            .get(&lease.pool)
+            .map(|state| state.worst_case_limits().mclt)
+            .unwrap_or_default();
+        cover_lease(
+            cluster,
+            lease.prefix,
+            lease.without_extra().acked_until + mclt,
+        );
     }
 }
 
 /// Covers the pools of a frontend that reported the loss. A report has no settings for individual pools, so they all
 /// get the overall wait, unless the rows have the same network.
 pub(crate) fn cover_report(cluster: &mut Cluster, record: &DataLoss) {
-    let version = cluster.network.as_ref().map_or(0, |network| network.version);
+    let version = cluster
+        .network
+        .as_ref()
+        .map_or(0, |network| network.version);
     if record.is_rollback && record.session.network_version <= version {
         return;
     }
@@ -111,7 +143,15 @@ pub(crate) fn cover_report(cluster: &mut Cluster, record: &DataLoss) {
         // No pool has more than 2^64 addresses.
         let has_prefixes = last.saturating_sub(first) > u128::from(u64::MAX);
         let until = cluster.old_frontends.succession.accepts_until;
-        cluster.holds.cover((first, last), Hold { until, is_known: true, has_prefixes, is_opened: false });
+        cluster.holds.cover(
+            (first, last),
+            Hold {
+                until,
+                is_known: true,
+                has_prefixes,
+                is_opened: false,
+            },
+        );
     }
 }
 
@@ -123,36 +163,75 @@ pub(crate) fn cover_header(
     shift: TimeShift,
 ) {
     for pool in &header.network.pools {
-        cover_pool(cluster, reservations, (pool, PromiseLimits::of(pool)), Origin::Known);
+        cover_pool(
+            cluster,
+            reservations,
+            (pool, PromiseLimits::of(pool)),
+            Origin::Known,
+        );
     }
     let mut unseen = header.lead;
     if !header.is_whole {
         let restored_at = cluster.old_frontends.succession.restored_at;
-        unseen = unseen.max(shift.apply(header.promises_until).saturating_since(restored_at));
+        unseen = unseen.max(
+            shift
+                .apply(header.promises_until)
+                .saturating_since(restored_at),
+        );
     }
     let until = after(cluster, unseen);
     cluster.holds.raise_floor(until);
 }
 
 /// Covers the leases and reservations in one part of a handover.
-pub(crate) fn cover_part(cluster: &mut Cluster, pools: &PoolTable, part: &Handover, shift: TimeShift) {
+pub(crate) fn cover_part(
+    cluster: &mut Cluster,
+    pools: &PoolTable,
+    part: &Handover,
+    shift: TimeShift,
+) {
     let network = cluster.network.clone();
     for lease in &part.leases {
-        let states = network.iter().flat_map(|n| n.pools_at(lease.prefix)).filter_map(|p| pools.get(&p.id));
-        let mclt = states.map(|state| state.worst_case_limits().mclt).max().unwrap_or_default();
-        cover_lease(cluster, lease.prefix, shift.apply(lease.valid_until.max(lease.ack_until + mclt)));
+        let states = network
+            .iter()
+            .flat_map(|n| n.pools_at(lease.prefix))
+            .filter_map(|p| pools.get(&p.id));
+        let mclt = states
+            .map(|state| state.worst_case_limits().mclt)
+            .max()
+            .unwrap_or_default();
+        cover_lease(
+            cluster,
+            lease.prefix,
+            shift.apply(lease.valid_until.max(lease.ack_until + mclt)),
+        );
     }
     for reservation in &part.reservations {
         let until = after(cluster, fixed_promise(reservation.bounds));
         old_promises::extend(cluster, until);
-        cluster.holds.raise(span_of(reservation.prefix), Hold { until, is_known: true, ..Hold::default() });
+        cluster.holds.raise(
+            span_of(reservation.prefix),
+            Hold {
+                until,
+                is_known: true,
+                ..Hold::default()
+            },
+        );
     }
 }
 
 /// Covers addresses that a handover shows to be in use, in case they belong to a pool of which nothing else is known.
 pub(crate) fn cover_former_pool(cluster: &mut Cluster, span: Span) {
     let until = cluster.old_frontends.succession.accepts_until;
-    cluster.holds.fill(span, Hold { until, is_known: true, has_prefixes: true, is_opened: false });
+    cluster.holds.fill(
+        span,
+        Hold {
+            until,
+            is_known: true,
+            has_prefixes: true,
+            is_opened: false,
+        },
+    );
 }
 
 /// Operator override: ends the wait of all these pools, or of none.
@@ -163,14 +242,21 @@ pub(crate) fn open(
 ) -> Result<(), OverrideRefusal> {
     let mut spans: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
     for state in pools.values().filter(|state| state.retired.is_none()) {
-        spans.entry(configured_name(&state.pool.name)).or_default().push(state.offered_span());
+        spans
+            .entry(configured_name(&state.pool.name))
+            .or_default()
+            .push(state.offered_span());
     }
     let unused: BTreeSet<&String> = request.unused.iter().collect();
     let mut opened = Vec::new();
     for name in request.names.iter().chain(&request.unused) {
-        let shards =
-            spans.get(configured_name(name)).ok_or_else(|| OverrideRefusal::UnknownPool(name.clone()))?;
-        for span in shards.iter().filter(|span| cluster.old_promises_may_hold_in(**span)) {
+        let shards = spans
+            .get(configured_name(name))
+            .ok_or_else(|| OverrideRefusal::UnknownPool(name.clone()))?;
+        for span in shards
+            .iter()
+            .filter(|span| cluster.old_promises_may_hold_in(**span))
+        {
             if unused.contains(name) && cluster.holds.at(*span).any(|(_, hold)| hold.is_known) {
                 return Err(OverrideRefusal::PoolWasUsed(name.clone()));
             }
@@ -178,7 +264,13 @@ pub(crate) fn open(
         }
     }
     for span in opened {
-        cluster.holds.cover(span, Hold { is_opened: true, ..Hold::default() });
+        cluster.holds.cover(
+            span,
+            Hold {
+                is_opened: true,
+                ..Hold::default()
+            },
+        );
     }
     Ok(())
 }

@@ -29,7 +29,9 @@ pub(crate) enum ImportRefusal {
     Invalid(#[from] ConvertError),
     #[error("there is no network configuration yet: apply one first")]
     NoNetwork,
-    #[error("not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`")]
+    #[error(
+        "not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`"
+    )]
     OutsidePools,
     #[error(
         "already assigned to another client, or ended in this cluster: if the file is newer, use --replace"
@@ -56,9 +58,10 @@ pub(crate) enum Import {
 
 pub(crate) fn import_result(action: &Result<Import, ImportRefusal>) -> v1::ImportResult {
     let (change, refusal) = match action {
-        Ok(Import::Record(Lease { state: LeaseState::Expired, .. })) => {
-            (ImportChange::Withdrawn, String::new())
-        }
+        Ok(Import::Record(Lease {
+            state: LeaseState::Expired,
+            ..
+        })) => (ImportChange::Withdrawn, String::new()),
         Ok(Import::Record(_)) => (ImportChange::Taken, String::new()),
         Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
         Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
@@ -66,7 +69,10 @@ pub(crate) fn import_result(action: &Result<Import, ImportRefusal>) -> v1::Impor
         Ok(Import::Nothing(change)) => (*change, String::new()),
         Err(reason) => (ImportChange::Refused, reason.to_string()),
     };
-    v1::ImportResult { change: change.into(), refusal }
+    v1::ImportResult {
+        change: change.into(),
+        refusal,
+    }
 }
 
 /// An unexpired lease from the other server.
@@ -82,11 +88,22 @@ struct Candidate<'r> {
 impl<'r> Candidate<'r> {
     fn from_wire(raw: &'r v1::ImportedLease, replace: bool) -> Result<Self, ConvertError> {
         let prefix = convert::prefix(raw.prefix.as_ref().ok_or(ConvertError::Missing("prefix"))?)?;
-        Ok(Self { raw, prefix, kind: raw.kind.try_into()?, duid: Duid::new(&raw.duid)?, replace })
+        Ok(Self {
+            raw,
+            prefix,
+            kind: raw.kind.try_into()?,
+            duid: Duid::new(&raw.duid)?,
+            replace,
+        })
     }
 
     fn binding(&self, link: LinkId) -> BindingKey {
-        BindingKey { link, duid: self.duid.clone(), kind: self.kind, iaid: Iaid(self.raw.iaid) }
+        BindingKey {
+            link,
+            duid: self.duid.clone(),
+            kind: self.kind,
+            iaid: Iaid(self.raw.iaid),
+        }
     }
 }
 
@@ -105,23 +122,41 @@ pub(crate) struct ImportChecker<'a> {
 }
 
 impl ImportChecker<'_> {
-    pub(crate) fn check(&self, raw: &v1::ImportedLease, replace: bool) -> Result<Import, ImportRefusal> {
+    pub(crate) fn check(
+        &self,
+        raw: &v1::ImportedLease,
+        replace: bool,
+    ) -> Result<Import, ImportRefusal> {
         if raw.left_secs == 0 {
             return Ok(self.check_ended_import(raw));
         }
         let candidate = Candidate::from_wire(raw, replace)?;
         let prefix = candidate.prefix;
-        let network = self.cluster.active_network().ok_or(ImportRefusal::NoNetwork)?;
-        let mut pools = network.pools_at(prefix).filter_map(|pool| self.pools.get(&pool.id));
+        let network = self
+            .cluster
+            .active_network()
+            .ok_or(ImportRefusal::NoNetwork)?;
+        let mut pools = network
+            .pools_at(prefix)
+            .filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == candidate.kind && state.offers(prefix));
         if let Some(reserved) = self.reservations.at(prefix).next()
-            && let Some(import) = self.check_reserved_import(&candidate, reserved, home.is_some())?
+            && let Some(import) =
+                self.check_reserved_import(&candidate, reserved, home.is_some())?
         {
             return Ok(import);
         }
         let home = home.ok_or(ImportRefusal::OutsidePools)?;
-        let mut lease = self.imported_lease(raw, prefix, candidate.binding(home.pool.link), Some(&home.pool));
-        if let Some(own) = self.fixed_leases_at(prefix).find(|fixed| fixed.binding.duid == candidate.duid) {
+        let mut lease = self.imported_lease(
+            raw,
+            prefix,
+            candidate.binding(home.pool.link),
+            Some(&home.pool),
+        );
+        if let Some(own) = self
+            .fixed_leases_at(prefix)
+            .find(|fixed| fixed.binding.duid == candidate.duid)
+        {
             // It replaces the client's fixed lease, so it must not end earlier (R2).
             lease.valid_until = lease.valid_until.max(own.valid_until);
         }
@@ -148,24 +183,40 @@ impl ImportChecker<'_> {
         reserved: &Reservation,
         is_in_pool: bool,
     ) -> Result<Option<Import>, ImportRefusal> {
-        let &Candidate { raw, prefix, ref duid, replace, .. } = candidate;
-        let ends = self.cluster.time.after_lifetime(Lifetime::from_wire(raw.left_secs));
+        let &Candidate {
+            raw,
+            prefix,
+            ref duid,
+            replace,
+            ..
+        } = candidate;
+        let ends = self
+            .cluster
+            .time
+            .after_lifetime(Lifetime::from_wire(raw.left_secs));
         let pool_lease = self
             .leases
             .get(&prefix)
             .filter(|old| self.is_unexpired(old) || old.state == LeaseState::Abandoned);
-        let mut others =
-            self.fixed_leases_at(prefix).chain(&pool_lease).filter(|old| old.binding.duid != *duid);
+        let mut others = self
+            .fixed_leases_at(prefix)
+            .chain(&pool_lease)
+            .filter(|old| old.binding.duid != *duid);
         // A disconnected frontend may have extended another client's apparently expired lease (R2).
         let is_in_doubt = !self.knows_all_promises()
             && matches!(&reserved.access, Access::Only(last) | Access::Paused(last) if last != duid);
         if !replace && (is_in_doubt || !others.all(|old| self.is_outdated(old, ends))) {
             return Err(ImportRefusal::AlreadyAssigned);
         }
-        let own =
-            self.fixed_leases_at(prefix).find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
+        let own = self
+            .fixed_leases_at(prefix)
+            .find(|fixed| (fixed.prefix, &fixed.binding.duid) == (prefix, duid));
         let may_be_fixed = reserved.prefix == prefix && !raw.declined;
-        let key = if may_be_fixed { reserved.host.as_ref() } else { None };
+        let key = if may_be_fixed {
+            reserved.host.as_ref()
+        } else {
+            None
+        };
         let key = key.filter(|key| key.iaid().is_none_or(|iaid| iaid == raw.iaid));
         let matches_host = match key {
             Some(key) if self.names_line_of(duid, key) => Some(true),
@@ -173,10 +224,12 @@ impl ImportChecker<'_> {
             None => Some(false),
         };
         // The lease of a roaming host moves to the right link at its first renewal.
-        let link = key.zip(self.cluster.network.as_ref()).and_then(|(key, network)| match key.link() {
-            "" => network.links.first(),
-            name => network.link_named(name),
-        });
+        let link = key
+            .zip(self.cluster.network.as_ref())
+            .and_then(|(key, network)| match key.link() {
+                "" => network.links.first(),
+                name => network.link_named(name),
+            });
         let is_open_to_others = match &reserved.access {
             Access::Nobody => false,
             Access::Only(only) => only != duid || pool_lease.is_none(),
@@ -192,11 +245,16 @@ impl ImportChecker<'_> {
             && reserved.host.is_none()
         {
             // The reservation is ending, and waits for this lease.
-            Ok(Some(if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
-                Import::Nothing(ImportChange::Known)
-            } else {
-                Import::Fixed(self.imported_lease(raw, prefix, own.binding.clone(), None), true)
-            }))
+            Ok(Some(
+                if raw.declined || ends <= own.valid_until + EXPIRY_TOLERANCE {
+                    Import::Nothing(ImportChange::Known)
+                } else {
+                    Import::Fixed(
+                        self.imported_lease(raw, prefix, own.binding.clone(), None),
+                        true,
+                    )
+                },
+            ))
         } else if !is_in_pool {
             Err(ImportRefusal::Reserved)
         } else if is_open_to_others && !replace && !self.knows_all_promises() {
@@ -208,13 +266,26 @@ impl ImportChecker<'_> {
 
     /// Whether Kea made this pseudo-DUID from the relay option by which the host is known.
     fn names_line_of(&self, duid: &Duid, key: &HostKey) -> bool {
-        let Some(line) = Line::of_pseudo_duid(duid.as_bytes()) else { return false };
-        self.cluster.format >= FORMAT_LINES && key.is_port() && key.fields()[1..].contains(&&line.value[..])
+        let Some(line) = Line::of_pseudo_duid(duid.as_bytes()) else {
+            return false;
+        };
+        self.cluster.format >= FORMAT_LINES
+            && key.is_port()
+            && key.fields()[1..].contains(&&line.value[..])
     }
 
     /// Checks a new pool lease against the existing record.
-    fn check_pool_import(&self, candidate: &Candidate<'_>, lease: Lease) -> Result<Import, ImportRefusal> {
-        let &Candidate { raw, prefix, replace, .. } = candidate;
+    fn check_pool_import(
+        &self,
+        candidate: &Candidate<'_>,
+        lease: Lease,
+    ) -> Result<Import, ImportRefusal> {
+        let &Candidate {
+            raw,
+            prefix,
+            replace,
+            ..
+        } = candidate;
         let Some(old) = &self.leases.overlapping(prefix).next() else {
             return Ok(Import::Record(lease));
         };
@@ -234,7 +305,11 @@ impl ImportChecker<'_> {
             return Ok(Import::Record(self.merge_extension(old, &lease)));
         }
         // A disconnected frontend may have extended a lease that has ended but is not yet free (R2).
-        let ends = if raw.declined { ClusterTime::NEVER } else { lease.valid_until };
+        let ends = if raw.declined {
+            ClusterTime::NEVER
+        } else {
+            lease.valid_until
+        };
         let is_replaceable = match old.state {
             // Frontends have leased it before, and may have done so again.
             LeaseState::Free => is_untouched_import(old) || self.knows_all_promises(),
@@ -250,7 +325,11 @@ impl ImportChecker<'_> {
     fn merge_extension(&self, old: &Lease, new: &Lease) -> Lease {
         let mut merged = Lease {
             state: new.state,
-            state_since: if old.state == new.state { old.state_since } else { self.cluster.time },
+            state_since: if old.state == new.state {
+                old.state_since
+            } else {
+                self.cluster.time
+            },
             valid_until: new.valid_until.max(old.valid_until),
             preferred: new.preferred,
             valid: new.valid.max(old.valid),
@@ -264,15 +343,19 @@ impl ImportChecker<'_> {
 
     /// Checks a lease that has ended on the other server.
     fn check_ended_import(&self, raw: &v1::ImportedLease) -> Import {
-        let prefix = raw.prefix.as_ref().and_then(|prefix| convert::prefix(prefix).ok());
+        let prefix = raw
+            .prefix
+            .as_ref()
+            .and_then(|prefix| convert::prefix(prefix).ok());
         // Other servers keep no client for a declined address.
         let is_zero = |duid: &[u8]| duid.iter().all(|byte| *byte == 0);
         let is_match = |old: &&Arc<Lease>| {
             let duid = old.binding.duid.as_bytes();
             is_untouched_import(old) && (duid == raw.duid || is_zero(duid) && is_zero(&raw.duid))
         };
-        let fixed =
-            prefix.and_then(|prefix| self.reservations.shared(prefix)?.lease.as_ref()).filter(is_match);
+        let fixed = prefix
+            .and_then(|prefix| self.reservations.shared(prefix)?.lease.as_ref())
+            .filter(is_match);
         if let Some(fixed) =
             fixed.filter(|fixed| fixed.state == LeaseState::Active && self.knows_all_promises())
         {
@@ -294,7 +377,9 @@ impl ImportChecker<'_> {
 
     /// Whether no frontend can have made a promise that the store does not know.
     fn knows_all_promises(&self) -> bool {
-        self.sessions.values().all(|session| session.closed || session.applied_sequence == UpdateSeq(0))
+        self.sessions
+            .values()
+            .all(|session| session.closed || session.applied_sequence == UpdateSeq(0))
             && !self.cluster.old_promises_may_hold()
     }
 
@@ -311,13 +396,19 @@ impl ImportChecker<'_> {
             _ => Lifetime::INFINITE,
         };
         let remaining = Lifetime::from_wire(raw.left_secs).min(limit);
-        let valid = Lifetime::from_wire(raw.valid_lifetime_secs).min(limit).max(remaining);
+        let valid = Lifetime::from_wire(raw.valid_lifetime_secs)
+            .min(limit)
+            .max(remaining);
         let age_ms = u64::from(valid.to_wire() - remaining.to_wire()) * 1000;
         Lease {
             prefix,
             pool: pool.map_or(PoolId(0), |pool| pool.id),
             binding,
-            state: if raw.declined { LeaseState::Abandoned } else { LeaseState::Active },
+            state: if raw.declined {
+                LeaseState::Abandoned
+            } else {
+                LeaseState::Active
+            },
             state_since: self.cluster.time,
             valid_until: self.cluster.time.after_lifetime(remaining),
             preferred: Lifetime::from_wire(raw.preferred_lifetime_secs).min(valid),
@@ -341,7 +432,11 @@ impl ImportChecker<'_> {
 
 /// The record that ends a lease now. It is freed under R2, so unreported promises still count.
 pub(crate) fn expired_record(cluster: &Cluster, old: &Lease) -> Option<Lease> {
-    let mut ended = Lease { state: LeaseState::Expired, state_since: cluster.time, ..old.clone() };
+    let mut ended = Lease {
+        state: LeaseState::Expired,
+        state_since: cluster.time,
+        ..old.clone()
+    };
     stamp(cluster, &mut ended, Epoch::NONE);
     matches!(old.state, LeaseState::Active | LeaseState::Abandoned).then_some(ended)
 }

@@ -17,7 +17,10 @@ pub(super) fn may_report(
     relationship: RelationshipId,
     session: &Session,
 ) -> bool {
-    let member = sessions.relationships.get(&relationship).and_then(|m| m.frontends.get(&session.frontend));
+    let member = sessions
+        .relationships
+        .get(&relationship)
+        .and_then(|m| m.frontends.get(&session.frontend));
     member.is_some_and(|left| {
         left.is_none_or(|left| session.acked_index < left || cluster.format < FORMAT_MEMBERSHIP)
     })
@@ -62,7 +65,8 @@ pub(crate) fn link_concerns(
     link: LinkId,
     frontend: &FrontendId,
 ) -> bool {
-    relationships_on(cluster, pools, link).any(|relationship| sessions.is_member(relationship, frontend))
+    relationships_on(cluster, pools, link)
+        .any(|relationship| sessions.is_member(relationship, frontend))
 }
 
 /// The relationships that serve a link or have a retired pool there, possibly with repetitions.
@@ -71,9 +75,16 @@ pub(super) fn relationships_on(
     pools: &PoolTable,
     link: LinkId,
 ) -> impl Iterator<Item = RelationshipId> {
-    let network = if cluster.format >= FORMAT_LINKS_WITHOUT_POOLS { cluster.network.as_ref() } else { None };
+    let network = if cluster.format >= FORMAT_LINKS_WITHOUT_POOLS {
+        cluster.network.as_ref()
+    } else {
+        None
+    };
     let with_pool = pools.on_link(link).map(|p| p.pool.relationship);
-    network.into_iter().flat_map(move |network| network.relationships_on(link)).chain(with_pool)
+    network
+        .into_iter()
+        .flat_map(move |network| network.relationships_on(link))
+        .chain(with_pool)
 }
 
 /// The pools whose leases a frontend may know, retired ones included. Of those with the same limits, only one.
@@ -82,5 +93,7 @@ pub(super) fn pools_of<'a>(
     pools: &'a PoolTable,
     frontend: &'a FrontendId,
 ) -> impl Iterator<Item = &'a PoolState> {
-    pools.with_distinct_limits().filter(move |p| sessions.is_member(p.pool.relationship, frontend))
+    pools
+        .with_distinct_limits()
+        .filter(move |p| sessions.is_member(p.pool.relationship, frontend))
 }

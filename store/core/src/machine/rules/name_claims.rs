@@ -27,11 +27,16 @@ pub(super) fn claim(
         if host.settings().hostname.contains('.') {
             return Some(hostname);
         }
-        let link = network.link_named(host.key.link()).or_else(|| network.link(lease.binding.link))?;
+        let link = network
+            .link_named(host.key.link())
+            .or_else(|| network.link(lease.binding.link))?;
         Some(format!("{hostname}.{}", link.names.as_ref()?.domain()?))
     };
     let is_from_host = name.dns_state == NameState::FROM_HOST;
-    if let Some(reserved) = reservations.shared(lease.prefix).filter(|r| r.lease.as_deref() == Some(lease)) {
+    if let Some(reserved) = reservations
+        .shared(lease.prefix)
+        .filter(|r| r.lease.as_deref() == Some(lease))
+    {
         // While a reservation is waiting, its lease may be that of the previous host.
         let fqdn = fqdn_of(host_with(cluster, hosts, reserved.host.as_ref()?)?)
             .filter(|fqdn| *fqdn == name.fqdn || !reservations.is_waiting(lease.prefix));
@@ -41,12 +46,19 @@ pub(super) fn claim(
     }
     let mut owners = [name.fqdn.as_str(), name.fqdn.split('.').next()?]
         .into_iter()
-        .flat_map(|hostname| hosts.with_hostname(hostname).chain(network.hosts_with_hostname(hostname)))
+        .flat_map(|hostname| {
+            hosts
+                .with_hostname(hostname)
+                .chain(network.hosts_with_hostname(hostname))
+        })
         .filter(|host| fqdn_of(host).as_ref() == Some(&name.fqdn))
         .peekable();
     // A host may use its own name on a link where its reservation does not apply.
     let is_this_client = |host: &Arc<Host>| {
-        let mut fixed = host.fixed.iter().filter_map(|prefix| reservations.fixed_lease(*prefix));
+        let mut fixed = host
+            .fixed
+            .iter()
+            .filter_map(|prefix| reservations.fixed_lease(*prefix));
         v1::Host::from(&**host).duid == lease.binding.duid.as_bytes()
             || fixed.any(|fixed| fixed.binding.duid == lease.binding.duid)
     };
@@ -57,7 +69,11 @@ pub(super) fn claim(
         (true, false) => {
             // Older frontends do not report whether the client is the host.
             let is_other = name.dns_state == NameState::FROM_CLIENT && !owners.any(is_this_client);
-            if is_other || is_used_by_host() { NameClaim::Denied } else { NameClaim::Unspecified }
+            if is_other || is_used_by_host() {
+                NameClaim::Denied
+            } else {
+                NameClaim::Unspecified
+            }
         }
     };
     Some((name.fqdn.clone(), claim))

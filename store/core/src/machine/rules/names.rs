@@ -53,7 +53,12 @@ impl NameJob {
     /// The name of the update, and whether its record is to be removed.
     #[must_use]
     pub fn subject(&self) -> (&str, bool) {
-        match self.row.reverse.as_ref().filter(|update| self.is_reverse && !update.old_fqdn.is_empty()) {
+        match self
+            .row
+            .reverse
+            .as_ref()
+            .filter(|update| self.is_reverse && !update.old_fqdn.is_empty())
+        {
             Some(update) => (&update.old_fqdn, true),
             None => (&self.row.fqdn, self.row.removing),
         }
@@ -65,10 +70,17 @@ fn zone_of(update: Option<&ZoneUpdate>) -> Option<&str> {
 }
 
 /// Whether the address may have passed to another client since the backup (R11).
-pub(crate) fn is_unconfirmed(leases: &LeaseTable, reservations: &ReservationTable, prefix: Prefix) -> bool {
-    let fixed = reservations.shared(prefix).filter(|reserved| reserved.lease.is_some());
-    let confirmation =
-        fixed.map(|reserved| reserved.confirmation).or_else(|| Some(leases.packed(prefix)?.confirmation));
+pub(crate) fn is_unconfirmed(
+    leases: &LeaseTable,
+    reservations: &ReservationTable,
+    prefix: Prefix,
+) -> bool {
+    let fixed = reservations
+        .shared(prefix)
+        .filter(|reserved| reserved.lease.is_some());
+    let confirmation = fixed
+        .map(|reserved| reserved.confirmation)
+        .or_else(|| Some(leases.packed(prefix)?.confirmation));
     confirmation.is_some_and(|confirmation| !confirmation.is_confirmed())
 }
 
@@ -80,7 +92,10 @@ fn is_denied(row: &NameRow) -> bool {
 fn covers(new: &NameRow, row: &NameRow) -> bool {
     (&new.fqdn, &new.duid, is_denied(new)) == (&row.fqdn, &row.duid, is_denied(row))
         && zone_of(new.forward.as_ref()) == zone_of(row.forward.as_ref())
-        && row.reverse.as_ref().is_none_or(|old| zone_of(new.reverse.as_ref()) == Some(&old.zone))
+        && row
+            .reverse
+            .as_ref()
+            .is_none_or(|old| zone_of(new.reverse.as_ref()) == Some(&old.zone))
 }
 
 /// The row for the next name, if only the PTR removal remains of `row`. The new row inherits that removal, so an
@@ -93,7 +108,11 @@ fn successor(row: &NameRow, mut new: NameRow) -> Option<NameRow> {
     match &mut new.reverse {
         // The row's own PTR record is not sent before the older one is removed.
         Some(update) if update.zone == old.zone => {
-            update.old_fqdn.clone_from(if old.old_fqdn.is_empty() { &row.fqdn } else { &old.old_fqdn });
+            update.old_fqdn.clone_from(if old.old_fqdn.is_empty() {
+                &row.fqdn
+            } else {
+                &old.old_fqdn
+            });
         }
         _ if old.state() == UpdateState::Refused => {}
         _ => return None,
@@ -113,14 +132,28 @@ pub(crate) struct NameWriter<'a> {
 
 impl NameWriter<'_> {
     fn held(&self, address: u128) -> Option<Arc<Lease>> {
-        held_at(self.cluster, self.sessions, self.leases, self.reservations, Prefix::address(address))
+        held_at(
+            self.cluster,
+            self.sessions,
+            self.leases,
+            self.reservations,
+            Prefix::address(address),
+        )
     }
 
     /// The desired row for a lease, and the addresses that lose the name to it.
     fn desired_name_and_stale(&self, lease: &Lease) -> Option<(NameRow, Vec<u128>)> {
         let network = self.cluster.network.as_ref()?;
-        let names = network.link(lease.binding.link)?.names.as_ref().filter(|names| names.updates())?;
-        let name = lease.extra.as_ref()?.name().filter(|name| !name.is_cleared())?;
+        let names = network
+            .link(lease.binding.link)?
+            .names
+            .as_ref()
+            .filter(|names| names.updates())?;
+        let name = lease
+            .extra
+            .as_ref()?
+            .name()
+            .filter(|name| !name.is_cleared())?;
         let waiting = |zone: &v1::Zone| ZoneUpdate {
             zone: zone.name.clone(),
             state: UpdateState::Waiting.into(),
@@ -135,9 +168,18 @@ impl NameWriter<'_> {
             ..NameRow::default()
         };
         if self.cluster.format >= FORMAT_HOSTNAMES {
-            let is_used_by_host = || self.rivals(&row).any(|(_, other)| other.claim() == NameClaim::Host);
-            let (fqdn, claim) =
-                claim(self.cluster, self.hosts, self.reservations, lease, &name, is_used_by_host)?;
+            let is_used_by_host = || {
+                self.rivals(&row)
+                    .any(|(_, other)| other.claim() == NameClaim::Host)
+            };
+            let (fqdn, claim) = claim(
+                self.cluster,
+                self.hosts,
+                self.reservations,
+                lease,
+                &name,
+                is_used_by_host,
+            )?;
             row = NameRow {
                 fqdn,
                 claim: claim.into(),
@@ -169,7 +211,11 @@ impl NameWriter<'_> {
     /// assigned or extended keep the name. The client has left the others, although they remain until they expire.
     /// However, a fixed lease outranks the pool leases of other DUIDs on its link, such as a second device on a port.
     fn stale_addresses(&self, lease: &Lease, row: &NameRow) -> Option<Vec<u128>> {
-        let siblings = self.dns.siblings(row).take(ROWS_PER_NAME_MAX).filter(|(_, other)| !other.removing);
+        let siblings = self
+            .dns
+            .siblings(row)
+            .take(ROWS_PER_NAME_MAX)
+            .filter(|(_, other)| !other.removing);
         let same_ia = siblings
             .filter_map(|(at, _)| self.held(at))
             .filter(|other| other.binding.iaid == lease.binding.iaid);
@@ -187,10 +233,14 @@ impl NameWriter<'_> {
             }
         }
         for other in same_ia.chain(same_host.into_iter().filter_map(|at| self.held(at))) {
-            let is_neighbour =
-                other.binding.duid != lease.binding.duid && other.binding.link == lease.binding.link;
-            let rank =
-                |lease: &Lease| (is_neighbour && self.is_settled_fixed(lease), lease.client_last_contact);
+            let is_neighbour = other.binding.duid != lease.binding.duid
+                && other.binding.link == lease.binding.link;
+            let rank = |lease: &Lease| {
+                (
+                    is_neighbour && self.is_settled_fixed(lease),
+                    lease.client_last_contact,
+                )
+            };
             match rank(&other).cmp(&rank(lease)) {
                 Ordering::Greater => return None,
                 Ordering::Less => stale.push(other.prefix.bits()),
@@ -206,19 +256,26 @@ impl NameWriter<'_> {
     /// Whether this is a fixed lease whose reservation is not passing to another client.
     fn is_settled_fixed(&self, lease: &Lease) -> bool {
         let record = self.reservations.get(&lease.prefix);
-        record.is_some_and(|record| record.wait.is_none() && record.shared.lease.as_deref() == Some(lease))
+        record.is_some_and(|record| {
+            record.wait.is_none() && record.shared.lease.as_deref() == Some(lease)
+        })
     }
 
     pub(crate) fn sync(&mut self, change: &HeldChange) {
-        if let Some(lease) =
-            change.new.as_ref().or(change.old.as_ref()).filter(|lease| lease.prefix.is_address())
+        if let Some(lease) = change
+            .new
+            .as_ref()
+            .or(change.old.as_ref())
+            .filter(|lease| lease.prefix.is_address())
         {
             self.sync_address(lease.prefix.bits(), change.new.as_deref());
         }
     }
 
     fn sync_address(&mut self, address: u128, lease: Option<&Lease>) {
-        let (desired, stale) = lease.and_then(|lease| self.desired_name_and_stale(lease)).unzip();
+        let (desired, stale) = lease
+            .and_then(|lease| self.desired_name_and_stale(lease))
+            .unzip();
         self.reconcile_name(address, desired);
         for address in stale.unwrap_or_default() {
             self.reconcile_name(address, None);
@@ -234,16 +291,25 @@ impl NameWriter<'_> {
         old: Option<&Arc<Network>>,
         events: &[Event],
     ) {
-        let Some(network) = &self.cluster.network else { return };
+        let Some(network) = &self.cluster.network else {
+            return;
+        };
         if self.cluster.format < FORMAT_HOSTNAMES || network.to_wire().zones.is_empty() {
             return;
         }
-        let old_hosts = old.filter(|old| !Arc::ptr_eq(old, network)).into_iter().flat_map(|old| &old.hosts);
+        let old_hosts = old
+            .filter(|old| !Arc::ptr_eq(old, network))
+            .into_iter()
+            .flat_map(|old| &old.hosts);
         let changed = old_hosts.filter(|host| network.host_named(&host.name) != Some(host));
         released.extend(changed.filter_map(|host| host.hostname()));
-        let rows = released.iter().flat_map(|hostname| self.dns.with_hostname(hostname));
+        let rows = released
+            .iter()
+            .flat_map(|hostname| self.dns.with_hostname(hostname));
         let reserved = events.iter().filter_map(|event| match &event.event {
-            StoreEvent::Host(HostEvent::Reservation(r)) if r.lease.is_some() && r.prefix.is_address() => {
+            StoreEvent::Host(HostEvent::Reservation(r))
+                if r.lease.is_some() && r.prefix.is_address() =>
+            {
                 Some(r.prefix.bits())
             }
             _ => None,
@@ -272,13 +338,29 @@ impl NameWriter<'_> {
             }
             return;
         }
-        let Some(NameRow { claim, link, iaid, reverse, .. }) = desired.filter(|new| covers(new, row)) else {
+        let Some(NameRow {
+            claim,
+            link,
+            iaid,
+            reverse,
+            ..
+        }) = desired.filter(|new| covers(new, row))
+        else {
             return self.requeue_name(address, true);
         };
         let adds_reverse = row.reverse.is_none() && reverse.is_some();
         if adds_reverse || (row.claim, row.link, row.iaid) != (claim, link, iaid) {
             let reverse = row.reverse.clone().or(reverse);
-            self.dns.set(address, Some(NameRow { claim, link, iaid, reverse, ..row.clone() }));
+            self.dns.set(
+                address,
+                Some(NameRow {
+                    claim,
+                    link,
+                    iaid,
+                    reverse,
+                    ..row.clone()
+                }),
+            );
         }
         if has_failed && !adds_reverse {
             self.requeue_name(address, false);
@@ -287,12 +369,21 @@ impl NameWriter<'_> {
 
     /// Marks all of a row's updates as pending.
     fn requeue_name(&mut self, address: u128, removing: bool) {
-        let Some(mut row) = self.dns.get(&address).cloned() else { return };
+        let Some(mut row) = self.dns.get(&address).cloned() else {
+            return;
+        };
         for update in row.forward.iter_mut().chain(&mut row.reverse) {
             update.set_state(UpdateState::Waiting);
             update.problem.clear();
         }
-        self.dns.set(address, Some(NameRow { removing, version: self.cluster.applied.0, ..row }));
+        self.dns.set(
+            address,
+            Some(NameRow {
+                removing,
+                version: self.cluster.applied.0,
+                ..row
+            }),
+        );
     }
 
     /// Queues a restored row's updates again, because the old cluster may have removed its records.
@@ -312,28 +403,46 @@ impl NameWriter<'_> {
     }
 
     fn name_at(&self, address: u128) -> Option<NameRow> {
-        self.desired_name_and_stale(self.held(address).as_deref()?).map(|(row, _)| row)
+        self.desired_name_and_stale(self.held(address).as_deref()?)
+            .map(|(row, _)| row)
     }
 
     /// Retries a freed name for one of the clients that found it taken.
     fn reassign_name(&mut self, fqdn: &str) {
         let is_taken = |(_, row): &(u128, &NameRow)| row.state() == UpdateState::Taken;
-        let Some((_, next)) = self.dns.named(fqdn).take(ROWS_PER_NAME_MAX).find(is_taken) else { return };
-        let addresses: Vec<_> = self.dns.siblings(next).filter(is_taken).map(|(at, _)| at).collect();
+        let Some((_, next)) = self.dns.named(fqdn).take(ROWS_PER_NAME_MAX).find(is_taken) else {
+            return;
+        };
+        let addresses: Vec<_> = self
+            .dns
+            .siblings(next)
+            .filter(is_taken)
+            .map(|(at, _)| at)
+            .collect();
         for address in addresses {
             self.requeue_name(address, false);
         }
     }
 
     pub(crate) fn apply_results(&mut self, results: &[v1::NameResult]) -> Outcome {
-        Outcome::Names(results.iter().map(|result| u32::from(self.apply_result(result).is_some())).sum())
+        Outcome::Names(
+            results
+                .iter()
+                .map(|result| u32::from(self.apply_result(result).is_some()))
+                .sum(),
+        )
     }
 
     fn apply_result(&mut self, result: &v1::NameResult) -> Option<()> {
         let address = convert::address(&result.address, "address").ok()?;
-        let is_current = |row: &&NameRow| (row.version, row.removing) == (result.version, result.removing);
+        let is_current =
+            |row: &&NameRow| (row.version, row.removing) == (result.version, result.removing);
         let mut row = self.dns.get(&address).filter(is_current)?.clone();
-        let update = if result.reverse { &mut row.reverse } else { &mut row.forward };
+        let update = if result.reverse {
+            &mut row.reverse
+        } else {
+            &mut row.forward
+        };
         let mut answered = update.take()?;
         let is_done = result.state() == UpdateState::Done;
         if is_done && !answered.old_fqdn.is_empty() {
@@ -341,7 +450,11 @@ impl NameWriter<'_> {
             answered.old_fqdn.clear();
             (*update, row.version) = (Some(answered), self.cluster.applied.0);
         } else if !(is_done && row.removing) {
-            *update = Some(ZoneUpdate { state: result.state, problem: result.problem.clone(), ..answered });
+            *update = Some(ZoneUpdate {
+                state: result.state,
+                problem: result.problem.clone(),
+                ..answered
+            });
         } else if !result.reverse {
             self.reassign_name(&row.fqdn);
         }
@@ -363,7 +476,11 @@ impl NameWriter<'_> {
 
     pub(crate) fn retry(&mut self, request: &v1::RepeatNames) -> Outcome {
         let mut changed = 0;
-        for address in request.addresses.iter().filter_map(|bytes| convert::address(bytes, "address").ok()) {
+        for address in request
+            .addresses
+            .iter()
+            .filter_map(|bytes| convert::address(bytes, "address").ok())
+        {
             match self.dns.get(&address).map(|row| row.removing) {
                 Some(true) if request.forget => self.drop_name(address),
                 Some(removing) if !request.forget => self.requeue_name(address, removing),
@@ -392,10 +509,16 @@ pub(crate) fn name_job(
         })
         .map(|(at, _)| at);
     let names = cluster.network.as_ref().and_then(|network| {
-        let of_link = network.link(LinkId(row.link)).and_then(|link| link.names.as_ref());
-        of_link.map(|names| &names.config).or(network.to_wire().names.as_ref())
+        let of_link = network
+            .link(LinkId(row.link))
+            .and_then(|link| link.names.as_ref());
+        of_link
+            .map(|names| &names.config)
+            .or(network.to_wire().names.as_ref())
     });
-    let conflict_resolution = names.map(v1::Names::conflict_resolution).unwrap_or_default();
+    let conflict_resolution = names
+        .map(v1::Names::conflict_resolution)
+        .unwrap_or_default();
     Some(NameJob {
         address,
         row: row.clone(),

@@ -22,12 +22,22 @@ pub(super) fn with_margin(cluster: &Cluster, duration: Duration) -> Duration {
 }
 
 /// How long the promises of a session that loses the store may last.
-fn longest_promise(cluster: &Cluster, pools: &PoolTable, reservations: &ReservationTable) -> Duration {
+fn longest_promise(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    reservations: &ReservationTable,
+) -> Duration {
     let of_pools = pools.values().map(|state| {
         let limits = state.worst_case_limits();
-        with_margin(cluster, state.pool.longest_promise(limits.autonomy, limits.mclt))
+        with_margin(
+            cluster,
+            state.pool.longest_promise(limits.autonomy, limits.mclt),
+        )
     });
-    of_pools.fold(max_fixed_expiry_from_now(cluster, reservations).saturating_since(cluster.time), Ord::max)
+    of_pools.fold(
+        max_fixed_expiry_from_now(cluster, reservations).saturating_since(cluster.time),
+        Ord::max,
+    )
 }
 
 /// When every promise of an old session, reported or not, has run out, according to the restored rows.
@@ -39,31 +49,54 @@ pub(crate) fn expiry(
 ) -> ClusterTime {
     // A disconnected frontend may keep renewing a lease until `acked_until`, which may stem from a longer
     // lifetime than is configured now (R4).
-    let mclt = pools.values().map(|state| state.worst_case_limits().mclt).max().unwrap_or_default();
-    let acknowledged =
-        leases.range(..).map(|lease| lease.without_extra().acked_until).filter(|a| *a < ClusterTime::NEVER);
+    let mclt = pools
+        .values()
+        .map(|state| state.worst_case_limits().mclt)
+        .max()
+        .unwrap_or_default();
+    let acknowledged = leases
+        .range(..)
+        .map(|lease| lease.without_extra().acked_until)
+        .filter(|a| *a < ClusterTime::NEVER);
     let acknowledged = acknowledged.max().map_or(ClusterTime::ZERO, |until| {
         let until = until + mclt;
-        until + cluster.timing().margin(until.saturating_since(cluster.time))
+        until
+            + cluster
+                .timing()
+                .margin(until.saturating_since(cluster.time))
     });
     acknowledged.max(cluster.time + longest_promise(cluster, pools, reservations))
 }
 
 /// Covers a network that was just activated, because the lost cluster may have had it too.
-pub(crate) fn cover_network(cluster: &mut Cluster, pools: &PoolTable, reservations: &ReservationTable) {
+pub(crate) fn cover_network(
+    cluster: &mut Cluster,
+    pools: &PoolTable,
+    reservations: &ReservationTable,
+) {
     extend(
         cluster,
-        cluster.old_frontends.succession.restored_at + longest_promise(cluster, pools, reservations),
+        cluster.old_frontends.succession.restored_at
+            + longest_promise(cluster, pools, reservations),
     );
 }
 
 /// Covers the promises that a frontend knows of.
 pub(crate) fn cover_handover(cluster: &mut Cluster, header: &HandoverHeader, shift: TimeShift) {
     let restored_at = cluster.old_frontends.succession.restored_at;
-    let known = shift.apply(header.promises_until).saturating_since(restored_at).max(header.lead);
-    let of_pools =
-        header.network.pools.iter().map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
-    extend(cluster, restored_at + with_margin(cluster, of_pools.fold(known, Ord::max)));
+    let known = shift
+        .apply(header.promises_until)
+        .saturating_since(restored_at)
+        .max(header.lead);
+    let of_pools = header
+        .network
+        .pools
+        .iter()
+        .map(|pool| pool.longest_promise(pool.autonomy, pool.mclt.as_duration()));
+    extend(
+        cluster,
+        restored_at + with_margin(cluster, of_pools.fold(known, Ord::max)),
+    );
 }
 
 pub(super) fn extend(cluster: &mut Cluster, until: ClusterTime) {
@@ -84,10 +117,16 @@ pub(crate) fn unseen(cluster: &Cluster, pools: &PoolTable) -> Unseen {
             || state.is_unsettled()
             || state.worst_case_limits() != PromiseLimits::of(&state.pool)
     };
-    let limits = pools.with_distinct_limits().filter(is_unseen).map(PoolState::worst_case_limits);
+    let limits = pools
+        .with_distinct_limits()
+        .filter(is_unseen)
+        .map(PoolState::worst_case_limits);
     Unseen {
         old_promises_until: cluster.old_promises_until,
-        lead: limits.map(|limits| limits.autonomy.saturating_add(limits.mclt)).max().unwrap_or_default(),
+        lead: limits
+            .map(|limits| limits.autonomy.saturating_add(limits.mclt))
+            .max()
+            .unwrap_or_default(),
         former_pools: pools.former_span(),
     }
 }

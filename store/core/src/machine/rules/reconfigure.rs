@@ -16,14 +16,21 @@ use std::sync::Arc;
 ///
 /// Rotation would require keeping both secrets and recording in each lease which one applies, because a client
 /// that only renews never receives a new key.
-pub(crate) fn init_secret(cluster: &mut Cluster, secret: &ReconfigureSecret, out: &mut Applied) -> Outcome {
+pub(crate) fn init_secret(
+    cluster: &mut Cluster,
+    secret: &ReconfigureSecret,
+    out: &mut Applied,
+) -> Outcome {
     if cluster.identity.is_none() {
         return Outcome::NotBootstrapped;
     }
     let kept = cluster.reconfigure.secret.is_none();
     if kept {
         cluster.reconfigure.secret = Some(secret.clone());
-        out.emit(Audience::Everyone, StoreEvent::ReconfigureSecret(secret.clone()));
+        out.emit(
+            Audience::Everyone,
+            StoreEvent::ReconfigureSecret(secret.clone()),
+        );
     }
     Outcome::SecretKept { kept }
 }
@@ -42,13 +49,18 @@ pub(crate) fn request_reconfigure(
     if cluster.reconfigure.secret.is_none() {
         return Outcome::ReconfigureRefused(ReconfigureRefusal::NoKeys);
     }
-    let has_link = |id| cluster.network.as_ref().is_some_and(|n| n.link(id).is_some());
+    let has_link = |id| {
+        cluster
+            .network
+            .as_ref()
+            .is_some_and(|n| n.link(id).is_some())
+    };
     let audience = match target {
         ReconfigureScope::Client(_) | ReconfigureScope::Everyone => Some(Audience::Everyone),
         ReconfigureScope::Link(id) => has_link(*id).then_some(Audience::Everyone),
-        ReconfigureScope::Pool(id) => {
-            pools.get(id).map(|state| Audience::Relationship(state.pool.relationship))
-        }
+        ReconfigureScope::Pool(id) => pools
+            .get(id)
+            .map(|state| Audience::Relationship(state.pool.relationship)),
     };
     let Some(audience) = audience else {
         return Outcome::ReconfigureRefused(ReconfigureRefusal::Unknown);
@@ -56,7 +68,12 @@ pub(crate) fn request_reconfigure(
     cluster.reconfigure.requests += 1;
     let number = cluster.reconfigure.requests;
     let replay = replay_for_command(incarnation, number, cluster.time);
-    let request = ReconfigureCommand { scope: target.clone(), message, number, replay };
+    let request = ReconfigureCommand {
+        scope: target.clone(),
+        message,
+        number,
+        replay,
+    };
     out.emit(audience, StoreEvent::Reconfigure(Arc::new(request)));
     Outcome::ReconfigureRequested { number }
 }

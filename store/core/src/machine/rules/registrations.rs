@@ -41,7 +41,12 @@ pub(crate) struct Registrar<'a> {
 
 impl Registrar<'_> {
     /// Applies a session's registration updates. For each refused one, the session is sent the store's record.
-    pub(crate) fn apply_updates(&mut self, epoch: Epoch, updates: &[RegistrationUpdate], out: &mut Applied) {
+    pub(crate) fn apply_updates(
+        &mut self,
+        epoch: Epoch,
+        updates: &[RegistrationUpdate],
+        out: &mut Applied,
+    ) {
         for update in updates {
             if self.may_register(epoch, update) {
                 self.activity.counters.registrations += 1;
@@ -66,16 +71,23 @@ impl Registrar<'_> {
         out: &mut Applied,
     ) {
         for old in registrations {
-            let on_link = self.cluster.network.as_ref().and_then(|n| n.link_at(Prefix::address(old.address)));
-            let link =
-                on_link.map(|link| link.id).or_else(|| Some(self.leases.covering(old.address)?.binding.link));
+            let on_link = self
+                .cluster
+                .network
+                .as_ref()
+                .and_then(|n| n.link_at(Prefix::address(old.address)));
+            let link = on_link
+                .map(|link| link.id)
+                .or_else(|| Some(self.leases.covering(old.address)?.binding.link));
             let Some(link) = link else { continue };
-            let update =
-                RegistrationUpdate { link, valid_until: shift.apply(old.valid_until), ..old.clone() };
-            let is_outdated = self
-                .registrations
-                .get(&old.address)
-                .is_some_and(|known| !known.epoch.is_none() && known.valid_until >= update.valid_until);
+            let update = RegistrationUpdate {
+                link,
+                valid_until: shift.apply(old.valid_until),
+                ..old.clone()
+            };
+            let is_outdated = self.registrations.get(&old.address).is_some_and(|known| {
+                !known.epoch.is_none() && known.valid_until >= update.valid_until
+            });
             if !is_outdated && self.may_register(epoch, &update) {
                 self.register(epoch, &update, out);
             }
@@ -87,7 +99,13 @@ impl Registrar<'_> {
     /// registers addresses, and an address that is not leased or lies in the client's own delegated prefix.
     fn may_register(&self, epoch: Epoch, update: &RegistrationUpdate) -> bool {
         let serves_link = self.sessions.get(&epoch).is_some_and(|s| {
-            link_concerns(self.cluster, self.sessions, self.pools, update.link, &s.frontend)
+            link_concerns(
+                self.cluster,
+                self.sessions,
+                self.pools,
+                update.link,
+                &s.frontend,
+            )
         });
         if !serves_link {
             return false;
@@ -97,8 +115,12 @@ impl Registrar<'_> {
             return recorded.is_some_and(|r| r.duid == update.duid && r.link == update.link);
         }
         let address = Prefix::address(update.address);
-        let link =
-            self.cluster.network.as_ref().and_then(|n| n.link(update.link)).filter(|l| l.register_addresses);
+        let link = self
+            .cluster
+            .network
+            .as_ref()
+            .and_then(|n| n.link(update.link))
+            .filter(|l| l.register_addresses);
         link.is_some_and(|link| match self.leases.covering(update.address) {
             Some(lease) if lease.state != LeaseState::Free => {
                 self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES
@@ -114,13 +136,24 @@ impl Registrar<'_> {
             return self.end_registration(update.address, epoch, out);
         }
         self.cancel_registration_timer(update.address);
-        let recorded = self.registrations.get(&update.address).filter(|r| r.duid == update.duid);
+        let recorded = self
+            .registrations
+            .get(&update.address)
+            .filter(|r| r.duid == update.duid);
         let as_reported = self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
-        let bound = if as_reported { ClusterTime::NEVER } else { self.cluster.time + LEGACY_LIFETIME_MAX };
+        let bound = if as_reported {
+            ClusterTime::NEVER
+        } else {
+            self.cluster.time + LEGACY_LIFETIME_MAX
+        };
         let mut valid_until = update.valid_until.min(bound);
         let mut since = self.cluster.time;
         // First-release frontends do not report relays.
-        let extra = if as_reported { update.extra.clone().or_else(|| recorded?.extra.clone()) } else { None };
+        let extra = if as_reported {
+            update.extra.clone().or_else(|| recorded?.extra.clone())
+        } else {
+            None
+        };
         if let Some(recorded) = recorded {
             // Reports from different frontends may be reordered; those from one frontend cannot.
             if recorded.epoch != epoch || !as_reported {
@@ -138,15 +171,23 @@ impl Registrar<'_> {
             version: self.cluster.applied,
             extra,
         });
-        self.timers.schedule(valid_until, Timer::Registration(update.address.into()));
+        self.timers
+            .schedule(valid_until, Timer::Registration(update.address.into()));
         self.emit_registration(&registration, out);
-        record_registration(self.sessions, self.registrations, self.activity, &registration);
+        record_registration(
+            self.sessions,
+            self.registrations,
+            self.activity,
+            &registration,
+        );
         self.registrations.insert(update.address, registration);
     }
 
     fn end_registration(&mut self, address: u128, epoch: Epoch, out: &mut Applied) {
         self.cancel_registration_timer(address);
-        let Some(ended) = self.registrations.remove(&address) else { return };
+        let Some(ended) = self.registrations.remove(&address) else {
+            return;
+        };
         record_registration_end(self.cluster, self.sessions, self.activity, &ended, epoch);
         let ended = Registration {
             valid_until: ClusterTime::ZERO,
@@ -160,8 +201,8 @@ impl Registrar<'_> {
     /// Ends the registrations covered by a lease that was created or freed. A client keeps those in its own prefix
     /// while the lease is active.
     pub(crate) fn end_registrations_in(&mut self, lease: &Lease, out: &mut Applied) {
-        let keeps_own =
-            lease.state == LeaseState::Active && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
+        let keeps_own = lease.state == LeaseState::Active
+            && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES;
         let prefix = lease.prefix;
         let covered = self.registrations.range(prefix.bits()..=prefix.last_bits());
         let others = covered.filter(|(_, r)| !(keeps_own && lease.is_prefix_of(r.link, &r.duid)));
@@ -176,25 +217,35 @@ impl Registrar<'_> {
         if self.cluster.format < FORMAT_REGISTRATION_LIFETIMES {
             return;
         }
-        let Some(network) = self.cluster.network.clone() else { return };
+        let Some(network) = self.cluster.network.clone() else {
+            return;
+        };
         let is_over = |r: &Registration| {
             r.valid_until > self.cluster.time
-                && !network.link(r.link).is_some_and(|link| link.register_addresses)
+                && !network
+                    .link(r.link)
+                    .is_some_and(|link| link.register_addresses)
         };
-        let over = self.registrations.iter().filter(|(_, r)| is_over(r)).map(|(address, _)| *address);
+        let over = self
+            .registrations
+            .iter()
+            .filter(|(_, r)| is_over(r))
+            .map(|(address, _)| *address);
         for address in over.collect::<Vec<_>>() {
             self.cancel_registration_timer(address);
             if let Some(registration) = self.registrations.get_mut(&address) {
                 Arc::make_mut(registration).valid_until = self.cluster.time;
             }
-            self.timers.schedule(self.cluster.time, Timer::Registration(address.into()));
+            self.timers
+                .schedule(self.cluster.time, Timer::Registration(address.into()));
         }
     }
 
     /// Cancels a registration's timer, so that it has only one however often the client changes its expiry.
     fn cancel_registration_timer(&mut self, address: u128) {
         if let Some(recorded) = self.registrations.get(&address) {
-            self.timers.cancel(recorded.valid_until, Timer::Registration(address.into()));
+            self.timers
+                .cancel(recorded.valid_until, Timer::Registration(address.into()));
         }
     }
 
@@ -230,13 +281,21 @@ impl Registrar<'_> {
     }
 }
 
-pub(crate) fn registration_deadline(registrations: &RegistrationTable, address: u128) -> ClusterTime {
-    registrations.get(&address).map_or(ClusterTime::NEVER, |r| r.valid_until)
+pub(crate) fn registration_deadline(
+    registrations: &RegistrationTable,
+    address: u128,
+) -> ClusterTime {
+    registrations
+        .get(&address)
+        .map_or(ClusterTime::NEVER, |r| r.valid_until)
 }
 
 /// Rebuilds the timers from the records.
 pub(crate) fn schedule_registrations(registrations: &RegistrationTable, timers: &mut Timers) {
     for (address, registration) in registrations.iter() {
-        timers.schedule(registration.valid_until, Timer::Registration((*address).into()));
+        timers.schedule(
+            registration.valid_until,
+            Timer::Registration((*address).into()),
+        );
     }
 }

@@ -42,9 +42,13 @@ pub(crate) fn mark_restored(
     }
     let is_trusted = evidence.trust_renewals || is_off(Mechanism::BackupAge);
     // The lost cluster's time cannot have advanced by more than the age.
-    let (latest, timing) = (cluster.time + evidence.age.unwrap_or_default(), cluster.timing());
+    let (latest, timing) = (
+        cluster.time + evidence.age.unwrap_or_default(),
+        cluster.timing(),
+    );
     let is_unexpired = |lease: &Lease| {
-        lease.state == LeaseState::Active && latest < expires_at(lease.valid_until, lease.valid, &timing)
+        lease.state == LeaseState::Active
+            && latest < expires_at(lease.valid_until, lease.valid, &timing)
     };
     // Doubts from an earlier restore remain, because the age counts only from the latest save.
     let doubt = |before: Confirmation, lease: Option<&Lease>| match lease {
@@ -64,7 +68,8 @@ pub(crate) fn mark_restored(
     // A port reservation and a waiting one change clients without any change to the hosts.
     let doubtful = reservations.iter().filter(|record| {
         let is_vouched_for = evidence.same_hosts && !record.is_port() && record.wait.is_none();
-        !(is_vouched_for && record.shared.confirmation.is_confirmed() || is_off(Mechanism::UnconfirmedHosts))
+        !(is_vouched_for && record.shared.confirmation.is_confirmed()
+            || is_off(Mechanism::UnconfirmedHosts))
     });
     for mut record in doubtful.cloned().collect::<Vec<_>>() {
         let shared = &mut record.shared;
@@ -80,11 +85,30 @@ pub(crate) fn vouch_for_leases(
     vouch: Vouch,
     out: &mut Applied,
 ) -> Option<Prefix> {
-    let after = (vouch.after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-    let step: Vec<Prefix> = writer.leases.unconfirmed().range(after).take(STEP_MAX).copied().collect();
+    let after = (
+        vouch.after.map_or(Bound::Unbounded, Bound::Excluded),
+        Bound::Unbounded,
+    );
+    let step: Vec<Prefix> = writer
+        .leases
+        .unconfirmed()
+        .range(after)
+        .take(STEP_MAX)
+        .copied()
+        .collect();
     for prefix in &step {
-        if let Some(lease) = writer.leases.get(prefix).filter(|l| l.confirmation == Confirmation::Outdated) {
-            writer.publish(Lease { confirmation: Confirmation::Restored, ..Lease::clone(&lease) }, out);
+        if let Some(lease) = writer
+            .leases
+            .get(prefix)
+            .filter(|l| l.confirmation == Confirmation::Outdated)
+        {
+            writer.publish(
+                Lease {
+                    confirmation: Confirmation::Restored,
+                    ..Lease::clone(&lease)
+                },
+                out,
+            );
         }
     }
     step.get(STEP_MAX - 1).copied()
@@ -96,12 +120,20 @@ pub(crate) fn vouch_for_reservations(
     vouch: Vouch,
     out: &mut Applied,
 ) -> Option<Prefix> {
-    let step: Vec<Prefix> = reservations.above(vouch.after).take(STEP_MAX).map(|r| r.prefix).collect();
+    let step: Vec<Prefix> = reservations
+        .above(vouch.after)
+        .take(STEP_MAX)
+        .map(|r| r.prefix)
+        .collect();
     for prefix in &step {
-        let Some(mut record) = reservations.get(prefix).cloned() else { continue };
+        let Some(mut record) = reservations.get(prefix).cloned() else {
+            continue;
+        };
         record.shared.confirmation = match record.shared.confirmation {
             Confirmation::Confirmed | Confirmation::Disputed => continue,
-            _ if vouch.same_network && !record.is_port() && record.wait.is_none() => Confirmation::Confirmed,
+            _ if vouch.same_network && !record.is_port() && record.wait.is_none() => {
+                Confirmation::Confirmed
+            }
             Confirmation::Outdated if vouch.trust_renewals => Confirmation::Restored,
             _ => continue,
         };
@@ -112,8 +144,13 @@ pub(crate) fn vouch_for_reservations(
 
 /// A confirmed copy of an unconfirmed lease.
 fn confirmed(leases: &LeaseTable, prefix: Prefix) -> Option<Lease> {
-    let lease = leases.get(&prefix).filter(|lease| !lease.confirmation.is_confirmed())?;
-    Some(Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(&lease) })
+    let lease = leases
+        .get(&prefix)
+        .filter(|lease| !lease.confirmation.is_confirmed())?;
+    Some(Lease {
+        confirmation: Confirmation::Confirmed,
+        ..Lease::clone(&lease)
+    })
 }
 
 fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
@@ -124,7 +161,9 @@ fn confirm_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied
 
 /// Ends an unconfirmed lease so that its client cannot revive it. The address stays blocked for the rest of the wait.
 fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
-    let Some(lease) = confirmed(writer.leases, prefix) else { return };
+    let Some(lease) = confirmed(writer.leases, prefix) else {
+        return;
+    };
     if lease.state == LeaseState::Active || lease.state.is_revivable() {
         writer.end_as(LeaseState::Reset, lease, out);
     } else {
@@ -133,7 +172,9 @@ fn end_lease(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
 }
 
 fn confirm_reservation(reservations: &mut ReservationTable, prefix: Prefix, out: &mut Applied) {
-    let record = reservations.get(&prefix).filter(|record| !record.shared.confirmation.is_confirmed());
+    let record = reservations
+        .get(&prefix)
+        .filter(|record| !record.shared.confirmation.is_confirmed());
     if let Some(mut record) = record.cloned() {
         record.shared.confirmation = Confirmation::Confirmed;
         reservations.put(record, out);
@@ -148,9 +189,14 @@ pub(crate) fn record_fixed_disputes(
     out: &mut Applied,
 ) {
     let reservations = writer.reservations;
-    for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
+    for claim in updates
+        .iter()
+        .filter(|update| update.kind == UpdateKind::Adopt)
+    {
         let reservation = reservations.shared(claim.prefix);
-        if let Some(lease) = reservation.and_then(|r| r.lease_disputed_by(claim.binding.duid.as_bytes())) {
+        if let Some(lease) =
+            reservation.and_then(|r| r.lease_disputed_by(claim.binding.duid.as_bytes()))
+        {
             record_dispute(writer, epoch, claim, &lease.binding, out);
         }
     }
@@ -170,39 +216,65 @@ fn lease_to_settle(cluster: &Cluster, leases: &LeaseTable) -> Option<(Prefix, Co
 
 fn reservation_to_settle(cluster: &Cluster, reservations: &ReservationTable) -> Option<Prefix> {
     let &(confirmation, prefix) = reservations.unconfirmed().first()?;
-    let is_current = is_proved(cluster, prefix, confirmation) || cluster.old_frontends.knows_hosts();
+    let is_current =
+        is_proved(cluster, prefix, confirmation) || cluster.old_frontends.knows_hosts();
     (!cluster.restoring && is_current).then_some(prefix)
 }
 
 /// The addresses whose own wait is over. Empty unless there are records to look for.
 fn past_their_wait(cluster: &Cluster, has_records: bool) -> impl Iterator<Item = Span> {
-    let ends = if has_records && !cluster.restoring { Some(cluster.holds.ends()) } else { None };
-    ends.into_iter().flatten().filter(|(_, end)| *end <= cluster.time).map(|(span, _)| span)
+    let ends = if has_records && !cluster.restoring {
+        Some(cluster.holds.ends())
+    } else {
+        None
+    };
+    ends.into_iter()
+        .flatten()
+        .filter(|(_, end)| *end <= cluster.time)
+        .map(|(span, _)| span)
 }
 
 fn leases_past_their_wait(cluster: &Cluster, leases: &LeaseTable) -> impl Iterator<Item = Prefix> {
     let within = |(first, last): Span| {
         let before_end = leases.unconfirmed().range(..=Prefix::address(last)).rev();
-        before_end.copied().take_while(move |prefix| prefix.bits() >= first)
+        before_end
+            .copied()
+            .take_while(move |prefix| prefix.bits() >= first)
     };
     let spans = past_their_wait(cluster, !leases.unconfirmed().is_empty());
-    spans.flat_map(within).filter(|prefix| !cluster.old_promises_may_hold_at(*prefix))
+    spans
+        .flat_map(within)
+        .filter(|prefix| !cluster.old_promises_may_hold_at(*prefix))
 }
 
-fn reservations_past_their_wait(cluster: &Cluster, table: &ReservationTable) -> impl Iterator<Item = Prefix> {
+fn reservations_past_their_wait(
+    cluster: &Cluster,
+    table: &ReservationTable,
+) -> impl Iterator<Item = Prefix> {
     use Confirmation::{Disputed, HandedOver, Outdated, Restored};
     let within = |(doubt, (first, last)): (Confirmation, Span)| {
-        let before_end = table.unconfirmed().range(..=(doubt, Prefix::address(last))).rev();
-        before_end.take_while(move |(other, at)| *other == doubt && at.bits() >= first).map(|(_, at)| *at)
+        let before_end = table
+            .unconfirmed()
+            .range(..=(doubt, Prefix::address(last)))
+            .rev();
+        before_end
+            .take_while(move |(other, at)| *other == doubt && at.bits() >= first)
+            .map(|(_, at)| *at)
     };
     let spans = past_their_wait(cluster, !table.unconfirmed().is_empty());
-    let spans = spans.flat_map(|span| [HandedOver, Restored, Outdated, Disputed].map(|doubt| (doubt, span)));
-    spans.flat_map(within).filter(|prefix| !cluster.old_promises_may_hold_at(*prefix))
+    let spans = spans
+        .flat_map(|span| [HandedOver, Restored, Outdated, Disputed].map(|doubt| (doubt, span)));
+    spans
+        .flat_map(within)
+        .filter(|prefix| !cluster.old_promises_may_hold_at(*prefix))
 }
 
 /// Confirms or ends a bounded number of leases. After a complete handover, those that no frontend knew have ended.
 pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
-    for prefix in leases_past_their_wait(writer.cluster, writer.leases).take(STEP_MAX).collect::<Vec<_>>() {
+    for prefix in leases_past_their_wait(writer.cluster, writer.leases)
+        .take(STEP_MAX)
+        .collect::<Vec<_>>()
+    {
         confirm_lease(writer, prefix, out);
     }
     for _ in 0..STEP_MAX {
@@ -211,19 +283,33 @@ pub(crate) fn settle_leases(writer: &mut LeaseWriter<'_>, out: &mut Applied) {
         };
         if is_proved(writer.cluster, prefix, confirmation) {
             confirm_lease(writer, prefix, out);
-        } else if !end_if_freed(writer, prefix, writer.cluster.old_frontends.known_as_of(prefix), out) {
+        } else if !end_if_freed(
+            writer,
+            prefix,
+            writer.cluster.old_frontends.known_as_of(prefix),
+            out,
+        ) {
             end_lease(writer, prefix, out);
         }
     }
 }
 
 /// Confirms a bounded number of reservations.
-pub(crate) fn settle_reservations(cluster: &Cluster, reservations: &mut ReservationTable, out: &mut Applied) {
-    for prefix in reservations_past_their_wait(cluster, reservations).take(STEP_MAX).collect::<Vec<_>>() {
+pub(crate) fn settle_reservations(
+    cluster: &Cluster,
+    reservations: &mut ReservationTable,
+    out: &mut Applied,
+) {
+    for prefix in reservations_past_their_wait(cluster, reservations)
+        .take(STEP_MAX)
+        .collect::<Vec<_>>()
+    {
         confirm_reservation(reservations, prefix, out);
     }
     for _ in 0..STEP_MAX {
-        let Some(prefix) = reservation_to_settle(cluster, reservations) else { return };
+        let Some(prefix) = reservation_to_settle(cluster, reservations) else {
+            return;
+        };
         confirm_reservation(reservations, prefix, out);
     }
 }
@@ -234,16 +320,24 @@ pub(crate) fn next_due(
     leases: &LeaseTable,
     reservations: &ReservationTable,
 ) -> Option<ClusterTime> {
-    if cluster.restoring || leases.unconfirmed().is_empty() && reservations.unconfirmed().is_empty() {
+    if cluster.restoring || leases.unconfirmed().is_empty() && reservations.unconfirmed().is_empty()
+    {
         None
     } else if lease_to_settle(cluster, leases).is_some()
         || reservation_to_settle(cluster, reservations).is_some()
         || leases_past_their_wait(cluster, leases).next().is_some()
-        || reservations_past_their_wait(cluster, reservations).next().is_some()
+        || reservations_past_their_wait(cluster, reservations)
+            .next()
+            .is_some()
     {
         Some(cluster.time)
     } else {
-        let ends = cluster.holds.ends().map(|(_, end)| end).filter(|end| cluster.time < *end);
-        Some(ends.fold(cluster.old_promises_until, Ord::min)).filter(|until| *until < ClusterTime::NEVER)
+        let ends = cluster
+            .holds
+            .ends()
+            .map(|(_, end)| end)
+            .filter(|end| cluster.time < *end);
+        Some(ends.fold(cluster.old_promises_until, Ord::min))
+            .filter(|until| *until < ClusterTime::NEVER)
     }
 }

@@ -19,11 +19,16 @@ pub(crate) struct AddressSpans {
 impl AddressSpans {
     /// Whether any address in `first..=last` is in the set.
     pub(crate) fn intersects(&self, first: u128, last: u128) -> bool {
-        self.last_by_first.range(..=last).next_back().is_some_and(|(_, end)| *end >= first)
+        self.last_by_first
+            .range(..=last)
+            .next_back()
+            .is_some_and(|(_, end)| *end >= first)
     }
 
     pub(crate) fn spans(&self) -> impl Iterator<Item = (u128, u128)> + Clone + use<'_> {
-        self.last_by_first.iter().map(|(first, last)| (*first, *last))
+        self.last_by_first
+            .iter()
+            .map(|(first, last)| (*first, *last))
     }
 
     pub(crate) fn last_of(&self, first: u128) -> Option<u128> {
@@ -55,8 +60,12 @@ impl AddressSpans {
     }
 
     fn merge_closest(&mut self) {
-        let Some(&(_, first)) = self.by_gap.first() else { return };
-        let Some((&next, &last)) = self.last_by_first.range(first..).nth(1) else { return };
+        let Some(&(_, first)) = self.by_gap.first() else {
+            return;
+        };
+        let Some((&next, &last)) = self.last_by_first.range(first..).nth(1) else {
+            return;
+        };
         self.change_span(next, |spans| {
             spans.remove(&next);
         });
@@ -65,9 +74,17 @@ impl AddressSpans {
 
     /// Adds, changes or removes the span that starts at `first`, and updates the gaps beside it.
     fn change_span(&mut self, first: u128, change: impl FnOnce(&mut Records<u128, u128>)) {
-        let previous = self.last_by_first.range(..first).next_back().map(|(previous, _)| *previous);
-        let gaps =
-            |spans: &Self| [previous.and_then(|previous| spans.gap_after(previous)), spans.gap_after(first)];
+        let previous = self
+            .last_by_first
+            .range(..first)
+            .next_back()
+            .map(|(previous, _)| *previous);
+        let gaps = |spans: &Self| {
+            [
+                previous.and_then(|previous| spans.gap_after(previous)),
+                spans.gap_after(first),
+            ]
+        };
         for gap in gaps(self).into_iter().flatten() {
             self.by_gap.remove(&gap);
         }
@@ -109,17 +126,33 @@ mod tests {
             (0, u128::MAX, true),
             (60, 99, false),
         ] {
-            assert_eq!(set_of(&spans).intersects(first, last), intersects, "{first}..={last}");
+            assert_eq!(
+                set_of(&spans).intersects(first, last),
+                intersects,
+                "{first}..={last}"
+            );
         }
         let joined = |first, last| {
             let mut more = set_of(&spans);
             more.add(first, last);
-            (more.spans().collect::<Vec<_>>(), more.take_changed().into_iter().collect::<Vec<_>>())
+            (
+                more.spans().collect::<Vec<_>>(),
+                more.take_changed().into_iter().collect::<Vec<_>>(),
+            )
         };
         assert_eq!(joined(20, 29), (vec![(10, 39), (50, 59)], vec![10, 30]));
-        assert_eq!(joined(35, 36), (vec![(10, 19), (30, 39), (50, 59)], vec![30]));
-        assert_eq!(joined(21, 28), (vec![(10, 19), (21, 28), (30, 39), (50, 59)], vec![21]));
-        assert_eq!(joined(0, u128::MAX), (vec![(0, u128::MAX)], vec![0, 10, 30, 50]));
+        assert_eq!(
+            joined(35, 36),
+            (vec![(10, 19), (30, 39), (50, 59)], vec![30])
+        );
+        assert_eq!(
+            joined(21, 28),
+            (vec![(10, 19), (21, 28), (30, 39), (50, 59)], vec![21])
+        );
+        assert_eq!(
+            joined(0, u128::MAX),
+            (vec![(0, u128::MAX)], vec![0, 10, 30, 50])
+        );
     }
 
     #[test]
@@ -130,7 +163,10 @@ mod tests {
         }
         set.add(712, 720);
         assert_eq!(set.spans().count(), SPANS_MAX);
-        assert_eq!(set.take_changed().into_iter().collect::<Vec<_>>(), [700, 712]);
+        assert_eq!(
+            set.take_changed().into_iter().collect::<Vec<_>>(),
+            [700, 712]
+        );
         assert!(set.intersects(710, 711), "the gap is included");
         assert_eq!(set.last_of(700), Some(720));
     }

@@ -83,7 +83,11 @@ impl Cluster {
 
     /// The configuration, unless it comes from the staged rows of a restore.
     pub(crate) fn active_network(&self) -> Option<&Arc<Network>> {
-        if self.identity.is_some() { self.network.as_ref() } else { None }
+        if self.identity.is_some() {
+            self.network.as_ref()
+        } else {
+            None
+        }
     }
 
     /// Whether grants may be suspended because the old cluster's promises are unknown.
@@ -99,7 +103,8 @@ impl Cluster {
     /// Whether the frontends of a predecessor may still know something that this cluster does not.
     pub(crate) fn accepts_handover(&self) -> bool {
         let succession = &self.old_frontends.succession;
-        self.time < succession.accepts_until || self.network.is_none() && !succession.predecessors.is_empty()
+        self.time < succession.accepts_until
+            || self.network.is_none() && !succession.predecessors.is_empty()
     }
 
     /// Whether promises of the old cluster may still be valid.
@@ -109,7 +114,9 @@ impl Cluster {
 
     /// When the old cluster's promises for these addresses have run out.
     pub(crate) fn old_promises_end(&self, span: Span) -> ClusterTime {
-        self.holds.until(span, |_| true).min(self.old_promises_until)
+        self.holds
+            .until(span, |_| true)
+            .min(self.old_promises_until)
     }
 
     pub(crate) fn old_promises_may_hold_in(&self, span: Span) -> bool {
@@ -133,17 +140,27 @@ impl Cluster {
 
     /// Whether a frontend is listed in a relationship or under `[auto]`, or there is no configuration yet.
     pub(crate) fn is_configured(&self, frontend: &FrontendId) -> bool {
-        let Some(network) = &self.network else { return true };
+        let Some(network) = &self.network else {
+            return true;
+        };
         let is_in_auto = || {
-            let auto = self.written.as_ref().and_then(|written| written.auto.as_ref());
+            let auto = self
+                .written
+                .as_ref()
+                .and_then(|written| written.auto.as_ref());
             auto.is_some_and(|auto| auto.frontends.iter().any(|name| name == frontend.as_str()))
         };
-        network.relationships.iter().any(|r| r.has_partner(frontend)) || is_in_auto()
+        network
+            .relationships
+            .iter()
+            .any(|r| r.has_partner(frontend))
+            || is_in_auto()
     }
 
     /// Whether a terminated session of the old cluster may have leased an address in `first..=last`.
     pub(crate) fn is_closed_by_old_cluster(&self, first: u128, last: u128) -> bool {
-        self.old_promises_may_hold_in((first, last)) && self.old_frontends.closed.intersects(first, last)
+        self.old_promises_may_hold_in((first, last))
+            && self.old_frontends.closed.intersects(first, last)
     }
 
     /// The effective timing settings.

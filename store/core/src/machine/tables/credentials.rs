@@ -19,7 +19,10 @@ impl Credentials {
     }
 
     pub(crate) fn holder(&self, role: &str, name: &str) -> Option<&HolderRow> {
-        self.0.holders.iter().find(|holder| holder.role == role && holder.name == name)
+        self.0
+            .holders
+            .iter()
+            .find(|holder| holder.role == role && holder.name == name)
     }
 
     pub(crate) fn apply(&mut self, command: &ChangeCredentials) -> Result<(), Refusal> {
@@ -43,17 +46,32 @@ impl Credentials {
 
     fn position(&self, id: &str) -> Result<usize, Refusal> {
         let has_id = |row: &TokenRow| row.info.as_ref().is_some_and(|info| info.id == id);
-        self.0.tokens.iter().position(has_id).ok_or(Refusal::UnknownToken)
+        self.0
+            .tokens
+            .iter()
+            .position(has_id)
+            .ok_or(Refusal::UnknownToken)
     }
 
     fn create_token(&mut self, token: &TokenRow, now: i64) -> Result<(), Refusal> {
-        self.0.tokens.retain(|row| row.info.as_ref().is_some_and(|info| now < info.expires_unix_secs));
+        self.0.tokens.retain(|row| {
+            row.info
+                .as_ref()
+                .is_some_and(|info| now < info.expires_unix_secs)
+        });
         if !token.parent.is_empty() {
             // The parent may have been revoked since the session was proposed.
             self.position(&token.parent)?;
             self.make_room(SESSIONS_PER_TOKEN, |row| row.parent == token.parent);
             self.make_room(SESSIONS_MAX, |row| !row.parent.is_empty());
-        } else if self.0.tokens.iter().filter(|row| row.parent.is_empty()).count() >= TOKENS_MAX {
+        } else if self
+            .0
+            .tokens
+            .iter()
+            .filter(|row| row.parent.is_empty())
+            .count()
+            >= TOKENS_MAX
+        {
             return Err(Refusal::TooManyTokens);
         }
         self.0.tokens.push(token.clone());
@@ -75,8 +93,10 @@ impl Credentials {
         now: i64,
     ) -> Result<(&TokenInfo, Option<&HolderRow>), Refusal> {
         let token = self.0.tokens.iter().find(|row| row.hash == new.token_hash);
-        let token =
-            token.and_then(|row| row.info.as_ref()).filter(|info| !info.api).ok_or(Refusal::UnknownToken)?;
+        let token = token
+            .and_then(|row| row.info.as_ref())
+            .filter(|info| !info.api)
+            .ok_or(Refusal::UnknownToken)?;
         let earlier = self
             .0
             .holders
@@ -133,12 +153,18 @@ impl Credentials {
             .holder(&new.role, &new.name)
             .map_or(now, |old| now.max(old.since_unix_secs))
             .saturating_add(1);
-        self.0.holders.retain(|old| old.role != new.role || old.name != new.name);
+        self.0
+            .holders
+            .retain(|old| old.role != new.role || old.name != new.name);
         if self.0.holders.len() >= HOLDERS_MAX {
             return Err(Refusal::TooManyHolders);
         }
         let revoked_before_unix_secs = if revokes_earlier { since } else { 0 };
-        self.0.holders.push(HolderRow { since_unix_secs: since, revoked_before_unix_secs, ..new.clone() });
+        self.0.holders.push(HolderRow {
+            since_unix_secs: since,
+            revoked_before_unix_secs,
+            ..new.clone()
+        });
         Ok(())
     }
 }
@@ -148,21 +174,41 @@ mod tests {
     use super::*;
 
     fn create(table: &mut Credentials, id: &str, parent: &str) -> Result<(), Refusal> {
-        let info = TokenInfo { id: id.into(), expires_unix_secs: 9, api: true, ..Default::default() };
-        table.create_token(&TokenRow { hash: id.into(), info: Some(info), parent: parent.into() }, 0)
+        let info = TokenInfo {
+            id: id.into(),
+            expires_unix_secs: 9,
+            api: true,
+            ..Default::default()
+        };
+        table.create_token(
+            &TokenRow {
+                hash: id.into(),
+                info: Some(info),
+                parent: parent.into(),
+            },
+            0,
+        )
     }
 
     #[test]
     fn sessions_are_bounded_and_never_displace_tokens() {
         let mut table = Credentials::default();
-        assert_eq!(create(&mut table, "orphan", "0"), Err(Refusal::UnknownToken));
+        assert_eq!(
+            create(&mut table, "orphan", "0"),
+            Err(Refusal::UnknownToken)
+        );
         for token in 0..TOKENS_MAX {
             create(&mut table, &token.to_string(), "").unwrap();
         }
         assert_eq!(create(&mut table, "extra", ""), Err(Refusal::TooManyTokens));
         for token in 0..40 {
             for session in 0..=SESSIONS_PER_TOKEN {
-                create(&mut table, &format!("{token}/{session}"), &token.to_string()).unwrap();
+                create(
+                    &mut table,
+                    &format!("{token}/{session}"),
+                    &token.to_string(),
+                )
+                .unwrap();
             }
         }
         assert_eq!(table.0.tokens.len(), TOKENS_MAX + SESSIONS_MAX);
@@ -176,7 +222,10 @@ mod tests {
     fn an_api_token_cannot_join() {
         let mut table = Credentials::default();
         create(&mut table, "a", "").unwrap();
-        let holder = HolderRow { token_hash: "a".into(), ..Default::default() };
+        let holder = HolderRow {
+            token_hash: "a".into(),
+            ..Default::default()
+        };
         assert_eq!(table.join(&holder, 0), Err(Refusal::UnknownToken));
     }
 }

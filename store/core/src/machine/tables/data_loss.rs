@@ -30,7 +30,11 @@ impl DataLoss {
 impl From<&DataLoss> for v1::DataLoss {
     fn from(record: &DataLoss) -> Self {
         let session = Some((&record.session).into());
-        Self { frontend: record.frontend.to_string(), session, rolled_back: record.is_rollback }
+        Self {
+            frontend: record.frontend.to_string(),
+            session,
+            rolled_back: record.is_rollback,
+        }
     }
 }
 
@@ -40,7 +44,11 @@ impl TryFrom<&v1::DataLoss> for DataLoss {
     fn try_from(raw: &v1::DataLoss) -> Result<Self, ConvertError> {
         Ok(Self {
             frontend: FrontendId::new(&raw.frontend)?,
-            session: raw.session.as_ref().ok_or(ConvertError::Missing("session"))?.try_into()?,
+            session: raw
+                .session
+                .as_ref()
+                .ok_or(ConvertError::Missing("session"))?
+                .try_into()?,
             is_rollback: raw.rolled_back,
         })
     }
@@ -69,28 +77,39 @@ impl DataLossTable {
     }
 
     pub(crate) fn holds_pool(&self, pool: &Pool) -> bool {
-        !self.records.is_empty() && self.holds(pool.geometry.first_bits(), pool.geometry.last_bits())
+        !self.records.is_empty()
+            && self.holds(pool.geometry.first_bits(), pool.geometry.last_bits())
     }
 
     pub(crate) fn contains(&self, frontend: &FrontendId, session: &PreviousSession) -> bool {
-        self.records.iter().any(|record| record.is_about(frontend, session))
+        self.records
+            .iter()
+            .any(|record| record.is_about(frontend, session))
     }
 
     pub(crate) fn has_room_for(&self, frontend: &FrontendId) -> bool {
-        self.records.iter().filter(|record| record.frontend == *frontend).count() < RECORDS_PER_FRONTEND
+        self.records
+            .iter()
+            .filter(|record| record.frontend == *frontend)
+            .count()
+            < RECORDS_PER_FRONTEND
     }
 
     /// Whether an operator has dismissed this session, or the other cluster that it belongs to.
     pub(crate) fn is_dismissed(&self, frontend: &FrontendId, session: &PreviousSession) -> bool {
         self.dismissed.iter().any(|record| {
-            let is_same_cluster = !session.cluster.is_none() && record.session.cluster == session.cluster;
+            let is_same_cluster =
+                !session.cluster.is_none() && record.session.cluster == session.cluster;
             record.is_about(frontend, session) || is_same_cluster && !record.is_rollback
         })
     }
 
     /// Whether a new session with this epoch could be mistaken for a lost one.
     pub(crate) fn mentions(&self, epoch: Epoch) -> bool {
-        self.records.iter().chain(&self.dismissed).any(|record| record.session.epoch == epoch)
+        self.records
+            .iter()
+            .chain(&self.dismissed)
+            .any(|record| record.session.epoch == epoch)
     }
 
     pub(crate) fn add(&mut self, record: DataLoss) {
@@ -107,7 +126,14 @@ impl DataLossTable {
         self.held = AddressSpans::default();
         self.dismissed.extend(self.records.drain(..).map(|record| {
             let PreviousSession { cluster, epoch, .. } = record.session;
-            DataLoss { session: PreviousSession { cluster, epoch, ..PreviousSession::default() }, ..record }
+            DataLoss {
+                session: PreviousSession {
+                    cluster,
+                    epoch,
+                    ..PreviousSession::default()
+                },
+                ..record
+            }
         }));
     }
 
@@ -119,8 +145,15 @@ impl DataLossTable {
     }
 
     pub(crate) fn from_row(row: &v1::DataLossRow) -> Result<Self, ConvertError> {
-        let dismissed = row.dismissed.iter().map(DataLoss::try_from).collect::<Result<_, _>>()?;
-        let mut table = Self { dismissed, ..Self::default() };
+        let dismissed = row
+            .dismissed
+            .iter()
+            .map(DataLoss::try_from)
+            .collect::<Result<_, _>>()?;
+        let mut table = Self {
+            dismissed,
+            ..Self::default()
+        };
         for record in &row.records {
             table.add(record.try_into()?);
         }

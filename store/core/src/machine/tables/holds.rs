@@ -45,14 +45,23 @@ pub(crate) struct Holds {
 
 impl Default for Holds {
     fn default() -> Self {
-        Self { spans: BTreeMap::new(), floor: ClusterTime::NEVER, is_inherited: false, is_changed: false }
+        Self {
+            spans: BTreeMap::new(),
+            floor: ClusterTime::NEVER,
+            is_inherited: false,
+            is_changed: false,
+        }
     }
 }
 
 impl Holds {
     /// The spans that intersect this one, in order.
     pub(crate) fn at(&self, (first, last): Span) -> impl Iterator<Item = (Span, Hold)> {
-        let before = self.spans.range(..first).next_back().filter(|(_, (end, _))| *end >= first);
+        let before = self
+            .spans
+            .range(..first)
+            .next_back()
+            .filter(|(_, (end, _))| *end >= first);
         before
             .into_iter()
             .chain(self.spans.range(first..=last))
@@ -61,11 +70,17 @@ impl Holds {
 
     /// Each span with the end of its wait.
     pub(crate) fn ends(&self) -> impl Iterator<Item = (Span, ClusterTime)> {
-        self.spans.iter().map(|(first, (last, hold))| ((*first, *last), self.end_of(*hold)))
+        self.spans
+            .iter()
+            .map(|(first, (last, hold))| ((*first, *last), self.end_of(*hold)))
     }
 
     fn end_of(&self, hold: Hold) -> ClusterTime {
-        if hold.is_opened { ClusterTime::ZERO } else { hold.until.max(self.floor) }
+        if hold.is_opened {
+            ClusterTime::ZERO
+        } else {
+            hold.until.max(self.floor)
+        }
     }
 
     /// When the last of the holds in `span` that `counts` selects ends. `NEVER` if some address has no hold.
@@ -120,7 +135,10 @@ impl Holds {
 
     /// Merges `hold` into the whole of each span that intersects this one, so that single leases add no spans.
     pub(crate) fn raise(&mut self, span: Span, hold: Hold) {
-        let lower: Vec<_> = self.at(span).filter(|(_, old)| old.merged(hold) != *old).collect();
+        let lower: Vec<_> = self
+            .at(span)
+            .filter(|(_, old)| old.merged(hold) != *old)
+            .collect();
         for (span, old) in lower {
             self.set(span, old.merged(hold));
         }
@@ -163,25 +181,36 @@ impl Holds {
             prefixes: hold.has_prefixes,
             opened: hold.is_opened,
         });
-        (self.floor < ClusterTime::NEVER || !self.spans.is_empty() || self.is_inherited).then(|| {
-            v1::HoldsRow {
+        (self.floor < ClusterTime::NEVER || !self.spans.is_empty() || self.is_inherited).then(
+            || v1::HoldsRow {
                 floor_ms: self.floor.as_millis(),
                 holds: holds.collect(),
                 inherited: self.is_inherited,
-            }
-        })
+            },
+        )
     }
 
     pub(crate) fn from_row(row: &v1::HoldsRow) -> Result<Self, ConvertError> {
         let mut spans = BTreeMap::new();
         for raw in &row.holds {
-            let (first, last) = Span::try_from(raw.span.as_ref().ok_or(ConvertError::Missing("span"))?)?;
+            let (first, last) =
+                Span::try_from(raw.span.as_ref().ok_or(ConvertError::Missing("span"))?)?;
             let until = ClusterTime::from_millis(raw.until_ms);
-            let hold = Hold { until, is_known: raw.known, has_prefixes: raw.prefixes, is_opened: raw.opened };
+            let hold = Hold {
+                until,
+                is_known: raw.known,
+                has_prefixes: raw.prefixes,
+                is_opened: raw.opened,
+            };
             spans.insert(first, (last, hold));
         }
         let floor = ClusterTime::from_millis(row.floor_ms);
-        Ok(Self { spans, floor, is_inherited: row.inherited, is_changed: false })
+        Ok(Self {
+            spans,
+            floor,
+            is_inherited: row.inherited,
+            is_changed: false,
+        })
     }
 }
 

@@ -29,9 +29,20 @@ pub struct Hook {
 
 impl Hook {
     pub(crate) fn to_row(&self) -> v1::HookRow {
-        let Self { last_number, delivered, dropped, .. } = *self;
+        let Self {
+            last_number,
+            delivered,
+            dropped,
+            ..
+        } = *self;
         let (settings, dropped_at_ms) = (Some(self.settings.clone()), self.dropped_at.as_millis());
-        v1::HookRow { settings, last_number, delivered, dropped, dropped_at_ms }
+        v1::HookRow {
+            settings,
+            last_number,
+            delivered,
+            dropped,
+            dropped_at_ms,
+        }
     }
 
     fn count_queued(&mut self, row: &[u8]) {
@@ -52,7 +63,11 @@ pub struct HookEvent {
 impl HookEvent {
     fn decode(number: u64, row: &[u8]) -> Option<Self> {
         let row = v1::HookEventRow::decode(row).ok()?;
-        Some(Self { number, lease: Lease::decode(&row.lease).ok()?, row })
+        Some(Self {
+            number,
+            lease: Lease::decode(&row.lease).ok()?,
+            row,
+        })
     }
 }
 
@@ -85,7 +100,10 @@ impl HookTable {
     /// The number of a hook's oldest event.
     #[must_use]
     pub fn oldest(&self, id: u64) -> Option<u64> {
-        self.events.range((id, 0)..=(id, u64::MAX)).next().map(|((_, number), _)| *number)
+        self.events
+            .range((id, 0)..=(id, u64::MAX))
+            .next()
+            .map(|((_, number), _)| *number)
     }
 
     /// Adds a hook, or changes its settings and keeps its queue.
@@ -93,7 +111,13 @@ impl HookTable {
         let unused = self.by_id.last_key_value().map_or(1, |(id, _)| id + 1);
         let id = self.named(&settings.name).map_or(unused, |(id, _)| id);
         let old = self.by_id.remove(&id).unwrap_or_default();
-        self.by_id.insert(id, Hook { settings: settings.clone(), ..old });
+        self.by_id.insert(
+            id,
+            Hook {
+                settings: settings.clone(),
+                ..old
+            },
+        );
         if !settings.accounting {
             self.end_sessions(id);
         }
@@ -101,13 +125,20 @@ impl HookTable {
     }
 
     fn end_sessions(&mut self, id: u64) {
-        for key in Vec::from_iter(self.sessions.keys().copied().filter(|(hook, _)| *hook == id)) {
+        for key in Vec::from_iter(
+            self.sessions
+                .keys()
+                .copied()
+                .filter(|(hook, _)| *hook == id),
+        ) {
             self.sessions.remove(&key);
         }
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Outcome {
-        let Some((id, _)) = self.named(name) else { return Outcome::HookRemoved(None) };
+        let Some((id, _)) = self.named(name) else {
+            return Outcome::HookRemoved(None);
+        };
         while let Some(number) = self.oldest(id) {
             self.events.remove(&(id, number));
         }
@@ -117,11 +148,16 @@ impl HookTable {
 
     /// Queues an encoded event. A full queue drops its oldest events, since the newest describe the current leases.
     pub(crate) fn push(&mut self, id: u64, row: &[u8], now: ClusterTime) {
-        let Some(hook) = self.by_id.get_mut(&id) else { return };
+        let Some(hook) = self.by_id.get_mut(&id) else {
+            return;
+        };
         hook.last_number += 1;
         hook.count_queued(row);
         self.events.insert((id, hook.last_number), row.into());
-        while self.by_id.get(&id).is_some_and(|hook| hook.queue_bytes > hook.settings.queue_limit_bytes)
+        while self
+            .by_id
+            .get(&id)
+            .is_some_and(|hook| hook.queue_bytes > hook.settings.queue_limit_bytes)
             && let Some(oldest) = self.oldest(id)
         {
             self.drop_event(id, oldest, now);
@@ -156,16 +192,42 @@ impl HookTable {
     }
 
     pub(crate) fn load(&mut self, id: u64, row: v1::HookRow) {
-        let v1::HookRow { settings, last_number, delivered, dropped, dropped_at_ms } = row;
-        let (settings, dropped_at) = (settings.unwrap_or_default(), ClusterTime::from_millis(dropped_at_ms));
-        self.by_id
-            .load(id, Hook { settings, last_number, delivered, dropped, dropped_at, ..Hook::default() });
+        let v1::HookRow {
+            settings,
+            last_number,
+            delivered,
+            dropped,
+            dropped_at_ms,
+        } = row;
+        let (settings, dropped_at) = (
+            settings.unwrap_or_default(),
+            ClusterTime::from_millis(dropped_at_ms),
+        );
+        self.by_id.load(
+            id,
+            Hook {
+                settings,
+                last_number,
+                delivered,
+                dropped,
+                dropped_at,
+                ..Hook::default()
+            },
+        );
     }
 
     /// The hook must have been loaded first.
-    pub(crate) fn load_event(&mut self, id: u64, number: u64, row: &[u8]) -> Result<(), InvalidRow> {
+    pub(crate) fn load_event(
+        &mut self,
+        id: u64,
+        number: u64,
+        row: &[u8],
+    ) -> Result<(), InvalidRow> {
         HookEvent::decode(number, row).ok_or(InvalidRow::HookEvent)?;
-        self.by_id.loaded_mut(&id).ok_or(InvalidRow::MissingHook)?.count_queued(row);
+        self.by_id
+            .loaded_mut(&id)
+            .ok_or(InvalidRow::MissingHook)?
+            .count_queued(row);
         self.events.load((id, number), row.into());
         Ok(())
     }

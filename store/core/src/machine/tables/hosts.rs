@@ -68,7 +68,9 @@ impl HostTable {
 
     /// The hosts and their row numbers, from this row on.
     pub(crate) fn rows_from(&self, number: u64) -> impl Iterator<Item = (u64, &Arc<Host>)> {
-        self.records.iter_from(Bound::Included(&number)).map(|ByNumber(number, host)| (*number, host))
+        self.records
+            .iter_from(Bound::Included(&number))
+            .map(|ByNumber(number, host)| (*number, host))
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<Host>> {
@@ -80,8 +82,13 @@ impl HostTable {
     }
 
     /// The hosts with this [`Host::hostname`].
-    pub(crate) fn with_hostname(&self, hostname: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
-        let found = self.by_hostname.range((Box::from(hostname), 0)..=(Box::from(hostname), u64::MAX));
+    pub(crate) fn with_hostname(
+        &self,
+        hostname: &str,
+    ) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        let found = self
+            .by_hostname
+            .range((Box::from(hostname), 0)..=(Box::from(hostname), u64::MAX));
         found.filter_map(|(_, number)| self.get(*number))
     }
 
@@ -96,12 +103,21 @@ impl HostTable {
     /// The stored answer to a client's lookup.
     pub(crate) fn answer(&self, keys: &AnswerKeys) -> Option<&Arc<Host>> {
         let by_alias = || self.with_alias(keys.alias.as_ref()?);
-        self.with_key(&keys.key).or_else(by_alias).filter(|host| host.answer().is_some())
+        self.with_key(&keys.key)
+            .or_else(by_alias)
+            .filter(|host| host.answer().is_some())
     }
 
     pub(crate) fn with_alias(&self, alias: &HostKey) -> Option<&Arc<Host>> {
-        let (found, key) = self.aliases.range((Box::from(alias.as_bytes()), None)..).next()?;
-        if **found == *alias.as_bytes() { self.with_key(key.as_ref()?) } else { None }
+        let (found, key) = self
+            .aliases
+            .range((Box::from(alias.as_bytes()), None)..)
+            .next()?;
+        if **found == *alias.as_bytes() {
+            self.with_key(key.as_ref()?)
+        } else {
+            None
+        }
     }
 
     pub(crate) fn has_answers(&self) -> bool {
@@ -113,7 +129,9 @@ impl HostTable {
     }
 
     pub(crate) fn with_suffixes(&self) -> impl Iterator<Item = &Arc<Host>> {
-        self.with_suffixes.iter().filter_map(|name| self.named(name))
+        self.with_suffixes
+            .iter()
+            .filter_map(|name| self.named(name))
     }
 
     /// Adds a host. Its name and key must be unique.
@@ -134,7 +152,8 @@ impl HostTable {
         }
         self.with_suffixes.remove(name);
         if let Some(answer) = host.answer() {
-            self.aliases.remove(&(answer.alias[..].into(), Some(host.key.clone())));
+            self.aliases
+                .remove(&(answer.alias[..].into(), Some(host.key.clone())));
             match self.answers_by_link.get_mut(host.key.link()) {
                 Some(count) if *count > 1 => *count -= 1,
                 _ => drop(self.answers_by_link.remove(host.key.link())),
@@ -163,7 +182,9 @@ impl HostTable {
                 self.index_key_and_suffixes(host);
             }
             names.sort_unstable_by(|one, other| {
-                one.0.cmp(&other.0).then_with(|| one.1.key().cmp(other.1.key()))
+                one.0
+                    .cmp(&other.0)
+                    .then_with(|| one.1.key().cmp(other.1.key()))
             });
             for (_, record) in names {
                 self.by_name.append(record);
@@ -190,12 +211,17 @@ impl HostTable {
 
     fn index_key_and_suffixes(&mut self, host: &Arc<Host>) {
         if let Some(answer) = host.answer() {
-            *self.answers_by_link.entry(host.key.link().into()).or_default() += 1;
+            *self
+                .answers_by_link
+                .entry(host.key.link().into())
+                .or_default() += 1;
             if !answer.alias.is_empty() {
-                self.aliases.insert((answer.alias[..].into(), Some(host.key.clone())));
+                self.aliases
+                    .insert((answer.alias[..].into(), Some(host.key.clone())));
             }
         } else {
-            self.shapes.extend(host.key.variants().map(|key| key.shape()));
+            self.shapes
+                .extend(host.key.variants().map(|key| key.shape()));
             if !host.settings().suffixes.is_empty() {
                 self.with_suffixes.insert(host.name.clone());
             }
@@ -207,7 +233,11 @@ impl HostTable {
     pub(crate) fn check(&self) -> Result<(), IndexError> {
         let keys = self.values().flat_map(|host| host.key.variants()).count();
         let consistent = [self.by_name.len(), self.by_key.len()] == [self.records.len(), keys];
-        if consistent { Ok(()) } else { Err(IndexError::Hosts) }
+        if consistent {
+            Ok(())
+        } else {
+            Err(IndexError::Hosts)
+        }
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<u64> {
@@ -215,7 +245,9 @@ impl HostTable {
     }
 
     pub(crate) fn after(&self, name: &str) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
-        self.by_name.iter_from(Bound::Excluded(name)).map(|record| &record.1)
+        self.by_name
+            .iter_from(Bound::Excluded(name))
+            .map(|record| &record.1)
     }
 }
 

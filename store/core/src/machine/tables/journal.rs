@@ -21,7 +21,10 @@ pub const EVENTS_MAX: usize = 10_000;
 impl Journal {
     pub(crate) fn record(&mut self, events: &[EventRow], number_min: Option<u64>) -> Outcome {
         for event in events {
-            self.insert((self.last_number() + 1).max(number_min.unwrap_or(0)), event.clone());
+            self.insert(
+                (self.last_number() + 1).max(number_min.unwrap_or(0)),
+                event.clone(),
+            );
             if self.len() > EVENTS_MAX
                 && let Some(oldest) = self.keys().next().copied()
             {
@@ -44,7 +47,10 @@ pub(crate) const SAMPLES_MAX: usize = 288;
 
 impl Samples {
     pub(crate) fn record(&mut self, sample: &SampleRow) -> Outcome {
-        self.insert(self.last_key_value().map_or(1, |(number, _)| number + 1), sample.clone());
+        self.insert(
+            self.last_key_value().map_or(1, |(number, _)| number + 1),
+            sample.clone(),
+        );
         if self.len() > SAMPLES_MAX
             && let Some(oldest) = self.keys().next().copied()
         {
@@ -64,8 +70,13 @@ impl AuditLog {
     pub(crate) fn record(&mut self, records: &[AuditRecord], number_min: Option<u64>) -> Outcome {
         for record in records {
             let mut latest = self.iter().rev().take(MATCH_WINDOW);
-            let existing = latest.find(|(_, existing)| existing.id == record.id).map(|(number, _)| *number);
-            let next = self.last_key_value().map_or(1, |(number, _)| number + 1).max(number_min.unwrap_or(0));
+            let existing = latest
+                .find(|(_, existing)| existing.id == record.id)
+                .map(|(number, _)| *number);
+            let next = self
+                .last_key_value()
+                .map_or(1, |(number, _)| number + 1)
+                .max(number_min.unwrap_or(0));
             self.insert(existing.unwrap_or(next), record.clone());
             if self.len() > RECORDS_MAX
                 && let Some(oldest) = self.keys().next().copied()

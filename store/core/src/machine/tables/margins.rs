@@ -23,7 +23,10 @@ pub(crate) struct PendingDecrease {
 impl Margins {
     /// Applies new settings. Increases take effect immediately, and the wait for decreases restarts.
     pub(crate) fn update(&mut self, new: Timing) {
-        *self = Self { largest: Some(self.largest.map_or(new, |old| old.at_least(new))), decrease: None };
+        *self = Self {
+            largest: Some(self.largest.map_or(new, |old| old.at_least(new))),
+            decrease: None,
+        };
     }
 
     /// Restarts the wait after a restore, which discards the log and the sessions.
@@ -32,7 +35,11 @@ impl Margins {
     }
 
     pub(crate) fn to_row(&self) -> (Option<v1::Timing>, Option<v1::TimingLowering>) {
-        let largest = |Timing { drift_ppm, packet_delay_ms, send_ms }| v1::Timing {
+        let largest = |Timing {
+                           drift_ppm,
+                           packet_delay_ms,
+                           send_ms,
+                       }| v1::Timing {
             rho_ppm: drift_ppm,
             flight_ms: packet_delay_ms,
             send_ms,
@@ -45,15 +52,25 @@ impl Margins {
     }
 
     pub(crate) fn from_row(row: &v1::ClusterRow) -> Self {
-        let largest = |v1::Timing { rho_ppm: drift_ppm, flight_ms: packet_delay_ms, send_ms }| Timing {
+        let largest = |v1::Timing {
+                           rho_ppm: drift_ppm,
+                           flight_ms: packet_delay_ms,
+                           send_ms,
+                       }| Timing {
             drift_ppm,
             packet_delay_ms,
             send_ms,
         };
-        let decrease = |v1::TimingLowering { unread_index, until_ms }| PendingDecrease {
+        let decrease = |v1::TimingLowering {
+                            unread_index,
+                            until_ms,
+                        }| PendingDecrease {
             unacked: unread_index.map(LogIndex),
             until: ClusterTime::from_millis(until_ms),
         };
-        Self { largest: row.timing_max.map(largest), decrease: row.timing_lowering.map(decrease) }
+        Self {
+            largest: row.timing_max.map(largest),
+            decrease: row.timing_lowering.map(decrease),
+        }
     }
 }

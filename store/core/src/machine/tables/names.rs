@@ -46,9 +46,15 @@ impl Deref for NameTable {
 /// The updates of a row that can be sent, and whether each is the reverse one. A PTR record is added only once its
 /// name is the client's (RFC 4703 §5.4).
 pub(crate) fn ready_updates(row: &NameRow) -> impl Iterator<Item = (&ZoneUpdate, bool)> {
-    let has_name =
-        row.removing || row.forward.as_ref().is_none_or(|update| update.state() == UpdateState::Done);
-    let reverse = row.reverse.as_ref().filter(|update| has_name || !update.old_fqdn.is_empty());
+    let has_name = row.removing
+        || row
+            .forward
+            .as_ref()
+            .is_none_or(|update| update.state() == UpdateState::Done);
+    let reverse = row
+        .reverse
+        .as_ref()
+        .filter(|update| has_name || !update.old_fqdn.is_empty());
     let both = [(row.forward.as_ref(), false), (reverse, true)];
     both.into_iter()
         .filter_map(|(update, is_reverse)| Some((update?, is_reverse)))
@@ -69,8 +75,11 @@ impl NameTable {
 
     fn index(&mut self, address: u128, row: &NameRow, added: bool) {
         for (update, _) in ready_updates(row) {
-            let queues =
-                if update.state() == UpdateState::Refused { &mut self.refused } else { &mut self.queues };
+            let queues = if update.state() == UpdateState::Refused {
+                &mut self.refused
+            } else {
+                &mut self.queues
+            };
             let queue = queues.entry(update.zone.clone()).or_default();
             if added {
                 queue.insert((row.version, address));
@@ -86,10 +95,12 @@ impl NameTable {
         };
         if added {
             *count += 1;
-            self.by_name.insert((row.fqdn.clone(), row.duid.clone(), address));
+            self.by_name
+                .insert((row.fqdn.clone(), row.duid.clone(), address));
         } else {
             *count -= 1;
-            self.by_name.remove(&(row.fqdn.clone(), row.duid.clone(), address));
+            self.by_name
+                .remove(&(row.fqdn.clone(), row.duid.clone(), address));
         }
     }
 
@@ -105,24 +116,37 @@ impl NameTable {
         self.counts
     }
 
-    pub(crate) fn named<'t>(&'t self, fqdn: &str) -> impl Iterator<Item = (u128, &'t NameRow)> + use<'t> {
+    pub(crate) fn named<'t>(
+        &'t self,
+        fqdn: &str,
+    ) -> impl Iterator<Item = (u128, &'t NameRow)> + use<'t> {
         let rest = self.by_name.range((fqdn.to_owned(), Vec::new(), 0)..);
         let fqdn = fqdn.to_owned();
-        rest.take_while(move |(other, ..)| *other == fqdn).filter_map(|(.., address)| self.row_at(*address))
+        rest.take_while(move |(other, ..)| *other == fqdn)
+            .filter_map(|(.., address)| self.row_at(*address))
     }
 
     /// The rows whose name is `hostname`, with or without a domain appended.
-    pub(crate) fn with_hostname(&self, hostname: &str) -> impl Iterator<Item = (u128, &NameRow)> + use<'_> {
+    pub(crate) fn with_hostname(
+        &self,
+        hostname: &str,
+    ) -> impl Iterator<Item = (u128, &NameRow)> + use<'_> {
         // In ASCII, '/' follows '.'.
         let [first, end] = ['.', '/'].map(|next| (format!("{hostname}{next}"), Vec::new(), 0));
-        self.named(hostname)
-            .chain(self.by_name.range(first..end).filter_map(|(.., address)| self.row_at(*address)))
+        self.named(hostname).chain(
+            self.by_name
+                .range(first..end)
+                .filter_map(|(.., address)| self.row_at(*address)),
+        )
     }
 
     /// The rows with the same name and client as `row`.
     pub(crate) fn siblings(&self, row: &NameRow) -> impl Iterator<Item = (u128, &NameRow)> {
-        let [first, last] = [0, u128::MAX].map(|address| (row.fqdn.clone(), row.duid.clone(), address));
-        self.by_name.range(first..=last).filter_map(|(.., address)| self.row_at(*address))
+        let [first, last] =
+            [0, u128::MAX].map(|address| (row.fqdn.clone(), row.duid.clone(), address));
+        self.by_name
+            .range(first..=last)
+            .filter_map(|(.., address)| self.row_at(*address))
     }
 
     fn row_at(&self, address: u128) -> Option<(u128, &NameRow)> {
@@ -136,7 +160,13 @@ impl NameTable {
 
     /// Replaces the old cluster's log index in a restored row.
     pub(crate) fn detach(&mut self, address: u128, applied: LogIndex) {
-        self.set(address, self.rows.get(&address).map(|row| NameRow { version: applied.0, ..row.clone() }));
+        self.set(
+            address,
+            self.rows.get(&address).map(|row| NameRow {
+                version: applied.0,
+                ..row.clone()
+            }),
+        );
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<u128> {

@@ -68,13 +68,19 @@ pub(crate) struct OldFrontend {
 
 impl OldFrontend {
     pub(crate) fn awaiting(newest: Epoch) -> Self {
-        Self { newest, ..Self::default() }
+        Self {
+            newest,
+            ..Self::default()
+        }
     }
 }
 
 impl OldFrontends {
     pub(crate) fn awaited(&self) -> impl Iterator<Item = &FrontendId> {
-        self.by_name.iter().filter(|(_, old)| old.handed_over < old.newest).map(|(name, _)| name)
+        self.by_name
+            .iter()
+            .filter(|(_, old)| old.handed_over < old.newest)
+            .map(|(name, _)| name)
     }
 
     /// Whether ranges may be granted although old promises are still valid.
@@ -87,7 +93,11 @@ impl OldFrontends {
 
     /// Whether the handover is complete and included the hosts, which that of release 0.2.0 does not.
     pub(crate) fn knows_hosts(&self) -> bool {
-        self.is_complete() && self.by_name.values().all(|old| old.newest.is_none() || old.is_whole)
+        self.is_complete()
+            && self
+                .by_name
+                .values()
+                .all(|old| old.newest.is_none() || old.is_whole)
     }
 
     /// After a complete handover, the lost cluster's log index up to which the frontends knew every lease at an
@@ -96,7 +106,11 @@ impl OldFrontends {
         if self.closed.intersects(prefix.bits(), prefix.last_bits()) {
             return LogIndex(0);
         }
-        let indexes = self.by_name.values().filter(|old| !old.newest.is_none()).map(|old| old.index);
+        let indexes = self
+            .by_name
+            .values()
+            .filter(|old| !old.newest.is_none())
+            .map(|old| old.index);
         indexes.min().unwrap_or_default()
     }
 
@@ -122,14 +136,19 @@ impl OldFrontends {
             may_end_wait: self.may_end_wait,
             frontends: frontends.collect(),
             closed: closed.collect(),
-            succession: Some(self.succession.to_row()).filter(|row| *row != v1::Succession::default()),
+            succession: Some(self.succession.to_row())
+                .filter(|row| *row != v1::Succession::default()),
         };
-        (!row.frontends.is_empty() || !row.closed.is_empty() || row.succession.is_some()).then_some(row)
+        (!row.frontends.is_empty() || !row.closed.is_empty() || row.succession.is_some())
+            .then_some(row)
     }
 
     pub(crate) fn from_row(row: &v1::HandoverRow) -> Result<Self, ConvertError> {
-        let mut state =
-            Self { network_version: row.network_version, may_end_wait: row.may_end_wait, ..Self::default() };
+        let mut state = Self {
+            network_version: row.network_version,
+            may_end_wait: row.may_end_wait,
+            ..Self::default()
+        };
         for raw in &row.frontends {
             let old = OldFrontend {
                 newest: Epoch(raw.newest),
@@ -143,9 +162,16 @@ impl OldFrontends {
             state.by_name.insert(FrontendId::new(&raw.name)?, old);
         }
         for span in &row.closed {
-            state.closed.load(address(&span.first, "first")?, address(&span.last, "last")?);
+            state
+                .closed
+                .load(address(&span.first, "first")?, address(&span.last, "last")?);
         }
-        state.succession = row.succession.as_ref().map(Succession::from_row).transpose()?.unwrap_or_default();
+        state.succession = row
+            .succession
+            .as_ref()
+            .map(Succession::from_row)
+            .transpose()?
+            .unwrap_or_default();
         Ok(state)
     }
 }
@@ -172,8 +198,9 @@ impl Succession {
     }
 
     fn from_row(row: &v1::Succession) -> Result<Self, ConvertError> {
-        let witness =
-            |raw: &v1::HandoverFrontend| FrontendId::new(&raw.name).map(|name| (name, Epoch(raw.newest)));
+        let witness = |raw: &v1::HandoverFrontend| {
+            FrontendId::new(&raw.name).map(|name| (name, Epoch(raw.newest)))
+        };
         let mut unrecorded = AddressSpans::default();
         for span in &row.unrecorded {
             let (first, last) = Span::try_from(span)?;
@@ -181,7 +208,11 @@ impl Succession {
         }
         Ok(Self {
             predecessors: row.predecessors.iter().copied().map(ClusterId).collect(),
-            witnesses: row.witnesses.iter().map(witness).collect::<Result<_, _>>()?,
+            witnesses: row
+                .witnesses
+                .iter()
+                .map(witness)
+                .collect::<Result<_, _>>()?,
             rows_index: LogIndex(row.rows_index),
             restored_at: ClusterTime::from_millis(row.restored_at_ms),
             accepts_until: ClusterTime::from_millis(row.accepts_until_ms),

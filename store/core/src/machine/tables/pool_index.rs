@@ -41,9 +41,19 @@ struct Limits {
 impl Limits {
     fn of(state: &PoolState) -> Self {
         let (configured, worst_case) = (PromiseLimits::of(&state.pool), state.worst_case_limits());
-        let since = if configured == worst_case { None } else { state.unacked.map(|unacked| unacked.since) };
+        let since = if configured == worst_case {
+            None
+        } else {
+            state.unacked.map(|unacked| unacked.since)
+        };
         let relationship = state.pool.relationship;
-        Self { relationship, configured, worst_case, since, is_unsettled: state.is_unsettled() }
+        Self {
+            relationship,
+            configured,
+            worst_case,
+            since,
+            is_unsettled: state.is_unsettled(),
+        }
     }
 }
 
@@ -51,17 +61,33 @@ impl PoolIndex {
     pub(super) fn new(pools: &BTreeMap<PoolId, PoolState>) -> Self {
         let mut index = Self::default();
         for (&pool, state) in pools {
-            let (first, last) = (state.pool.geometry.first_bits(), state.pool.geometry.last_bits());
+            let (first, last) = (
+                state.pool.geometry.first_bits(),
+                state.pool.geometry.last_bits(),
+            );
             index.by_link.push((state.pool.link, pool));
-            index.by_address.push(Extent { first, last, highest: last, pool });
-            index.by_limits.entry(Limits::of(state)).or_default().insert(pool);
-            index.limit_changes.extend(state.unacked.map(|unacked| (unacked.since, pool)));
+            index.by_address.push(Extent {
+                first,
+                last,
+                highest: last,
+                pool,
+            });
+            index
+                .by_limits
+                .entry(Limits::of(state))
+                .or_default()
+                .insert(pool);
+            index
+                .limit_changes
+                .extend(state.unacked.map(|unacked| (unacked.since, pool)));
             if let Some(from) = state.first_withdrawn() {
                 index.withdrawn_bounds.extend([(from, pool), (last, pool)]);
             }
         }
         index.by_link.sort_unstable();
-        index.by_address.sort_unstable_by_key(|extent| (extent.first, extent.pool));
+        index
+            .by_address
+            .sort_unstable_by_key(|extent| (extent.first, extent.pool));
         let mut highest = 0;
         for extent in &mut index.by_address {
             highest = extent.last.max(highest);
@@ -81,35 +107,53 @@ impl PoolIndex {
         }
         if let Some(from) = state.first_withdrawn() {
             self.withdrawn_bounds.remove(&(from, pool));
-            self.withdrawn_bounds.remove(&(state.pool.geometry.last_bits(), pool));
+            self.withdrawn_bounds
+                .remove(&(state.pool.geometry.last_bits(), pool));
         }
     }
 
     /// One pool for each [`Limits`] value.
     pub(super) fn with_distinct_limits(&self) -> impl Iterator<Item = PoolId> {
-        self.by_limits.values().filter_map(|pools| pools.first().copied())
+        self.by_limits
+            .values()
+            .filter_map(|pools| pools.first().copied())
     }
 
     /// The latest change of any pool's limits up to a log index.
     pub(super) fn last_limit_change(&self, up_to: LogIndex) -> Option<LogIndex> {
-        self.limit_changes.range(..=(up_to, PoolId(u32::MAX))).next_back().map(|(since, _)| *since)
+        self.limit_changes
+            .range(..=(up_to, PoolId(u32::MAX)))
+            .next_back()
+            .map(|(since, _)| *since)
     }
 
     /// Encloses all addresses that pools no longer offer.
     pub(super) fn former_span(&self) -> Option<(u128, u128)> {
-        Some((self.withdrawn_bounds.first()?.0, self.withdrawn_bounds.last()?.0))
+        Some((
+            self.withdrawn_bounds.first()?.0,
+            self.withdrawn_bounds.last()?.0,
+        ))
     }
 
     /// The pools of a link, by id.
     pub(super) fn on_link(&self, link: LinkId) -> impl Iterator<Item = PoolId> {
         let start = self.by_link.partition_point(|(other, _)| *other < link);
-        self.by_link[start..].iter().take_while(move |(other, _)| *other == link).map(|(_, pool)| *pool)
+        self.by_link[start..]
+            .iter()
+            .take_while(move |(other, _)| *other == link)
+            .map(|(_, pool)| *pool)
     }
 
     /// The pools that have an address in `first..=last`.
     pub(super) fn overlapping(&self, first: u128, last: u128) -> impl Iterator<Item = PoolId> {
-        let start = self.by_address.partition_point(|extent| extent.highest < first);
-        let candidates = self.by_address[start..].iter().take_while(move |extent| extent.first <= last);
-        candidates.filter(move |extent| first <= extent.last).map(|extent| extent.pool)
+        let start = self
+            .by_address
+            .partition_point(|extent| extent.highest < first);
+        let candidates = self.by_address[start..]
+            .iter()
+            .take_while(move |extent| extent.first <= last);
+        candidates
+            .filter(move |extent| first <= extent.last)
+            .map(|extent| extent.pool)
     }
 }

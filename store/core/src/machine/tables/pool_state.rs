@@ -83,12 +83,22 @@ impl PoolState {
     /// Whether this address or prefix of the pool may still be leased.
     pub(crate) fn offers(&self, prefix: Prefix) -> bool {
         self.retired.is_none()
-            && self.pool.geometry.slot_of(prefix).is_some_and(|slot| slot <= self.offered_last_slot)
+            && self
+                .pool
+                .geometry
+                .slot_of(prefix)
+                .is_some_and(|slot| slot <= self.offered_last_slot)
     }
 
     /// The first and last offered address.
     pub(crate) fn offered_span(&self) -> (u128, u128) {
-        (self.pool.geometry.first_bits(), self.pool.geometry.prefix_at(self.offered_last_slot).last_bits())
+        (
+            self.pool.geometry.first_bits(),
+            self.pool
+                .geometry
+                .prefix_at(self.offered_last_slot)
+                .last_bits(),
+        )
     }
 
     /// The first address that is no longer offered, if the pool is retired or truncated.
@@ -96,7 +106,8 @@ impl PoolState {
         if self.retired.is_some() {
             return Some(self.pool.geometry.first_bits());
         }
-        self.truncated.map(|_| self.offered_span().1.saturating_add(1))
+        self.truncated
+            .map(|_| self.offered_span().1.saturating_add(1))
     }
 
     /// The index of the last range with offered addresses.
@@ -106,7 +117,10 @@ impl PoolState {
 
     /// Whether a range includes addresses that are no longer offered.
     pub(crate) fn reaches_past_offer(&self, index: u64) -> bool {
-        self.pool.geometry.slots_of(index).is_none_or(|(_, last)| last > self.offered_last_slot)
+        self.pool
+            .geometry
+            .slots_of(index)
+            .is_none_or(|(_, last)| last > self.offered_last_slot)
     }
 
     /// The first and last offered address of a range.
@@ -114,7 +128,12 @@ impl PoolState {
         let geometry = &self.pool.geometry;
         let (first, last) = geometry.slots_of(index)?;
         let last = last.min(self.offered_last_slot);
-        (first <= last).then(|| (geometry.prefix_at(first).bits(), geometry.prefix_at(last).last_bits()))
+        (first <= last).then(|| {
+            (
+                geometry.prefix_at(first).bits(),
+                geometry.prefix_at(last).last_bits(),
+            )
+        })
     }
 
     pub(crate) fn to_row(&self) -> v1::PoolRow {
@@ -133,7 +152,10 @@ impl PoolState {
             offered_last_slot: Some(self.offered_last_slot),
             cut_index: self.truncated.unwrap_or_default().0,
             unclean_below: self.unclean_below,
-            sweep_from: self.sweep_from.map(|bits| bits.to_be_bytes().to_vec()).unwrap_or_default(),
+            sweep_from: self
+                .sweep_from
+                .map(|bits| bits.to_be_bytes().to_vec())
+                .unwrap_or_default(),
             look_from: self.recheck_from,
             unread: self.unacked.map(UnackedLimits::to_row),
             ahead_next: self.ahead_next,
@@ -149,7 +171,9 @@ impl PoolState {
         };
         let max = PromiseLimits::from_wire(row.mclt_secs_max, row.autonomy_ms_max);
         Ok(Self {
-            valid_max: row.valid_secs_max.map_or(max_lifetime(&pool), Lifetime::from_wire),
+            valid_max: row
+                .valid_secs_max
+                .map_or(max_lifetime(&pool), Lifetime::from_wire),
             offered_last_slot: row.offered_last_slot.unwrap_or(pool.geometry.last_slot()),
             truncated: (row.cut_index != 0).then_some(LogIndex(row.cut_index)),
             unclean_below: row.unclean_below,
@@ -170,12 +194,16 @@ impl PoolState {
 
     /// The pool's largest limits so far.
     pub(crate) fn largest_ever(&self) -> PromiseLimits {
-        PromiseLimits { mclt: self.mclt_max, autonomy: self.autonomy_max }
+        PromiseLimits {
+            mclt: self.mclt_max,
+            autonomy: self.autonomy_max,
+        }
     }
 
     /// The largest limits that any session may still use.
     pub(crate) fn worst_case_limits(&self) -> PromiseLimits {
-        self.unacked.map_or(self.largest_ever(), |unacked| unacked.largest)
+        self.unacked
+            .map_or(self.largest_ever(), |unacked| unacked.largest)
     }
 
     /// The largest limits that a session may use after acknowledging `acked`.
@@ -192,9 +220,16 @@ impl PoolState {
     /// acknowledged the previous change.
     pub(crate) fn change_limits(&mut self, new: PromiseLimits, at: LogIndex, all_acked: bool) {
         let current = PromiseLimits::of(&self.pool);
-        let before = if all_acked { current } else { self.worst_case_limits().largest(current) };
+        let before = if all_acked {
+            current
+        } else {
+            self.worst_case_limits().largest(current)
+        };
         if self.unacked.is_none() || new != current {
-            self.unacked = Some(UnackedLimits { largest: before.largest(new), since: at });
+            self.unacked = Some(UnackedLimits {
+                largest: before.largest(new),
+                since: at,
+            });
         }
     }
 
@@ -202,6 +237,9 @@ impl PoolState {
     /// that index still use them.
     pub(crate) fn inherit_limits(&mut self, former: PromiseLimits, at: LogIndex) {
         let since = self.unacked.map_or(at, |unacked| unacked.since.max(at));
-        self.unacked = Some(UnackedLimits { largest: self.worst_case_limits().largest(former), since });
+        self.unacked = Some(UnackedLimits {
+            largest: self.worst_case_limits().largest(former),
+            since,
+        });
     }
 }

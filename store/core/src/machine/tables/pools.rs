@@ -71,7 +71,12 @@ impl PoolTable {
     }
 
     /// Records that a partner was asked to return ranges on behalf of a session.
-    pub(crate) fn record_return_request(&mut self, id: PoolId, on_behalf_of: Epoch, at: ClusterTime) {
+    pub(crate) fn record_return_request(
+        &mut self,
+        id: PoolId,
+        on_behalf_of: Epoch,
+        at: ClusterTime,
+    ) {
         if let Some(state) = self.records.get_mut(&id) {
             state.return_requested_for = on_behalf_of;
             state.return_requested_at = at;
@@ -118,7 +123,11 @@ impl PoolTable {
 
     /// Sets where to resume the sweep of a pool. `None` ends it.
     pub(crate) fn continue_sweep(&mut self, id: PoolId, from: Option<u128>) {
-        let state = if from.is_some() { self.records.get_mut(&id) } else { self.get_mut(id) };
+        let state = if from.is_some() {
+            self.records.get_mut(&id)
+        } else {
+            self.get_mut(id)
+        };
         if let Some(state) = state {
             state.sweep_from = from;
         }
@@ -134,30 +143,43 @@ impl PoolTable {
     }
 
     /// The pools that can hold a link's leases of one kind, by id.
-    pub(crate) fn compatible(&self, link: LinkId, kind: IaKind) -> impl Iterator<Item = &PoolState> {
-        self.on_link(link).filter(move |state| state.pool.kind == kind)
+    pub(crate) fn compatible(
+        &self,
+        link: LinkId,
+        kind: IaKind,
+    ) -> impl Iterator<Item = &PoolState> {
+        self.on_link(link)
+            .filter(move |state| state.pool.kind == kind)
     }
 
     /// The pools that have an address in `first..=last`, offered or not.
     pub(crate) fn overlapping(&self, first: u128, last: u128) -> impl Iterator<Item = &PoolState> {
-        self.index().overlapping(first, last).filter_map(|id| self.get(&id))
+        self.index()
+            .overlapping(first, last)
+            .filter_map(|id| self.get(&id))
     }
 
     /// The retired pools that overlap `successor`.
     pub(crate) fn former_pools(&self, successor: &PoolState) -> impl Iterator<Item = &PoolState> {
         let pool = &successor.pool;
         self.overlapping(pool.geometry.first_bits(), pool.geometry.last_bits())
-            .filter(|old| old.retired.is_some() && (old.pool.kind, old.pool.link) == (pool.kind, pool.link))
+            .filter(|old| {
+                old.retired.is_some() && (old.pool.kind, old.pool.link) == (pool.kind, pool.link)
+            })
     }
 
     /// Stands for all pools where only the relationship, the limits and `is_unsettled` matter. Most pools share them.
     pub(crate) fn with_distinct_limits(&self) -> impl Iterator<Item = &PoolState> {
-        self.index().with_distinct_limits().filter_map(|id| self.get(&id))
+        self.index()
+            .with_distinct_limits()
+            .filter_map(|id| self.get(&id))
     }
 
     /// Whether advancing from log index `from` to the higher `to` passes any pool's last change of limits.
     pub(crate) fn crosses_limit_change(&self, from: LogIndex, to: LogIndex) -> bool {
-        self.index().last_limit_change(to).is_some_and(|since| from < since)
+        self.index()
+            .last_limit_change(to)
+            .is_some_and(|since| from < since)
     }
 
     /// Encloses all addresses that pools no longer offer.

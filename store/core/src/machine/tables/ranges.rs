@@ -38,8 +38,12 @@ pub(crate) struct RangeState {
 
 impl RangeState {
     /// A range in which other pools or an old cluster may have assigned leases.
-    pub(crate) const UNKNOWN: Self =
-        Self { used: RangeUse::Skipped, unclean: true, replaced: false, reopened: false };
+    pub(crate) const UNKNOWN: Self = Self {
+        used: RangeUse::Skipped,
+        unclean: true,
+        replaced: false,
+        reopened: false,
+    };
 
     pub(crate) fn owner(&self) -> Option<Epoch> {
         match self.used {
@@ -68,7 +72,12 @@ impl RangeState {
             (false, false, _) => RangeUse::Granted(owner),
             (false, true, _) => RangeUse::Closed(owner),
         };
-        Self { used, unclean: row.unclean, replaced: row.replaced, reopened: row.reopened }
+        Self {
+            used,
+            unclean: row.unclean,
+            replaced: row.replaced,
+            reopened: row.reopened,
+        }
     }
 }
 
@@ -96,8 +105,16 @@ pub(crate) struct OwnerRanges {
 
 impl OwnerRanges {
     fn update(&mut self, range: RangeId, is_open: bool, added: bool) {
-        let count = if is_open { &mut self.open } else { &mut self.closed };
-        *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        let count = if is_open {
+            &mut self.open
+        } else {
+            &mut self.closed
+        };
+        *count = if added {
+            *count + 1
+        } else {
+            count.saturating_sub(1)
+        };
         if is_open && added && self.open_from.is_none_or(|from| range < from) {
             self.open_from = Some(range);
         }
@@ -117,8 +134,12 @@ pub(crate) struct PoolRanges {
     pub(crate) skipped: BTreeSet<u64>,
 }
 
-static NO_RANGES: PoolRanges =
-    PoolRanges { granted: 0, closed: BTreeMap::new(), free: BTreeSet::new(), skipped: BTreeSet::new() };
+static NO_RANGES: PoolRanges = PoolRanges {
+    granted: 0,
+    closed: BTreeMap::new(),
+    free: BTreeSet::new(),
+    skipped: BTreeSet::new(),
+};
 
 impl PoolRanges {
     /// The total number of range records.
@@ -128,7 +149,13 @@ impl PoolRanges {
     }
 
     fn update(&mut self, index: u64, used: RangeUse, added: bool) {
-        let change = |count: &mut u64| *count = if added { *count + 1 } else { count.saturating_sub(1) };
+        let change = |count: &mut u64| {
+            *count = if added {
+                *count + 1
+            } else {
+                count.saturating_sub(1)
+            }
+        };
         let change_set = |set: &mut BTreeSet<u64>| {
             if added {
                 set.insert(index);
@@ -174,22 +201,56 @@ impl RangeTable {
 
     /// Forbids adoption in a range (R7).
     pub(crate) fn mark_unclean(&mut self, range: RangeId) {
-        if let Some(state) = self.records.get(&range).filter(|state| !state.unclean).copied() {
-            self.set(range, RangeState { unclean: true, ..state });
+        if let Some(state) = self
+            .records
+            .get(&range)
+            .filter(|state| !state.unclean)
+            .copied()
+        {
+            self.set(
+                range,
+                RangeState {
+                    unclean: true,
+                    ..state
+                },
+            );
         }
     }
 
     /// Marks an unowned range as skipped, so that it is checked against other pools before being granted.
     pub(crate) fn skip(&mut self, range: RangeId) {
-        if let Some(state) = self.records.get(&range).filter(|state| state.owner().is_none()).copied() {
-            self.set(range, RangeState { used: RangeUse::Skipped, ..state });
+        if let Some(state) = self
+            .records
+            .get(&range)
+            .filter(|state| state.owner().is_none())
+            .copied()
+        {
+            self.set(
+                range,
+                RangeState {
+                    used: RangeUse::Skipped,
+                    ..state
+                },
+            );
         }
     }
 
     /// Skips a free range of a crashed session, so that it is granted last in case its disk was reverted (R12).
     pub(crate) fn mark_reopened(&mut self, range: RangeId) {
-        if let Some(state) = self.records.get(&range).filter(|state| state.used == RangeUse::Free).copied() {
-            self.set(range, RangeState { used: RangeUse::Skipped, reopened: true, ..state });
+        if let Some(state) = self
+            .records
+            .get(&range)
+            .filter(|state| state.used == RangeUse::Free)
+            .copied()
+        {
+            self.set(
+                range,
+                RangeState {
+                    used: RangeUse::Skipped,
+                    reopened: true,
+                    ..state
+                },
+            );
         }
     }
 
@@ -206,8 +267,13 @@ impl RangeTable {
 
     /// Adds a record to the indexes, or removes it from them.
     fn index(&mut self, range: RangeId, added: bool) {
-        let Some(state) = self.records.get(&range).copied() else { return };
-        self.pools.entry(range.pool).or_default().update(range.index, state.used, added);
+        let Some(state) = self.records.get(&range).copied() else {
+            return;
+        };
+        self.pools
+            .entry(range.pool)
+            .or_default()
+            .update(range.index, state.used, added);
         if let Some(owner) = state.owner() {
             let counts = self.owners.entry(owner).or_default();
             counts.update(range, state.used == RangeUse::Granted(owner), added);
@@ -238,12 +304,19 @@ impl RangeTable {
             return Vec::new();
         };
         let mut open = Vec::new();
-        let from = counts.open_from.unwrap_or(RangeId { pool: PoolId(0), index: 0 });
+        let from = counts.open_from.unwrap_or(RangeId {
+            pool: PoolId(0),
+            index: 0,
+        });
         for (other, range) in self.by_owner.range((owner, from)..) {
             if *other != owner || open.len() == limit {
                 break;
             }
-            if self.records.get(range).is_some_and(|state| state.used == RangeUse::Granted(owner)) {
+            if self
+                .records
+                .get(range)
+                .is_some_and(|state| state.used == RangeUse::Granted(owner))
+            {
                 open.push(*range);
             }
         }
@@ -274,25 +347,57 @@ impl RangeTable {
         from: Option<RangeId>,
     ) -> impl Iterator<Item = RangeId> + use<'_> {
         let (first, last) = match from {
-            Some(range) => (range, RangeId { pool: range.pool, index: u64::MAX }),
-            None => {
-                (RangeId { pool: PoolId(0), index: 0 }, RangeId { pool: PoolId(u32::MAX), index: u64::MAX })
-            }
+            Some(range) => (
+                range,
+                RangeId {
+                    pool: range.pool,
+                    index: u64::MAX,
+                },
+            ),
+            None => (
+                RangeId {
+                    pool: PoolId(0),
+                    index: 0,
+                },
+                RangeId {
+                    pool: PoolId(u32::MAX),
+                    index: u64::MAX,
+                },
+            ),
         };
-        self.by_owner.range((owner, first)..=(owner, last)).map(|(_, range)| *range)
+        self.by_owner
+            .range((owner, first)..=(owner, last))
+            .map(|(_, range)| *range)
     }
 
     pub(crate) fn owned_by(&self, owner: Epoch, pool: Option<PoolId>) -> Vec<RangeId> {
-        self.owned_from(owner, pool.map(|pool| RangeId { pool, index: 0 })).collect()
+        self.owned_from(owner, pool.map(|pool| RangeId { pool, index: 0 }))
+            .collect()
     }
 
     /// The pools in which a session owns ranges.
     pub(crate) fn pools_owned_in(&self, owner: Epoch) -> Vec<PoolId> {
         let mut pools = Vec::new();
         let mut from = PoolId(0);
-        let last = (owner, RangeId { pool: PoolId(u32::MAX), index: u64::MAX });
-        while let Some((_, range)) =
-            self.by_owner.range((owner, RangeId { pool: from, index: 0 })..=last).next()
+        let last = (
+            owner,
+            RangeId {
+                pool: PoolId(u32::MAX),
+                index: u64::MAX,
+            },
+        );
+        while let Some((_, range)) = self
+            .by_owner
+            .range(
+                (
+                    owner,
+                    RangeId {
+                        pool: from,
+                        index: 0,
+                    },
+                )..=last,
+            )
+            .next()
         {
             pools.push(range.pool);
             from = PoolId(range.pool.0.saturating_add(1));
@@ -312,7 +417,8 @@ impl RangeTable {
         first: u64,
         last: u64,
     ) -> impl Iterator<Item = &RangeId> {
-        self.owned.range(RangeId { pool, index: first }..=RangeId { pool, index: last })
+        self.owned
+            .range(RangeId { pool, index: first }..=RangeId { pool, index: last })
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<RangeId> {
@@ -328,8 +434,14 @@ impl RangeTable {
         for (range, state) in self.records.iter() {
             rebuilt.set(*range, *state);
         }
-        let counts =
-            |table: &Self| Vec::from_iter(table.owners.iter().map(|(owner, n)| (*owner, n.open, n.closed)));
+        let counts = |table: &Self| {
+            Vec::from_iter(
+                table
+                    .owners
+                    .iter()
+                    .map(|(owner, n)| (*owner, n.open, n.closed)),
+            )
+        };
         if counts(&rebuilt) != counts(self)
             || rebuilt.owned != self.owned
             || rebuilt.by_owner != self.by_owner
@@ -342,7 +454,10 @@ impl RangeTable {
             .chain(self.pools.keys())
             .find(|id| rebuilt.of_pool(**id) != self.of_pool(**id))
         {
-            Some(id) => Err(IndexError::PoolCounts { pool: *id, counts: format!("{:?}", self.of_pool(*id)) }),
+            Some(id) => Err(IndexError::PoolCounts {
+                pool: *id,
+                counts: format!("{:?}", self.of_pool(*id)),
+            }),
             None => Ok(()),
         }
     }

@@ -13,7 +13,10 @@ pub(crate) struct Records<K, V> {
 
 impl<K, V> Default for Records<K, V> {
     fn default() -> Self {
-        Self { records: BTreeMap::new(), changed: BTreeSet::new() }
+        Self {
+            records: BTreeMap::new(),
+            changed: BTreeSet::new(),
+        }
     }
 }
 

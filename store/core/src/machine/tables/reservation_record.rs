@@ -71,7 +71,10 @@ impl ReservationRecord {
             bounds: FixedBounds::ZERO,
             lease: None,
         };
-        let wait = Wait { taken_from_pools: Some(since), ..Wait::default() };
+        let wait = Wait {
+            taken_from_pools: Some(since),
+            ..Wait::default()
+        };
         Self {
             shared,
             link,
@@ -99,17 +102,23 @@ impl ReservationRecord {
         self.contender = None;
         let before = std::mem::replace(&mut self.shared.since, at);
         let wait = self.wait.get_or_insert_default();
-        let link = Some(self.link).filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
+        let link = Some(self.link)
+            .filter(|link| wait.former.is_none_or(|former| former.link == Some(*link)));
         let since = wait.former.map_or(before, |former| former.since);
-        wait.former =
-            self.assigned_since.map(|_| FormerLeases { since, stopped_at: now, link, is_overridden: false });
+        wait.former = self.assigned_since.map(|_| FormerLeases {
+            since,
+            stopped_at: now,
+            link,
+            is_overridden: false,
+        });
         wait.claimed_by = None;
         wait
     }
 
     /// Follows a change of `identify_by`. The current client keeps the reservation.
     pub(crate) fn set_by_line(&mut self, is_by_line: bool, at: LogIndex) {
-        if std::mem::replace(&mut self.is_by_line, is_by_line) == is_by_line || self.wait.is_some() {
+        if std::mem::replace(&mut self.is_by_line, is_by_line) == is_by_line || self.wait.is_some()
+        {
             return;
         }
         self.contender = None;
@@ -133,9 +142,15 @@ impl ReservationRecord {
             taken_from_pools: wait.taken_from_pools.map(|index| index.0),
             stopped_at_ms: wait.former.map(|former| former.stopped_at.as_millis()),
             former_since: wait.former.map_or(0, |former| former.since.0),
-            former_link: wait.former.and_then(|former| former.link).map(|link| link.0),
+            former_link: wait
+                .former
+                .and_then(|former| former.link)
+                .map(|link| link.0),
             overridden: wait.former.is_some_and(|former| former.is_overridden),
-            claimed_by: wait.claimed_by.as_ref().map(|duid| duid.as_bytes().to_vec()),
+            claimed_by: wait
+                .claimed_by
+                .as_ref()
+                .map(|duid| duid.as_bytes().to_vec()),
         };
         v1::ReservationRow {
             reservation: self.shared.encode_to_vec().into(),
@@ -166,7 +181,12 @@ impl ReservationRecord {
             is_by_line: row.by_line,
             assigned_since: row.given_since.map(LogIndex),
             wait: row.wait.as_ref().map(wait).transpose()?,
-            contender: row.contender.as_deref().map(Duid::new).transpose()?.map(Box::new),
+            contender: row
+                .contender
+                .as_deref()
+                .map(Duid::new)
+                .transpose()?
+                .map(Box::new),
         })
     }
 }

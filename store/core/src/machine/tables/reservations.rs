@@ -63,7 +63,12 @@ impl ReservationTable {
 
     /// Stores a record without notifying sessions.
     pub(crate) fn put_silently(&mut self, record: ReservationRecord) {
-        self.bounds_max = Some(record.shared.bounds.at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)));
+        self.bounds_max = Some(
+            record
+                .shared
+                .bounds
+                .at_least(self.bounds_max.unwrap_or(FixedBounds::ZERO)),
+        );
         let (new, is_waiting) = (record.shared.clone(), record.is_waiting());
         self.changed.insert(new.prefix);
         match self.records.append(record) {
@@ -83,13 +88,21 @@ impl ReservationTable {
             self.changed.insert(prefix);
             self.lengths.remove(prefix);
             self.unindex(&old);
-            out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::ReservationEnded(prefix)));
+            out.emit(
+                Audience::Everyone,
+                StoreEvent::Host(HostEvent::ReservationEnded(prefix)),
+            );
         }
     }
 
     /// Drops the index entries of a replaced or removed record, and saves its fixed lease.
     fn unindex(&mut self, old: &ReservationRecord) {
-        let Reservation { prefix, confirmation, ref lease, .. } = old.shared;
+        let Reservation {
+            prefix,
+            confirmation,
+            ref lease,
+            ..
+        } = old.shared;
         self.waiting.remove(&prefix);
         self.unconfirmed.remove(&(confirmation, prefix));
         if let Some(lease) = lease {
@@ -108,7 +121,10 @@ impl ReservationTable {
         one: ClusterTime,
         other: ClusterTime,
     ) -> impl Iterator<Item = Prefix> {
-        let after = (Bound::Excluded((one.min(other), Prefix::address(u128::MAX))), Bound::Unbounded);
+        let after = (
+            Bound::Excluded((one.min(other), Prefix::address(u128::MAX))),
+            Bound::Unbounded,
+        );
         self.by_expiry
             .range(after)
             .take_while(move |(end, _)| *end <= one.max(other))
@@ -116,7 +132,12 @@ impl ReservationTable {
     }
 
     fn index(&mut self, reservation: &Reservation, is_waiting: bool) {
-        let Reservation { prefix, confirmation, ref lease, .. } = *reservation;
+        let Reservation {
+            prefix,
+            confirmation,
+            ref lease,
+            ..
+        } = *reservation;
         if let Some(lease) = lease {
             self.by_expiry.insert((lease.valid_until, prefix));
         }
@@ -129,10 +150,18 @@ impl ReservationTable {
     }
 
     /// The reservations that intersect `first..=last`.
-    pub(crate) fn intersecting(&self, first: u128, last: u128) -> impl Iterator<Item = &ReservationRecord> {
-        let around =
-            self.lengths.enclosing(Prefix::address(first)).filter_map(|outer| self.records.get(&outer));
-        let inside = self.records.iter_from(Bound::Included(&Prefix::address(first)));
+    pub(crate) fn intersecting(
+        &self,
+        first: u128,
+        last: u128,
+    ) -> impl Iterator<Item = &ReservationRecord> {
+        let around = self
+            .lengths
+            .enclosing(Prefix::address(first))
+            .filter_map(|outer| self.records.get(&outer));
+        let inside = self
+            .records
+            .iter_from(Bound::Included(&Prefix::address(first)));
         around.chain(inside.take_while(move |record| record.shared.prefix.bits() <= last))
     }
 
@@ -143,8 +172,12 @@ impl ReservationTable {
     /// Whether `prefix` overlaps a reservation that all range owners have seen. If so, no correct session can have
     /// leased it from a pool.
     pub(crate) fn blocks(&self, prefix: Prefix) -> bool {
-        self.overlapping(prefix)
-            .any(|record| record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none()))
+        self.overlapping(prefix).any(|record| {
+            record
+                .wait
+                .as_ref()
+                .is_none_or(|wait| wait.taken_from_pools.is_none())
+        })
     }
 
     /// The unconfirmed reservations, least doubtful first.
@@ -173,12 +206,19 @@ impl ReservationTable {
             }
             self.requested_at = ClusterTime::NEVER;
         }
-        Some(self.waiting.range(above(self.cursor)).copied().take(STEP_MAX).collect())
+        Some(
+            self.waiting
+                .range(above(self.cursor))
+                .copied()
+                .take(STEP_MAX)
+                .collect(),
+        )
     }
 
     pub(crate) fn finish_scan(&mut self, scanned: &[Prefix], now: ClusterTime) {
         self.cursor = scanned.get(STEP_MAX - 1).copied();
-        self.next_round = now + PAUSE_PER_RESERVATION * u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
+        self.next_round =
+            now + PAUSE_PER_RESERVATION * u32::try_from(self.waiting.len()).unwrap_or(u32::MAX);
     }
 
     /// Requests a round at `at`, when a wait may end.
@@ -206,7 +246,10 @@ impl ReservationTable {
     }
 
     pub(crate) fn load_state(&mut self, row: &v1::ReservationsState) -> Result<(), ConvertError> {
-        self.bounds_max = Some(FixedBounds::from_wire(row.autonomy_ms_max, row.valid_secs_max));
+        self.bounds_max = Some(FixedBounds::from_wire(
+            row.autonomy_ms_max,
+            row.valid_secs_max,
+        ));
         self.network_index = LogIndex(row.network_index);
         self.cursor = row.looked_at.as_ref().map(convert::prefix).transpose()?;
         self.next_round = ClusterTime::from_millis(row.next_round_ms);
@@ -227,7 +270,9 @@ impl ReservationTable {
 
     /// Clears the old cluster's sessions and log indexes from a restored record.
     pub(crate) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
-        let Some(mut record) = self.records.get(&prefix).cloned() else { return };
+        let Some(mut record) = self.records.get(&prefix).cloned() else {
+            return;
+        };
         record.assigned_since = record.assigned_since.map(|_| applied);
         if let Some(wait) = &mut record.wait {
             wait.taken_from_pools = wait.taken_from_pools.map(|_| applied);
@@ -240,8 +285,13 @@ impl ReservationTable {
         }
         let shared = &mut record.shared;
         if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {
-            lease.created = if lease.created < shared.since { LogIndex(0) } else { applied };
-            (lease.epoch, lease.version, lease.others_version) = (Epoch::NONE, applied, LogIndex(0));
+            lease.created = if lease.created < shared.since {
+                LogIndex(0)
+            } else {
+                applied
+            };
+            (lease.epoch, lease.version, lease.others_version) =
+                (Epoch::NONE, applied, LogIndex(0));
         }
         shared.since = applied;
         self.network_index = applied;
@@ -254,12 +304,22 @@ impl ReservationTable {
         for record in self.iter() {
             lengths.add(record.shared.prefix);
         }
-        let waiting = self.iter().filter(|record| record.is_waiting()).map(|record| &record.shared.prefix);
-        let is_covered = |bounds| self.bounds_max.is_some_and(|max| max.at_least(bounds) == max);
+        let waiting = self
+            .iter()
+            .filter(|record| record.is_waiting())
+            .map(|record| &record.shared.prefix);
+        let is_covered = |bounds| {
+            self.bounds_max
+                .is_some_and(|max| max.at_least(bounds) == max)
+        };
         let consistent = lengths == self.lengths
             && waiting.eq(&self.waiting)
             && self.iter().all(|r| is_covered(r.shared.bounds));
-        if consistent { Ok(()) } else { Err(IndexError::Reservations) }
+        if consistent {
+            Ok(())
+        } else {
+            Err(IndexError::Reservations)
+        }
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<Prefix> {
@@ -277,11 +337,17 @@ impl ReservationTable {
     }
 
     pub(crate) fn above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
-        self.iter_from(above(after).0.as_ref()).map(|record| &record.shared)
+        self.iter_from(above(after).0.as_ref())
+            .map(|record| &record.shared)
     }
 
-    pub(crate) fn waiting_above(&self, after: Option<Prefix>) -> impl Iterator<Item = &Reservation> {
-        self.waiting.range(above(after)).filter_map(|prefix| self.shared(*prefix))
+    pub(crate) fn waiting_above(
+        &self,
+        after: Option<Prefix>,
+    ) -> impl Iterator<Item = &Reservation> {
+        self.waiting
+            .range(above(after))
+            .filter_map(|prefix| self.shared(*prefix))
     }
 
     pub(crate) fn is_waiting(&self, prefix: Prefix) -> bool {
@@ -294,7 +360,10 @@ impl ReservationTable {
 }
 
 fn above(prefix: Option<Prefix>) -> (Bound<Prefix>, Bound<Prefix>) {
-    (prefix.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
+    (
+        prefix.map_or(Bound::Unbounded, Bound::Excluded),
+        Bound::Unbounded,
+    )
 }
 
 /// The previous lease of each changed reservation, in the order of the changes.

@@ -98,7 +98,11 @@ impl RowKey {
                 key.push(prefix.len_bits());
             }
             Self::Registration(address) | Self::Name(address) => {
-                key.push(if matches!(self, Self::Name(_)) { 18 } else { 11 });
+                key.push(if matches!(self, Self::Name(_)) {
+                    18
+                } else {
+                    11
+                });
                 key.extend(address.to_be_bytes());
             }
             Self::GrantedBefore(first) => {
@@ -110,7 +114,11 @@ impl RowKey {
                 key.extend(number.to_be_bytes());
             }
             Self::Event(number) | Self::Audit(number) => {
-                key.push(if matches!(self, Self::Event(_)) { 17 } else { 19 });
+                key.push(if matches!(self, Self::Event(_)) {
+                    17
+                } else {
+                    19
+                });
                 key.extend(number.to_be_bytes());
             }
             Self::Sample(number) => {
@@ -144,7 +152,10 @@ impl RowKey {
             5 => Self::Session(Epoch(number(rest)?)),
             6 => {
                 let (pool, index) = rest.split_at_checked(4)?;
-                Self::Range(RangeId { pool: PoolId(id(pool)?), index: number(index)? })
+                Self::Range(RangeId {
+                    pool: PoolId(id(pool)?),
+                    index: number(index)?,
+                })
             }
             7 => Self::Lease(prefix(rest)?),
             8 => Self::Draining,

@@ -4,7 +4,9 @@ use super::records::Records;
 use leasehold_model::session::HostProof;
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Epoch, FrontendId, LogIndex, RangeId, RelationshipId, UpdateSeq};
+use leasehold_proto::types::{
+    Duid, Epoch, FrontendId, LogIndex, RangeId, RelationshipId, UpdateSeq,
+};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -114,10 +116,9 @@ impl Session {
             told_at_ms: self.last_batch_at.as_millis(),
             applied_nonce: self.applied_nonce,
             working_set_version: self.working_set_version,
-            working_set: self
-                .working_set
-                .as_ref()
-                .map(|set| v1::RangeList { ranges: set.iter().map(|range| (*range).into()).collect() }),
+            working_set: self.working_set.as_ref().map(|set| v1::RangeList {
+                ranges: set.iter().map(|range| (*range).into()).collect(),
+            }),
             journal_accepted: self.journal_accepted,
             terminated_index: self.terminated_index.0,
         }
@@ -129,7 +130,10 @@ impl Session {
             applied_sequence: UpdateSeq(row.applied_sequence),
             applied_nonce: row.applied_nonce,
             working_set_version: row.working_set_version,
-            working_set: row.working_set.as_ref().map(|set| set.ranges.iter().map(RangeId::from).collect()),
+            working_set: row
+                .working_set
+                .as_ref()
+                .map(|set| set.ranges.iter().map(RangeId::from).collect()),
             journal_accepted: row.journal_accepted,
             terminated_index: LogIndex(row.terminated_index),
             extended_at: ClusterTime::from_millis(row.extended_at_ms),
@@ -196,7 +200,9 @@ impl SessionTable {
 
     /// Whether every session has acknowledged a log index, or has stopped cleanly.
     pub(crate) fn all_acked(&self, index: LogIndex) -> bool {
-        self.records.values().all(|session| session.closed || session.acked_index >= index)
+        self.records
+            .values()
+            .all(|session| session.closed || session.acked_index >= index)
     }
 
     /// Loads a session from its row.
@@ -213,7 +219,9 @@ impl SessionTable {
 
     /// Whether a frontend is a partner, or a former one that may still have leases to report.
     pub(crate) fn is_member(&self, relationship: RelationshipId, frontend: &FrontendId) -> bool {
-        self.relationships.get(&relationship).is_some_and(|m| m.frontends.contains_key(frontend))
+        self.relationships
+            .get(&relationship)
+            .is_some_and(|m| m.frontends.contains_key(frontend))
     }
 
     /// Relationships in which a frontend is, or recently was, a partner.
@@ -221,11 +229,17 @@ impl SessionTable {
         &'a self,
         frontend: &'a FrontendId,
     ) -> impl Iterator<Item = RelationshipId> {
-        self.relationships.iter().filter(|(_, m)| m.frontends.contains_key(frontend)).map(|(r, _)| *r)
+        self.relationships
+            .iter()
+            .filter(|(_, m)| m.frontends.contains_key(frontend))
+            .map(|(r, _)| *r)
     }
 
     pub(crate) fn of_frontend(&self, frontend: &FrontendId) -> Vec<Epoch> {
-        self.iter().filter(|(_, s)| s.frontend == *frontend).map(|(epoch, _)| *epoch).collect()
+        self.iter()
+            .filter(|(_, s)| s.frontend == *frontend)
+            .map(|(epoch, _)| *epoch)
+            .collect()
     }
 }
 
@@ -256,7 +270,12 @@ impl Members {
             Some((name, duid)) => (name.clone(), duid.as_bytes().to_vec()),
             None => Default::default(),
         };
-        v1::RelationshipRow { id: id.0, members: members.collect(), former_name, former_server_duid }
+        v1::RelationshipRow {
+            id: id.0,
+            members: members.collect(),
+            former_name,
+            former_server_duid,
+        }
     }
 
     pub(crate) fn from_row(row: &v1::RelationshipRow) -> Result<Self, ConvertError> {
@@ -269,10 +288,14 @@ impl Members {
             let frontend = FrontendId::new(&member.frontend)?;
             let left = (member.left_index != 0).then_some(LogIndex(member.left_index));
             if left.is_none() {
-                members.joined.insert(frontend.clone(), LogIndex(member.joined_index));
+                members
+                    .joined
+                    .insert(frontend.clone(), LogIndex(member.joined_index));
             }
             if member.settled_index != 0 {
-                members.settled.insert(frontend.clone(), LogIndex(member.settled_index));
+                members
+                    .settled
+                    .insert(frontend.clone(), LogIndex(member.settled_index));
             }
             members.frontends.insert(frontend, left);
         }

@@ -51,7 +51,11 @@ impl Timers {
     /// Advances the pruning cursor, wrapping around at the end.
     pub(crate) fn next_to_prune(&mut self) -> Option<(ClusterTime, Timer)> {
         let after = self.prune_cursor.map_or(Bound::Unbounded, Bound::Excluded);
-        let next = self.all.range((after, Bound::Unbounded)).next().or_else(|| self.all.first());
+        let next = self
+            .all
+            .range((after, Bound::Unbounded))
+            .next()
+            .or_else(|| self.all.first());
         self.prune_cursor = next.copied();
         self.prune_cursor
     }

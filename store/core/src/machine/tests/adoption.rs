@@ -21,11 +21,18 @@ fn fo_209_r7_either_partner_adopts_lease_lost_in_crash() {
     for by_the_partner in [false, true] {
         let (mut fx, a, b) = after_a_crash();
         let by = if by_the_partner { b } else { a };
-        let applied = fx.report(by, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+        let applied = fx
+            .report(by, fx.update(UpdateKind::Adopt, address(0x10), 1))
+            .unwrap();
         assert_eq!(fx.state(address(0x10)), LeaseState::Active);
         assert!(fx.lease(address(0x10)).acked_until > fx.now());
         // All sessions are notified, including the adopter.
-        assert!(applied.events.iter().any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.epoch == by)));
+        assert!(
+            applied
+                .events
+                .iter()
+                .any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.epoch == by))
+        );
         assert_eq!(fx.machine.counters().adopted, 1);
     }
 }
@@ -33,11 +40,15 @@ fn fo_209_r7_either_partner_adopts_lease_lost_in_crash() {
 #[test]
 fn r7_address_that_ever_had_a_record_is_not_adopted() {
     let (mut fx, a, b) = after_a_crash();
-    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
-    let refused = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 2)).unwrap_err();
+    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
+    let refused = fx
+        .report(b, fx.update(UpdateKind::Adopt, address(0x10), 2))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     // For the same client nothing is refused, since its lease is adopted already.
-    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
     // A lease that was freed had a record once.
     let own = fx.grant(b, 1);
     assert_eq!(own.len(), 1);
@@ -48,7 +59,9 @@ fn r7_address_that_ever_had_a_record_is_not_adopted() {
     fx.acknowledge(a);
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x14)), LeaseState::Free);
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x14), 4)).unwrap_err();
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x14), 4))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
 }
 
@@ -56,14 +69,19 @@ fn r7_address_that_ever_had_a_record_is_not_adopted() {
 fn r7_adoption_requires_range_owned_by_another_session() {
     let (mut fx, a, b) = after_a_crash();
     // The range was never granted.
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x1f), 1)).unwrap_err();
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x1f), 1))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     // The requester owns the range, so it knows its own promises.
     fx.grant(a, 1);
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x14), 1)).unwrap_err();
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x14), 1))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     // Another session owns the range and may have an unreported promise.
-    fx.report(b, fx.update(UpdateKind::Adopt, address(0x15), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x15), 1))
+        .unwrap();
 }
 
 #[test]
@@ -71,10 +89,19 @@ fn r7_uncleanly_reclaimed_range_allows_no_adoption() {
     let (mut fx, _, b) = after_a_crash();
     fx.advance_with(b, 3 * AUTONOMY_SECS);
     let again = fx.open("a");
-    assert!(!fx.grant(again, 1).is_empty(), "the closed range is open again");
+    assert!(
+        !fx.grant(again, 1).is_empty(),
+        "the closed range is open again"
+    );
     for by in [b, again] {
-        let refused = fx.report(by, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
-        assert_eq!(refused, UpdateRefusal::NotAdopted, "the address may have been reassigned");
+        let refused = fx
+            .report(by, fx.update(UpdateKind::Adopt, address(0x10), 1))
+            .unwrap_err();
+        assert_eq!(
+            refused,
+            UpdateRefusal::NotAdopted,
+            "the address may have been reassigned"
+        );
     }
 }
 
@@ -84,7 +111,8 @@ fn r7_the_late_promise_of_the_crashed_session_merges_into_the_adopted_lease() {
     let (old, b) = (fx.open("a"), fx.open("b"));
     fx.grant(old, 1);
     fx.open("a");
-    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
     let before = fx.lease(address(0x10)).acked_until;
     fx.promise(old, address(0x10), 1).unwrap();
     assert!(fx.lease(address(0x10)).acked_until >= before);
@@ -98,7 +126,8 @@ fn r2_r7_original_session_blocks_freeing_of_adopted_lease() {
     let (old, b) = (fx.open("a"), fx.open("b"));
     fx.grant(old, 1);
     let a = fx.open("a");
-    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
@@ -125,7 +154,9 @@ fn r7_freed_address_is_not_adopted_for_its_last_client() {
     fx.report(a, release).unwrap();
     fx.acknowledge(a);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     fx.promise(a, address(0x10), 2).unwrap();
 }
@@ -146,23 +177,47 @@ fn r4_r7_fully_expired_session_cannot_close_cleanly() {
     }
     fx.wait(3 * AUTONOMY_SECS);
     let mut last = fx.batch(old);
-    last.updates.push(fx.update(UpdateKind::Promise, address(0x10), 1));
+    last.updates
+        .push(fx.update(UpdateKind::Promise, address(0x10), 1));
     last.closing = true;
     let (outcome, _) = fx.send(last);
-    assert_eq!(outcome.refused.iter().map(|r| r.refusal).collect::<Vec<_>>(), [UpdateRefusal::Fenced]);
+    assert_eq!(
+        outcome
+            .refused
+            .iter()
+            .map(|r| r.refusal)
+            .collect::<Vec<_>>(),
+        [UpdateRefusal::Fenced]
+    );
     let (a, b) = (fx.open("a"), fx.open("b"));
     assert!(fx.grant(b, 1).iter().any(|range| range.index == 0));
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
-    assert_eq!(refused, UpdateRefusal::NotAdopted, "the new owner may have an unreported lease");
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap_err();
+    assert_eq!(
+        refused,
+        UpdateRefusal::NotAdopted,
+        "the new owner may have an unreported lease"
+    );
 }
 
 #[test]
 fn r7_r10_a_reserved_address_is_not_adopted() {
     let (mut fx, _, b) = after_a_crash();
     let (duid, fixed) = (vec![0, 3, 0, 1, 9], vec![address(0x10).into()]);
-    let host = v1::Host { name: "printer".into(), duid, fixed, ..Default::default() };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: true }]);
-    let refused = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap_err();
+    let host = v1::Host {
+        name: "printer".into(),
+        duid,
+        fixed,
+        ..Default::default()
+    };
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: true,
+    }]);
+    let refused = fx
+        .report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
 }
 
@@ -174,8 +229,10 @@ fn r7_a_free_lease_returns_to_its_client_only_if_its_range_has_no_owner() {
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance_with(a, 180);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
-    let adopt =
-        |fx: &mut Fixture, client| fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), client)).err();
+    let adopt = |fx: &mut Fixture, client| {
+        fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), client))
+            .err()
+    };
     assert_eq!(adopt(&mut fx, 1), Some(UpdateRefusal::NotAdopted));
     fx.return_ranges(a, &ranges);
     assert_eq!(adopt(&mut fx, 2), Some(UpdateRefusal::NotAdopted));
@@ -190,6 +247,7 @@ fn r7_a_cleanly_returned_range_allows_adoption_under_its_next_owner() {
     let ranges = fx.grant(a, 1);
     fx.return_ranges(a, &ranges);
     assert!(fx.grant(a, 4).contains(&ranges[0]));
-    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
 }

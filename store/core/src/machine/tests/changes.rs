@@ -13,11 +13,14 @@ fn each_lease_start_and_end_is_recorded_once() {
     let a = fx.open("a");
     fx.grant(a, 4);
     for client in 0..4 {
-        fx.promise(a, address(0x10 + u16::from(client)), client).unwrap();
+        fx.promise(a, address(0x10 + u16::from(client)), client)
+            .unwrap();
     }
     assert_eq!(fx.take_changes(), [Leased; 4]);
-    fx.report(a, fx.update(UpdateKind::Release, address(0x10), 0)).unwrap();
-    fx.report(a, fx.update(UpdateKind::Decline, address(0x11), 1)).unwrap();
+    fx.report(a, fx.update(UpdateKind::Release, address(0x10), 0))
+        .unwrap();
+    fx.report(a, fx.update(UpdateKind::Decline, address(0x11), 1))
+        .unwrap();
     fx.apply(vec![Command::FreeLease(address(0x12))]);
     fx.advance_with(a, 3000);
     assert_eq!(fx.take_changes(), [Released, Declined, Ended, Expired]);
@@ -34,7 +37,10 @@ fn a_client_that_renews_without_a_pause_adds_six_changes_an_hour() {
         fx.report(a, update).unwrap();
         fx.wait(1);
     }
-    assert_eq!(fx.take_changes(), [Leased, Renewed, Renewed, Renewed, Renewed, Renewed, Renewed]);
+    assert_eq!(
+        fx.take_changes(),
+        [Leased, Renewed, Renewed, Renewed, Renewed, Renewed, Renewed]
+    );
 }
 
 #[test]
@@ -45,7 +51,10 @@ fn first_renewal_after_restore_is_recorded() {
     fx.promise(a, address(0x10), 1).unwrap();
     let mut new = super::restore::restore_with(
         &fx,
-        RestoreOptions { without_waiting: true, ..RestoreOptions::default() },
+        RestoreOptions {
+            without_waiting: true,
+            ..RestoreOptions::default()
+        },
     );
     let a = new.open("a");
     for _ in 0..2 {

@@ -28,8 +28,14 @@ fn r3_r4_impossible_times_are_clamped() {
     fx.report(a, unbounded(&fx, 1)).unwrap();
     let lease = fx.lease(address(0x10)).clone();
     let hour = Duration::from_secs(3600);
-    assert_eq!((lease.valid, lease.preferred), (Lifetime::from_wire(VALID_SECS), lease.valid));
-    assert!(lease.valid_until < fx.now() + hour && lease.acked_until < fx.now() + hour, "{lease:?}");
+    assert_eq!(
+        (lease.valid, lease.preferred),
+        (Lifetime::from_wire(VALID_SECS), lease.valid)
+    );
+    assert!(
+        lease.valid_until < fx.now() + hour && lease.acked_until < fx.now() + hour,
+        "{lease:?}"
+    );
     assert!(lease.client_last_contact < fx.now() + hour);
     // Repeating the update barely advances the times.
     for _ in 0..100 {
@@ -50,7 +56,11 @@ fn r3_r4_quarantine_ends_regardless_of_reported_times() {
     let (a, b) = (fx.open("a"), fx.open("b"));
     fx.grant(a, 1);
     fx.report(a, unbounded(&fx, 1)).unwrap();
-    let decline = LeaseUpdate { kind: UpdateKind::Decline, base_version: fx.index(), ..unbounded(&fx, 1) };
+    let decline = LeaseUpdate {
+        kind: UpdateKind::Decline,
+        base_version: fx.index(),
+        ..unbounded(&fx, 1)
+    };
     fx.report(a, decline).unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Abandoned);
     for _ in 0..10 {
@@ -75,7 +85,10 @@ fn r3_r4_valid_promise_of_disconnected_frontend_is_not_clamped() {
     };
     fx.report(a, correct.clone()).unwrap();
     let lease = fx.lease(address(0x10));
-    assert_eq!((lease.valid_until, lease.acked_until), (correct.valid_until, correct.ack_until));
+    assert_eq!(
+        (lease.valid_until, lease.acked_until),
+        (correct.valid_until, correct.ack_until)
+    );
     assert_eq!(fx.machine.counters().times_bounded, 0);
 }
 
@@ -84,7 +97,8 @@ fn r3_clamped_contact_time_is_not_counted_as_a_fault() {
     let mut fx = Fixture::new();
     let a = fx.open("a");
     fx.grant(a, 1);
-    fx.report(a, fx.update(UpdateKind::Promise, address(0x10), 1)).unwrap();
+    fx.report(a, fx.update(UpdateKind::Promise, address(0x10), 1))
+        .unwrap();
     let last_contact = fx.now() + Duration::from_secs(100 * AUTONOMY_SECS);
     let release = LeaseUpdate {
         client_last_contact: last_contact,
@@ -148,11 +162,18 @@ fn older_format_does_not_clamp_times() {
 fn sec_02_a_link_has_no_more_free_records_than_it_may_have_leases() {
     let mut fx = Fixture::new();
     let mut bounded = network();
-    bounded.links[0].limits = Some(v1::Limits { leases_per_link: Some(5), ..v1::Limits::default() });
+    bounded.links[0].limits = Some(v1::Limits {
+        leases_per_link: Some(5),
+        ..v1::Limits::default()
+    });
     fx.configure(&bounded);
     let a = fx.open("a");
     fx.grant(a, 4);
-    let free = |fx: &Fixture| (0x10..0x20).filter(|n| fx.machine.lease(address(*n)).is_some()).count();
+    let free = |fx: &Fixture| {
+        (0x10..0x20)
+            .filter(|n| fx.machine.lease(address(*n)).is_some())
+            .count()
+    };
     let cycle = |fx: &mut Fixture, n: u16| {
         fx.promise(a, address(n), u8::try_from(n).unwrap()).unwrap();
         let mut release = fx.update(UpdateKind::Release, address(n), u8::try_from(n).unwrap());

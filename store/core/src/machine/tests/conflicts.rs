@@ -15,14 +15,24 @@ fn fo_808_r8_first_committed_lease_wins_and_conflict_is_recorded() {
     // The operator is wrong: `a` is only disconnected, and promises the same address to client 2.
     let unreported = fx.update(UpdateKind::Promise, address(0x10), 2);
     let newest = fx.machine.newest_epoch();
-    fx.apply(vec![Command::DeclareDown { frontend: frontend("a"), newest }]);
-    assert_eq!(fx.report(a, unreported).unwrap_err(), UpdateRefusal::OtherClient);
+    fx.apply(vec![Command::DeclareDown {
+        frontend: frontend("a"),
+        newest,
+    }]);
+    assert_eq!(
+        fx.report(a, unreported).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     let conflicts: Vec<_> = fx.machine.conflicts().collect();
-    let [(1, conflict)] = conflicts[..] else { panic!("{conflicts:?}") };
+    let [(1, conflict)] = conflicts[..] else {
+        panic!("{conflicts:?}")
+    };
     assert_eq!(conflict.prefix, address(0x10));
     assert_eq!(conflict.kept, fx.lease(address(0x10)).binding);
-    assert!(matches!(&conflict.kind, ConflictKind::TwoClients { lost, .. } if lost.duid.as_bytes()[4] == 2));
+    assert!(
+        matches!(&conflict.kind, ConflictKind::TwoClients { lost, .. } if lost.duid.as_bytes()[4] == 2)
+    );
     assert_eq!(fx.machine.counters().conflicts_two_clients, 1);
     fx.acknowledge(b);
 }
@@ -37,8 +47,17 @@ fn r9_two_addresses_from_two_sessions_are_kept_and_recorded() {
     fx.promise(b, address(0x14), 1).unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     assert_eq!(fx.state(address(0x14)), LeaseState::Active);
-    let kinds: Vec<_> = fx.machine.conflicts().map(|(_, c)| c.kind.clone()).collect();
-    assert_eq!(kinds, [ConflictKind::TwoAddresses { earlier: address(0x10) }]);
+    let kinds: Vec<_> = fx
+        .machine
+        .conflicts()
+        .map(|(_, c)| c.kind.clone())
+        .collect();
+    assert_eq!(
+        kinds,
+        [ConflictKind::TwoAddresses {
+            earlier: address(0x10)
+        }]
+    );
     // Two addresses from the same session are not a conflict.
     fx.promise(a, address(0x11), 2).unwrap();
     fx.promise(a, address(0x12), 2).unwrap();

@@ -1,7 +1,8 @@
 //! Test fixture: a state machine with a manual clock, two partners and automatic batch numbering.
 
 use crate::machine::{
-    Applied, Audience, Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine, Outcome, invariants,
+    Applied, Audience, Bootstrap, Command, CommandBatch, FORMAT_VERSION, Machine, Outcome,
+    invariants,
 };
 use leasehold_model::session::{
     BatchOutcome, HostProof, RangeRequest, SessionBatch, StoreEvent, UpdateRefusal,
@@ -9,8 +10,8 @@ use leasehold_model::session::{
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, PoolId, Prefix, RangeId,
-    UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, PoolId, Prefix,
+    RangeId, UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::collections::BTreeMap;
@@ -78,7 +79,11 @@ pub(super) fn network() -> v1::Network {
 /// The command that applies a network, with its defaults filled in.
 pub(super) fn network_command(mut network: v1::Network) -> Command {
     leasehold_model::network::fill_defaults(&mut network);
-    Command::ApplyNetwork { expected_version: 0, network: Box::new(network), about: Default::default() }
+    Command::ApplyNetwork {
+        expected_version: 0,
+        network: Box::new(network),
+        about: Default::default(),
+    }
 }
 
 pub(super) fn frontend(name: &str) -> FrontendId {
@@ -136,12 +141,23 @@ impl Fixture {
     /// Applies commands as an entry of this format.
     pub(super) fn apply_as(&mut self, format: u32, commands: Vec<Command>) -> Applied {
         self.index += 1;
-        let entropy = self.seed.map(|seed| (u128::from(seed) << 64 | u128::from(self.index)).to_be_bytes());
-        let batch = CommandBatch { format, stamp: self.now(), unix_ms: 0, entropy, commands };
+        let entropy = self
+            .seed
+            .map(|seed| (u128::from(seed) << 64 | u128::from(self.index)).to_be_bytes());
+        let batch = CommandBatch {
+            format,
+            stamp: self.now(),
+            unix_ms: 0,
+            entropy,
+            commands,
+        };
         // Round-trip through the log encoding, so that every test exercises it.
         let batch = CommandBatch::decode(&batch.encode()).unwrap();
-        let (applied, changes) = self.machine.apply_with_changes(LogIndex(self.index), &batch);
-        self.changes.extend(changes.iter().map(|change| change.kind));
+        let (applied, changes) = self
+            .machine
+            .apply_with_changes(LogIndex(self.index), &batch);
+        self.changes
+            .extend(changes.iter().map(|change| change.kind));
         invariants::check(&self.machine).unwrap();
         assert!(
             applied.rows.iter().is_sorted_by(|one, next| one.0 < next.0),
@@ -201,8 +217,11 @@ impl Fixture {
 
     /// Opens a session with a host proof.
     pub(super) fn open_on(&mut self, name: &str, host: Option<HostProof>) -> Epoch {
-        let applied =
-            self.apply(vec![Command::OpenSession { frontend: frontend(name), host, working_set: None }]);
+        let applied = self.apply(vec![Command::OpenSession {
+            frontend: frontend(name),
+            host,
+            working_set: None,
+        }]);
         match applied.outcomes[..] {
             [Outcome::SessionOpened(epoch)] => epoch,
             ref other => panic!("{other:?}"),
@@ -236,11 +255,19 @@ impl Fixture {
     pub(super) fn send(&mut self, batch: SessionBatch) -> (BatchOutcome, Applied) {
         let epoch = batch.epoch;
         let applied = self.apply(vec![Command::Session(Arc::new(batch))]);
-        let outcome = applied.events.iter().find_map(|e| match (&e.audience, &e.event) {
-            (Audience::Session(to), StoreEvent::Batch(outcome)) if *to == epoch => Some(outcome.clone()),
-            _ => None,
-        });
-        (outcome.unwrap_or_else(|| panic!("no outcome in {applied:?}")), applied)
+        let outcome = applied
+            .events
+            .iter()
+            .find_map(|e| match (&e.audience, &e.event) {
+                (Audience::Session(to), StoreEvent::Batch(outcome)) if *to == epoch => {
+                    Some(outcome.clone())
+                }
+                _ => None,
+            });
+        (
+            outcome.unwrap_or_else(|| panic!("no outcome in {applied:?}")),
+            applied,
+        )
     }
 
     /// Advances the clock while one session keeps acknowledging.
@@ -267,11 +294,23 @@ impl Fixture {
     }
 
     /// Requests ranges of a pool and returns all events except the batch outcome.
-    pub(super) fn request(&mut self, epoch: Epoch, pool: PoolId, ranges: u32) -> Vec<(Audience, StoreEvent)> {
+    pub(super) fn request(
+        &mut self,
+        epoch: Epoch,
+        pool: PoolId,
+        ranges: u32,
+    ) -> Vec<(Audience, StoreEvent)> {
         let mut batch = self.batch(epoch);
         batch.requests.push(RangeRequest::new(pool, ranges));
-        let events = self.send(batch).1.events.into_iter().map(|e| (e.audience, e.event));
-        events.filter(|(_, e)| !matches!(e, StoreEvent::Batch(_))).collect()
+        let events = self
+            .send(batch)
+            .1
+            .events
+            .into_iter()
+            .map(|e| (e.audience, e.event));
+        events
+            .filter(|(_, e)| !matches!(e, StoreEvent::Batch(_)))
+            .collect()
     }
 
     pub(super) fn return_ranges(&mut self, epoch: Epoch, ranges: &[RangeId]) {
@@ -311,7 +350,11 @@ impl Fixture {
     }
 
     /// Sends one update. Returns why it was refused, if it was.
-    pub(super) fn report(&mut self, epoch: Epoch, update: LeaseUpdate) -> Result<Applied, UpdateRefusal> {
+    pub(super) fn report(
+        &mut self,
+        epoch: Epoch,
+        update: LeaseUpdate,
+    ) -> Result<Applied, UpdateRefusal> {
         let mut batch = self.batch(epoch);
         batch.updates.push(update);
         let (outcome, applied) = self.send(batch);

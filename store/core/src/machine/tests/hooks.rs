@@ -29,8 +29,17 @@ fn serving() -> (Fixture, Epoch) {
 
 /// Acknowledges and returns the first hook's events.
 fn deliver(fx: &mut Fixture) -> Vec<ChangeKind> {
-    let (delivered, kinds) = fx.machine.hooks().events_from(1, 0).map(|e| (e.number, e.row.kind())).unzip();
-    fx.apply(vec![Command::HookResults(v1::HookResults { hook: 1, delivered, dropped: Vec::new() })]);
+    let (delivered, kinds) = fx
+        .machine
+        .hooks()
+        .events_from(1, 0)
+        .map(|e| (e.number, e.row.kind()))
+        .unzip();
+    fx.apply(vec![Command::HookResults(v1::HookResults {
+        hook: 1,
+        delivered,
+        dropped: Vec::new(),
+    })]);
     kinds
 }
 
@@ -38,16 +47,22 @@ fn deliver(fx: &mut Fixture) -> Vec<ChangeKind> {
 fn each_assignment_has_one_end() {
     let (mut fx, a) = serving();
     for client in 0..4 {
-        fx.promise(a, address(0x10 + u16::from(client)), client).unwrap();
+        fx.promise(a, address(0x10 + u16::from(client)), client)
+            .unwrap();
     }
     assert_eq!(deliver(&mut fx), [Leased; 4]);
     fx.wait(1);
     fx.promise(a, address(0x10), 0).unwrap();
-    fx.report(a, fx.update(UpdateKind::Release, address(0x10), 0)).unwrap();
-    fx.report(a, fx.update(UpdateKind::Decline, address(0x11), 1)).unwrap();
+    fx.report(a, fx.update(UpdateKind::Release, address(0x10), 0))
+        .unwrap();
+    fx.report(a, fx.update(UpdateKind::Decline, address(0x11), 1))
+        .unwrap();
     fx.apply(vec![Command::FreeLease(address(0x12))]);
     fx.advance_with(a, 3000);
-    assert_eq!(deliver(&mut fx), [Renewed, Released, Declined, Ended, Expired]);
+    assert_eq!(
+        deliver(&mut fx),
+        [Renewed, Released, Declined, Ended, Expired]
+    );
 }
 
 #[test]
@@ -55,14 +70,31 @@ fn a_request_for_an_unchanged_lease_reaches_a_kea_script() {
     let (mut fx, a) = serving();
     for (name, kea) in [("script", true), ("webhook", false)] {
         let events = vec![HookEventType::Assigned.into()];
-        fx.apply(vec![Command::PutHook(HookSettings { events, kea, ..settings(name) })]);
+        fx.apply(vec![Command::PutHook(HookSettings {
+            events,
+            kea,
+            ..settings(name)
+        })]);
     }
     let update = fx.update(UpdateKind::Promise, address(0x10), 1);
     for requested in [true, false, true] {
-        fx.report(a, LeaseUpdate { requested, ..update.clone() }).unwrap();
+        fx.report(
+            a,
+            LeaseUpdate {
+                requested,
+                ..update.clone()
+            },
+        )
+        .unwrap();
     }
-    let events =
-        |id| Vec::from_iter(fx.machine.hooks().events_from(id, 0).map(|e| (e.row.kind(), e.row.requested)));
+    let events = |id| {
+        Vec::from_iter(
+            fx.machine
+                .hooks()
+                .events_from(id, 0)
+                .map(|e| (e.row.kind(), e.row.requested)),
+        )
+    };
     assert_eq!(events(2), [(Leased, false), (Renewed, true)]);
     assert_eq!((events(1), events(3)), (events(2), vec![(Leased, false)]));
 }
@@ -73,19 +105,35 @@ fn an_accounting_session_lasts_from_the_first_event_to_the_end_of_the_lease() {
     let a = fx.open("a");
     fx.grant(a, 2);
     for client in [1, 2] {
-        fx.promise(a, address(0x10 + u16::from(client)), client).unwrap();
+        fx.promise(a, address(0x10 + u16::from(client)), client)
+            .unwrap();
     }
-    fx.apply(vec![Command::PutHook(HookSettings { accounting: true, ..settings("radius") })]);
+    fx.apply(vec![Command::PutHook(HookSettings {
+        accounting: true,
+        ..settings("radius")
+    })]);
     // The hook has heard nothing of this lease, so its end is not reported.
-    fx.report(a, fx.update(UpdateKind::Release, address(0x12), 2)).unwrap();
-    for kind in [UpdateKind::Promise, UpdateKind::Promise, UpdateKind::Release, UpdateKind::Promise] {
+    fx.report(a, fx.update(UpdateKind::Release, address(0x12), 2))
+        .unwrap();
+    for kind in [
+        UpdateKind::Promise,
+        UpdateKind::Promise,
+        UpdateKind::Release,
+        UpdateKind::Promise,
+    ] {
         fx.wait(1);
         fx.report(a, fx.update(kind, address(0x11), 1)).unwrap();
     }
     let rows = Vec::from_iter(fx.machine.hooks().events_from(1, 0).map(|event| event.row));
-    assert_eq!(Vec::from_iter(rows.iter().map(v1::HookEventRow::kind)), [Renewed, Renewed, Released, Leased]);
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(v1::HookEventRow::kind)),
+        [Renewed, Renewed, Released, Leased]
+    );
     let sessions = Vec::from_iter(rows.iter().map(|row| row.session.as_ref().unwrap().index));
-    assert_eq!(sessions, [rows[0].index, rows[0].index, rows[0].index, rows[3].index]);
+    assert_eq!(
+        sessions,
+        [rows[0].index, rows[0].index, rows[0].index, rows[3].index]
+    );
 }
 
 #[test]
@@ -93,7 +141,9 @@ fn changes_within_one_entry_are_all_reported() {
     use UpdateKind::{Decline, Promise, Release};
     let (mut fx, a) = serving();
     let mut batch = fx.batch(a);
-    batch.updates = [Promise, Release, Promise, Decline].map(|kind| fx.update(kind, address(0x10), 1)).into();
+    batch.updates = [Promise, Release, Promise, Decline]
+        .map(|kind| fx.update(kind, address(0x10), 1))
+        .into();
     fx.send(batch);
     assert_eq!(deliver(&mut fx), [Leased, Released, Leased, Declined]);
 }
@@ -112,7 +162,8 @@ fn a_lease_that_an_unreachable_frontend_renewed_does_not_expire() {
 fn adopted_and_imported_leases_are_assigned() {
     let (mut fx, _) = serving();
     let b = fx.open("b");
-    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1))
+        .unwrap();
     let leases = vec![v1::ImportedLease {
         prefix: Some(address(0x1f).into()),
         kind: v1::IaKind::Na.into(),
@@ -122,7 +173,10 @@ fn adopted_and_imported_leases_are_assigned() {
         ..Default::default()
     }];
     for _ in 0..2 {
-        fx.apply(vec![Command::ImportLeases(v1::ImportLeases { leases: leases.clone(), replace: false })]);
+        fx.apply(vec![Command::ImportLeases(v1::ImportLeases {
+            leases: leases.clone(),
+            replace: false,
+        })]);
     }
     assert_eq!(deliver(&mut fx), [Leased; 2]);
 }
@@ -135,7 +189,10 @@ fn reserve_and_renew(fx: &mut Fixture, a: Epoch, at: Prefix) -> SessionBatch {
         fixed: vec![at.into()],
         ..Default::default()
     };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: false,
+    }]);
     fx.acknowledge(a);
     let (mut batch, base_version) = (fx.batch(a), fx.machine.reservation(at).unwrap().since);
     batch.fixed.push(LeaseUpdate {
@@ -151,7 +208,10 @@ fn a_reserved_pool_lease_ends_once_and_in_its_pool() {
     for end in [Released, Expired] {
         let ((mut fx, a), at) = (serving(), address(0x10));
         let pools = vec!["pool".into()];
-        fx.apply(vec![Command::PutHook(HookSettings { pools, ..settings("all") })]);
+        fx.apply(vec![Command::PutHook(HookSettings {
+            pools,
+            ..settings("all")
+        })]);
         fx.promise(a, at, 1).unwrap();
         fx.wait(1);
         let mut batch = reserve_and_renew(&mut fx, a, at);
@@ -181,18 +241,36 @@ fn a_fixed_lease_expires_once() {
 fn filters_select_events_and_removal_affects_one_hook() {
     let (mut fx, a) = serving();
     let hooks = [
-        HookSettings { links: vec!["lan".into()], pools: vec!["pool".into()], ..settings("both") },
-        HookSettings { links: vec!["other".into()], ..settings("link") },
-        HookSettings { pools: vec!["other".into()], ..settings("pool") },
-        HookSettings { events: vec![HookEventType::Released.into()], ..settings("ends") },
+        HookSettings {
+            links: vec!["lan".into()],
+            pools: vec!["pool".into()],
+            ..settings("both")
+        },
+        HookSettings {
+            links: vec!["other".into()],
+            ..settings("link")
+        },
+        HookSettings {
+            pools: vec!["other".into()],
+            ..settings("pool")
+        },
+        HookSettings {
+            events: vec![HookEventType::Released.into()],
+            ..settings("ends")
+        },
     ];
     fx.apply(hooks.map(Command::PutHook).into());
     fx.promise(a, address(0x10), 1).unwrap();
     fx.apply(vec![Command::FreeLease(address(0x10))]);
-    let removed = fx.apply(vec![Command::RemoveHook("all".into()); 2]).outcomes;
+    let removed = fx
+        .apply(vec![Command::RemoveHook("all".into()); 2])
+        .outcomes;
     assert_eq!(removed, [Some(2), None].map(Outcome::HookRemoved));
     let restarted = fx.restarted().machine;
-    assert_eq!(Vec::from_iter(restarted.hooks().iter().map(|(_, hook)| hook.pending)), [2, 0, 0, 1]);
+    assert_eq!(
+        Vec::from_iter(restarted.hooks().iter().map(|(_, hook)| hook.pending)),
+        [2, 0, 0, 1]
+    );
 }
 
 #[test]
@@ -205,7 +283,10 @@ fn a_full_queue_drops_the_same_events_after_a_restart() {
     }
     let (id, hook) = fx.machine.hooks().named("all").unwrap();
     assert!((3500..=4000).contains(&hook.queue_bytes), "{hook:?}");
-    assert_eq!((hook.pending + hook.dropped, fx.machine.hooks().oldest(id)), (100, Some(hook.dropped + 1)));
+    assert_eq!(
+        (hook.pending + hook.dropped, fx.machine.hooks().oldest(id)),
+        (100, Some(hook.dropped + 1))
+    );
 }
 
 #[test]
@@ -216,6 +297,7 @@ fn a_restore_keeps_pending_events_and_adds_none() {
     fx.promise(a, address(0x11), 2).unwrap();
     let mut restored = restore_with(&fx, RestoreOptions::default());
     restored.advance(1);
-    let rows = |fx: &Fixture| Vec::from_iter(fx.machine.hooks().events_from(1, 0).map(|event| event.row));
+    let rows =
+        |fx: &Fixture| Vec::from_iter(fx.machine.hooks().events_from(1, 0).map(|event| event.row));
     assert_eq!(rows(&restored), rows(&fx));
 }

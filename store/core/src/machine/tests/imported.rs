@@ -25,9 +25,15 @@ pub(super) fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
 
 /// Imports a lease and asserts that a dry run gives the same result.
 pub(super) fn import(fx: &mut Fixture, lease: v1::ImportedLease, replace: bool) -> ImportChange {
-    let import = v1::ImportLeases { leases: vec![lease], replace };
+    let import = v1::ImportLeases {
+        leases: vec![lease],
+        replace,
+    };
     let dry_run = fx.machine.try_import(&import);
-    assert_eq!(fx.apply(vec![Command::ImportLeases(import)]).outcomes, [Outcome::Imported(dry_run.clone())]);
+    assert_eq!(
+        fx.apply(vec![Command::ImportLeases(import)]).outcomes,
+        [Outcome::Imported(dry_run.clone())]
+    );
     dry_run[0].change()
 }
 
@@ -39,8 +45,15 @@ fn imported_lease_is_honoured_until_it_expires() {
     assert_eq!(import(&mut fx, lease(0x1f, 3, 100), false), Taken);
     let (a, b) = (fx.open("a"), fx.open("b"));
     let granted = fx.request(a, fx.pool(), 1);
-    assert!(granted.iter().any(|(_, event)| matches!(event, StoreEvent::Range(range) if !range.fresh)));
-    assert_eq!(fx.promise(a, address(0x10), 2).unwrap_err(), UpdateRefusal::OtherClient);
+    assert!(
+        granted
+            .iter()
+            .any(|(_, event)| matches!(event, StoreEvent::Range(range) if !range.fresh))
+    );
+    assert_eq!(
+        fx.promise(a, address(0x10), 2).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
     fx.promise(b, address(0x1f), 3).unwrap();
     let mut fx = fx.restarted();
     fx.advance(100);
@@ -53,18 +66,33 @@ fn imported_lease_is_honoured_until_it_expires() {
 fn import_overrides_older_import_but_needs_replace_once_frontends_run() {
     let mut fx = Fixture::new();
     import(&mut fx, lease(0x10, 1, 100), false);
-    assert_eq!(import(&mut fx, lease(0x10, 2, 50), false), Refused, "it is the older one");
+    assert_eq!(
+        import(&mut fx, lease(0x10, 2, 50), false),
+        Refused,
+        "it is the older one"
+    );
     assert_eq!(import(&mut fx, lease(0x10, 2, 150), false), Taken);
-    assert_eq!(fx.take_changes(), [ChangeKind::Leased, ChangeKind::Ended, ChangeKind::Leased]);
+    assert_eq!(
+        fx.take_changes(),
+        [ChangeKind::Leased, ChangeKind::Ended, ChangeKind::Leased]
+    );
     let a = fx.open("a");
     fx.acknowledge(a);
-    assert_eq!(import(&mut fx, lease(0x10, 1, 200), false), Refused, "a promise may be in flight");
+    assert_eq!(
+        import(&mut fx, lease(0x10, 1, 200), false),
+        Refused,
+        "a promise may be in flight"
+    );
     fx.promise(a, address(0x10), 2).unwrap();
     assert_eq!(import(&mut fx, lease(0x10, 2, 200), false), Taken);
     assert_eq!(import(&mut fx, lease(0x10, 2, 0), false), Ended);
     assert_eq!(import(&mut fx, lease(0x10, 1, 200), true), Taken);
     assert_eq!(fx.lease(address(0x10)).binding.duid.as_bytes()[4], 1);
-    assert_eq!(import(&mut fx, lease(0x10, 2, 0), false), Ended, "it is the end of another client's lease");
+    assert_eq!(
+        import(&mut fx, lease(0x10, 2, 0), false),
+        Ended,
+        "it is the end of another client's lease"
+    );
     assert_eq!(import(&mut fx, lease(0x10, 1, 0), false), Withdrawn);
     assert_eq!(fx.state(address(0x10)), LeaseState::Expired);
 }
@@ -78,11 +106,18 @@ fn imported_fixed_lease_displaces_others_and_outlasts_its_host() {
         fixed: vec![address(0x11).into()],
         ..Default::default()
     };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: false,
+    }]);
     assert_eq!(import(&mut fx, lease(0x11, 1, 50), false), Fixed);
     assert_eq!(import(&mut fx, lease(0x11, 1, 0), false), Withdrawn);
     assert_eq!(import(&mut fx, lease(0x11, 1, 50), false), Fixed);
-    assert_eq!(import(&mut fx, lease(0x11, 2, 20), false), Refused, "the host's lease is the later one");
+    assert_eq!(
+        import(&mut fx, lease(0x11, 2, 20), false),
+        Refused,
+        "the host's lease is the later one"
+    );
     assert_eq!(import(&mut fx, lease(0x11, 2, u32::MAX), false), Taken);
     assert_eq!(fx.machine.reservation(address(0x11)).unwrap().lease, None);
     assert_eq!(
@@ -93,7 +128,10 @@ fn imported_fixed_lease_displaces_others_and_outlasts_its_host() {
     assert_eq!(import(&mut fx, lease(0x11, 1, 100), true), Fixed);
     fx.advance(1);
     fx.advance(1);
-    assert_eq!(fx.machine.reservation(address(0x11)).unwrap().access, Access::Open);
+    assert_eq!(
+        fx.machine.reservation(address(0x11)).unwrap().access,
+        Access::Open
+    );
     fx.apply(vec![Command::RemoveHosts(vec!["h".into()])]);
     assert_eq!(import(&mut fx, lease(0x11, 1, 98), false), Known);
     fx.advance(90);
@@ -111,21 +149,39 @@ fn invalid_imports_are_refused_and_reservation_waits_for_imported_lease() {
         fixed: vec![address(0x11).into(), address(0x98).into()],
         ..Default::default()
     };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: false,
+    }]);
     assert_eq!(import(&mut fx, lease(0x98, 1, 100), false), Fixed);
     for refused in [
         lease(0x98, 2, 100),
         lease(0x99, 1, 100),
-        v1::ImportedLease { kind: v1::IaKind::Pd.into(), ..lease(0x10, 1, 100) },
-        v1::ImportedLease { duid: Vec::new(), ..lease(0x10, 1, 100) },
-        v1::ImportedLease { prefix: None, ..lease(0x10, 1, 100) },
+        v1::ImportedLease {
+            kind: v1::IaKind::Pd.into(),
+            ..lease(0x10, 1, 100)
+        },
+        v1::ImportedLease {
+            duid: Vec::new(),
+            ..lease(0x10, 1, 100)
+        },
+        v1::ImportedLease {
+            prefix: None,
+            ..lease(0x10, 1, 100)
+        },
     ] {
         assert_eq!(import(&mut fx, refused, true), Refused);
     }
-    assert!(fx.machine.leases_from(std::ops::Bound::Unbounded).next().is_none());
+    assert!(
+        fx.machine
+            .leases_from(std::ops::Bound::Unbounded)
+            .next()
+            .is_none()
+    );
     // The old server lets another client's lease run out before the host gets the address.
     assert_eq!(import(&mut fx, lease(0x11, 2, 100), false), Taken);
-    let is_open = |fx: &Fixture| fx.machine.reservation(address(0x11)).unwrap().access == Access::Open;
+    let is_open =
+        |fx: &Fixture| fx.machine.reservation(address(0x11)).unwrap().access == Access::Open;
     fx.advance(100);
     assert!(!is_open(&fx));
     fx.advance(20);
@@ -136,7 +192,14 @@ fn invalid_imports_are_refused_and_reservation_waits_for_imported_lease() {
 #[test]
 fn declined_import_is_quarantined_and_infinite_import_has_bounded_ack() {
     let mut fx = Fixture::new();
-    import(&mut fx, v1::ImportedLease { declined: true, ..lease(0x10, 0, u32::MAX) }, false);
+    import(
+        &mut fx,
+        v1::ImportedLease {
+            declined: true,
+            ..lease(0x10, 0, u32::MAX)
+        },
+        false,
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Abandoned);
     assert!(fx.lease(address(0x10)).valid_until < ClusterTime::NEVER);
     import(&mut fx, lease(0x11, 1, u32::MAX), false);
@@ -150,13 +213,23 @@ fn hardware_address_identifies_the_host() {
     let mut fx = Fixture::new();
     let (link_layer, fixed) = (vec![0, 1, 2, 0, 0, 0, 0, 9], vec![address(0x98).into()]);
     fx.apply(vec![Command::PutHosts {
-        hosts: vec![v1::Host { name: "h".into(), link_layer, fixed, ..Default::default() }],
+        hosts: vec![v1::Host {
+            name: "h".into(),
+            link_layer,
+            fixed,
+            ..Default::default()
+        }],
         replace: false,
     }]);
-    for (hardware, change) in
-        [(&[2, 0, 0, 0, 0, 8][..], Refused), (&[], ImportChange::PerhapsFixed), (&[2, 0, 0, 0, 0, 9], Fixed)]
-    {
-        let lease = v1::ImportedLease { hardware_address: hardware.into(), ..lease(0x98, 1, 100) };
+    for (hardware, change) in [
+        (&[2, 0, 0, 0, 0, 8][..], Refused),
+        (&[], ImportChange::PerhapsFixed),
+        (&[2, 0, 0, 0, 0, 9], Fixed),
+    ] {
+        let lease = v1::ImportedLease {
+            hardware_address: hardware.into(),
+            ..lease(0x98, 1, 100)
+        };
         assert_eq!(import(&mut fx, lease, false), change);
     }
 }
@@ -166,16 +239,28 @@ fn hardware_address_takes_precedence_over_duid() {
     let mut fx = Fixture::new();
     let (link_layer, fixed) = (vec![0, 1, 2, 0, 0, 0, 0, 9], vec![address(0x11).into()]);
     fx.apply(vec![Command::PutHosts {
-        hosts: vec![v1::Host { name: "h".into(), link_layer, fixed, ..Default::default() }],
+        hosts: vec![v1::Host {
+            name: "h".into(),
+            link_layer,
+            fixed,
+            ..Default::default()
+        }],
         replace: false,
     }]);
     let (duid, hardware_address) = (vec![0, 3, 0, 1, 2, 0, 0, 0, 0, 9], vec![2, 0, 0, 0, 0, 8]);
-    let cloned = v1::ImportedLease { duid, hardware_address, ..lease(0x11, 1, 100) };
+    let cloned = v1::ImportedLease {
+        duid,
+        hardware_address,
+        ..lease(0x11, 1, 100)
+    };
     assert_eq!(import(&mut fx, cloned.clone(), false), Taken);
     let a = fx.open("a");
     fx.acknowledge(a);
     fx.advance(1);
-    assert_ne!(fx.machine.reservation(address(0x11)).unwrap().access, Access::Open);
+    assert_ne!(
+        fx.machine.reservation(address(0x11)).unwrap().access,
+        Access::Open
+    );
     assert_eq!(import(&mut fx, cloned, false), Known);
 }
 
@@ -185,10 +270,16 @@ fn repeated_import_does_not_revive_released_lease() {
     import(&mut fx, lease(0x10, 1, 100), false);
     let a = fx.open("a");
     fx.acknowledge(a);
-    let release =
-        LeaseUpdate { base_version: fx.index(), ..fx.update(UpdateKind::Release, address(0x10), 1) };
+    let release = LeaseUpdate {
+        base_version: fx.index(),
+        ..fx.update(UpdateKind::Release, address(0x10), 1)
+    };
     fx.report(a, release).unwrap();
     fx.acknowledge(a);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
-    assert_eq!(import(&mut fx, lease(0x10, 1, 100), false), Refused, "it may be another client's by now");
+    assert_eq!(
+        import(&mut fx, lease(0x10, 1, 100), false),
+        Refused,
+        "it may be another client's by now"
+    );
 }

@@ -7,7 +7,11 @@ use leasehold_proto::types::{ClusterId, Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 
 const RANGES_PER_POOL: usize = 64;
-const HOST: HostProof = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 1 };
+const HOST: HostProof = HostProof {
+    boot_id: [1; 16],
+    lock_id: [2; 16],
+    generation: 1,
+};
 
 /// Pools of one address per range. Each `block` has other addresses.
 fn with_pools(count: usize, block: u128) -> v1::Network {
@@ -32,11 +36,20 @@ fn site(pools: usize) -> (Fixture, Epoch, Vec<PoolId>) {
     let mut fx = Fixture::new();
     fx.configure(&with_pools(pools, 0));
     let owner = fx.open_on("a", Some(HOST));
-    let ids: Vec<PoolId> = fx.machine.network().unwrap().pools.iter().map(|pool| pool.id).collect();
+    let ids: Vec<PoolId> = fx
+        .machine
+        .network()
+        .unwrap()
+        .pools
+        .iter()
+        .map(|pool| pool.id)
+        .collect();
     for some in ids.chunks(32) {
         let mut batch = fx.batch(owner);
-        batch.requests =
-            some.iter().map(|id| RangeRequest::new(*id, RANGES_PER_POOL.try_into().unwrap())).collect();
+        batch.requests = some
+            .iter()
+            .map(|id| RangeRequest::new(*id, RANGES_PER_POOL.try_into().unwrap()))
+            .collect();
         fx.send(batch);
     }
     assert_eq!(count(&fx, RangeStatus::Granted), pools * RANGES_PER_POOL);
@@ -44,7 +57,10 @@ fn site(pools: usize) -> (Fixture, Epoch, Vec<PoolId>) {
 }
 
 fn count(fx: &Fixture, status: RangeStatus) -> usize {
-    fx.machine.ranges().filter(|range| range.status == status).count()
+    fx.machine
+        .ranges()
+        .filter(|range| range.status == status)
+        .count()
 }
 
 fn stop(fx: &mut Fixture, epoch: Epoch) -> Applied {
@@ -68,8 +84,14 @@ fn finish(fx: &mut Fixture) -> Vec<usize> {
 /// Runs an operation at two sizes.
 fn assert_linear_in_bounded_steps(rows_per_entry: impl Fn(usize) -> Vec<usize>) {
     let (small, large) = (rows_per_entry(40), rows_per_entry(160));
-    assert!(large.iter().all(|rows| *rows <= 2 * STEP_MAX + 100), "{large:?}");
-    assert!(large.iter().sum::<usize>() <= 5 * small.iter().sum::<usize>(), "{small:?} {large:?}");
+    assert!(
+        large.iter().all(|rows| *rows <= 2 * STEP_MAX + 100),
+        "{large:?}"
+    );
+    assert!(
+        large.iter().sum::<usize>() <= 5 * small.iter().sum::<usize>(),
+        "{small:?} {large:?}"
+    );
 }
 
 #[test]
@@ -77,12 +99,23 @@ fn clean_stop_frees_ranges_in_bounded_steps() {
     assert_linear_in_bounded_steps(|pools| {
         let (mut fx, old, _) = site(pools);
         let mut rows = vec![stop(&mut fx, old).rows.iter().count()];
-        let open = Command::OpenSession { frontend: frontend("a"), host: None, working_set: None };
+        let open = Command::OpenSession {
+            frontend: frontend("a"),
+            host: None,
+            working_set: None,
+        };
         rows.push(fx.apply(vec![open]).rows.iter().count());
-        assert_eq!(count(&fx, RangeStatus::Closed), 0, "the successor closes nothing");
+        assert_eq!(
+            count(&fx, RangeStatus::Closed),
+            0,
+            "the successor closes nothing"
+        );
         rows.extend(finish(&mut fx));
         assert_eq!(count(&fx, RangeStatus::Free), pools * RANGES_PER_POOL);
-        assert!(fx.machine.session(old).is_none(), "the session is deleted after its last range");
+        assert!(
+            fx.machine.session(old).is_none(),
+            "the session is deleted after its last range"
+        );
         rows
     });
 }
@@ -91,7 +124,11 @@ fn clean_stop_frees_ranges_in_bounded_steps() {
 fn ranges_of_a_crashed_session_close_and_later_reopen_in_bounded_steps() {
     assert_linear_in_bounded_steps(|pools| {
         let (mut fx, old, _) = site(pools);
-        let open = Command::OpenSession { frontend: frontend("a"), host: None, working_set: None };
+        let open = Command::OpenSession {
+            frontend: frontend("a"),
+            host: None,
+            working_set: None,
+        };
         let mut rows = vec![fx.apply(vec![open]).rows.iter().count()];
         rows.extend(finish(&mut fx));
         assert_eq!(count(&fx, RangeStatus::Closed), pools * RANGES_PER_POOL);
@@ -108,17 +145,40 @@ fn ranges_of_a_crashed_session_close_and_later_reopen_in_bounded_steps() {
 fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
     let (mut fx, old, ids) = site(160);
     let in_use = [ids[0], ids[80], ids[159]].map(|pool| RangeId { pool, index: 3 });
-    let author = FileAuthor { cluster: ClusterId(1), epoch: old, host: HOST };
-    let working_set = Some(Box::new(WorkingSet { author, version: 1, ranges: in_use.to_vec() }));
-    let host = Some(HostProof { boot_id: [3; 16], ..HOST });
-    let first = fx.apply(vec![Command::OpenSession { frontend: frontend("a"), host, working_set }]);
+    let author = FileAuthor {
+        cluster: ClusterId(1),
+        epoch: old,
+        host: HOST,
+    };
+    let working_set = Some(Box::new(WorkingSet {
+        author,
+        version: 1,
+        ranges: in_use.to_vec(),
+    }));
+    let host = Some(HostProof {
+        boot_id: [3; 16],
+        ..HOST
+    });
+    let first = fx.apply(vec![Command::OpenSession {
+        frontend: frontend("a"),
+        host,
+        working_set,
+    }]);
     assert!(first.rows.iter().count() <= 3 * STEP_MAX + 100);
     // The successor needs a range of the last pool now.
-    let new = fx.machine.sessions().find(|session| session.current).unwrap().epoch;
+    let new = fx
+        .machine
+        .sessions()
+        .find(|session| session.current)
+        .unwrap()
+        .epoch;
     fx.request(new, ids[159], 64);
     assert_eq!(fx.machine.range_counts(new), (63, 0));
     assert!(finish(&mut fx).iter().all(|rows| *rows <= STEP_MAX + 100));
-    let closed = fx.machine.ranges().filter(|range| range.status == RangeStatus::Closed);
+    let closed = fx
+        .machine
+        .ranges()
+        .filter(|range| range.status == RangeStatus::Closed);
     assert!(closed.map(|range| range.range).eq(in_use));
     assert_eq!(fx.machine.range_counts(old), (0, 3));
 }
@@ -127,7 +187,13 @@ fn power_cut_leaves_only_the_working_set_closed_also_after_a_store_restart() {
 fn superseded_session_cannot_return_a_range_that_has_yet_to_be_closed() {
     let (mut fx, old, ids) = site(160);
     fx.open("a");
-    fx.return_ranges(old, &[RangeId { pool: ids[159], index: 0 }]);
+    fx.return_ranges(
+        old,
+        &[RangeId {
+            pool: ids[159],
+            index: 0,
+        }],
+    );
     finish(&mut fx);
     assert_eq!(count(&fx, RangeStatus::Closed), 160 * RANGES_PER_POOL);
 }
@@ -151,8 +217,16 @@ fn pool_is_not_exhausted_while_a_stopped_session_still_has_its_ranges() {
     let new = fx.open("a");
     let last = *ids.last().unwrap();
     let events = fx.request(new, last, 1);
-    assert!(events.iter().any(|(_, event)| matches!(event, StoreEvent::Range(range) if range.owner == new)));
-    assert!(!events.iter().any(|(_, event)| matches!(event, StoreEvent::PoolExhausted { .. })));
+    assert!(
+        events
+            .iter()
+            .any(|(_, event)| matches!(event, StoreEvent::Range(range) if range.owner == new))
+    );
+    assert!(
+        !events
+            .iter()
+            .any(|(_, event)| matches!(event, StoreEvent::PoolExhausted { .. }))
+    );
 }
 
 #[test]

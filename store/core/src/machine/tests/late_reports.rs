@@ -17,18 +17,35 @@ fn r4_a_late_extension_is_accepted_until_the_acknowledged_time() {
     fx.grant(a, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(PAST_MCLT_SECS);
-    assert_eq!(fx.promise(a, address(0x11), 2).unwrap_err(), UpdateRefusal::Fenced);
+    assert_eq!(
+        fx.promise(a, address(0x11), 2).unwrap_err(),
+        UpdateRefusal::Fenced
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Expired);
 
     let applied = fx.promise(a, address(0x10), 1).unwrap();
-    assert_eq!((fx.state(address(0x10)), fx.machine.counters().reactivated), (LeaseState::Active, 1));
-    let event = applied.events.iter().find(|e| matches!(e.event, StoreEvent::Lease(_))).unwrap();
-    assert!(matches!(event.audience, Audience::Relationship(_)), "the sender has seen it expire");
+    assert_eq!(
+        (fx.state(address(0x10)), fx.machine.counters().reactivated),
+        (LeaseState::Active, 1)
+    );
+    let event = applied
+        .events
+        .iter()
+        .find(|e| matches!(e.event, StoreEvent::Lease(_)))
+        .unwrap();
+    assert!(
+        matches!(event.audience, Audience::Relationship(_)),
+        "the sender has seen it expire"
+    );
 }
 
 #[test]
 fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
-    for (format, refusal) in [(2, None), (3, Some(UpdateRefusal::Fenced)), (5, Some(UpdateRefusal::Fenced))] {
+    for (format, refusal) in [
+        (2, None),
+        (3, Some(UpdateRefusal::Fenced)),
+        (5, Some(UpdateRefusal::Fenced)),
+    ] {
         let mut fx = Fixture::new();
         fx.format = format;
         let old = fx.open("a");
@@ -37,7 +54,11 @@ fn r4_r6_a_newer_lease_does_not_delay_the_fencing_of_a_superseded_session() {
         fx.grant(new, 1);
         fx.promise(new, address(0x10), 1).unwrap();
         fx.advance(PAST_MCLT_SECS);
-        assert_eq!(fx.promise(old, address(0x10), 1).err(), refusal, "format {format}");
+        assert_eq!(
+            fx.promise(old, address(0x10), 1).err(),
+            refusal,
+            "format {format}"
+        );
     }
 }
 
@@ -48,7 +69,8 @@ fn r2_ended_lease_waits_for_a_superseded_session_whose_first_batch_is_late() {
     fx.grant(b, 1);
     fx.promise(b, address(0x10), 1).unwrap();
     fx.open("a");
-    fx.report(b, fx.update(UpdateKind::Release, address(0x10), 1)).unwrap();
+    fx.report(b, fx.update(UpdateKind::Release, address(0x10), 1))
+        .unwrap();
     let first = fx.batch(old);
     fx.send(first);
 

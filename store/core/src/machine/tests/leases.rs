@@ -17,9 +17,18 @@ fn partners() -> (Fixture, Epoch, Epoch) {
 #[test]
 fn r1_a_lease_outside_the_sessions_grants_is_refused() {
     let (mut fx, a, b) = partners();
-    assert_eq!(fx.promise(b, address(0x10), 1).unwrap_err(), UpdateRefusal::NotGranted);
-    assert_eq!(fx.promise(a, address(0x1c), 1).unwrap_err(), UpdateRefusal::NotGranted);
-    assert_eq!(fx.promise(a, address(0x20), 1).unwrap_err(), UpdateRefusal::UnknownPool);
+    assert_eq!(
+        fx.promise(b, address(0x10), 1).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
+    assert_eq!(
+        fx.promise(a, address(0x1c), 1).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
+    assert_eq!(
+        fx.promise(a, address(0x20), 1).unwrap_err(),
+        UpdateRefusal::UnknownPool
+    );
     fx.promise(a, address(0x10), 1).unwrap();
 }
 
@@ -28,13 +37,22 @@ fn r3_acknowledgements_merge_by_maximum_within_an_assignment() {
     let (mut fx, a, _) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let acked = fx.lease(address(0x10)).acked_until;
-    assert_eq!(acked, fx.now() + std::time::Duration::from_secs(u64::from(MCLT_SECS / 2 + VALID_SECS)));
+    assert_eq!(
+        acked,
+        fx.now() + std::time::Duration::from_secs(u64::from(MCLT_SECS / 2 + VALID_SECS))
+    );
     let mut lower = fx.update(UpdateKind::Promise, address(0x10), 1);
     lower.ack_until = ClusterTime::ZERO;
     lower.valid_until = ClusterTime::ZERO;
     let promised = fx.lease(address(0x10)).valid_until;
     fx.report(a, lower).unwrap();
-    assert_eq!((fx.lease(address(0x10)).acked_until, fx.lease(address(0x10)).valid_until), (acked, promised));
+    assert_eq!(
+        (
+            fx.lease(address(0x10)).acked_until,
+            fx.lease(address(0x10)).valid_until
+        ),
+        (acked, promised)
+    );
 }
 
 /// While `acked_until` does not advance, later promises are shorter but end at the same time. The client may still
@@ -50,7 +68,10 @@ fn r4_expiry_margin_covers_longest_outstanding_promise() {
     short.preferred = short.valid;
     fx.report(b, short).unwrap();
     let lease = fx.lease(address(0x10));
-    assert_eq!((lease.valid_until, lease.valid), (long.valid_until, long.valid));
+    assert_eq!(
+        (lease.valid_until, lease.valid),
+        (long.valid_until, long.valid)
+    );
 }
 
 #[test]
@@ -59,8 +80,16 @@ fn r5_either_partner_extends_only_for_the_same_client() {
     fx.promise(a, address(0x10), 1).unwrap();
     let applied = fx.promise(b, address(0x10), 1).unwrap();
     assert_eq!(fx.lease(address(0x10)).epoch, b);
-    assert!(applied.events.iter().any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.epoch == b)));
-    assert_eq!(fx.promise(b, address(0x10), 2).unwrap_err(), UpdateRefusal::OtherClient);
+    assert!(
+        applied
+            .events
+            .iter()
+            .any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.epoch == b))
+    );
+    assert_eq!(
+        fx.promise(b, address(0x10), 2).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
 }
 
 #[test]
@@ -81,7 +110,10 @@ fn r2_expired_lease_is_freed_after_both_partners_acknowledge() {
             .any(|e| matches!(&e.event, StoreEvent::Lease(l) if l.state == LeaseState::Free))
     );
     // Only now may the address go to another client, and only from the owner of its range.
-    assert_eq!(fx.promise(b, address(0x10), 2).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(b, address(0x10), 2).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
     fx.promise(a, address(0x10), 2).unwrap();
 }
 
@@ -94,7 +126,14 @@ fn r2_an_extension_before_the_acknowledgement_revives_an_expired_lease() {
     // `b` extended it before seeing the expiry, so its update precedes its acknowledgement.
     let applied = fx.promise(b, address(0x10), 1).unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
-    assert_eq!(applied.events.iter().filter(|e| matches!(e.event, StoreEvent::Lease(_))).count(), 1);
+    assert_eq!(
+        applied
+            .events
+            .iter()
+            .filter(|e| matches!(e.event, StoreEvent::Lease(_)))
+            .count(),
+        1
+    );
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     // The next expiry needs new acknowledgements.
@@ -119,7 +158,10 @@ fn r2_silent_partner_blocks_lease_until_fully_expired() {
     let freed_at = freed_at.expect("it is freed in the end");
     let deadline = ClusterTime::from_millis(1000) + std::time::Duration::from_secs(AUTONOMY_SECS);
     let promised = acked.max(deadline) + std::time::Duration::from_secs(u64::from(MCLT_SECS));
-    assert!(freed_at > promised, "{freed_at:?} is not after {promised:?}");
+    assert!(
+        freed_at > promised,
+        "{freed_at:?} is not after {promised:?}"
+    );
     assert!(freed_at < promised + std::time::Duration::from_secs(90));
     assert!(fx.machine.session(b).is_some_and(|s| s.ended));
 }
@@ -150,7 +192,10 @@ fn r2_a_release_is_refused_when_the_partner_changed_the_record_since() {
     fx.promise(b, address(0x10), 1).unwrap();
     let mut stale = fx.update(UpdateKind::Release, address(0x10), 1);
     stale.base_version = seen;
-    assert_eq!(fx.report(a, stale.clone()).unwrap_err(), UpdateRefusal::ChangedSince);
+    assert_eq!(
+        fx.report(a, stale.clone()).unwrap_err(),
+        UpdateRefusal::ChangedSince
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     stale.base_version = fx.lease(address(0x10)).version;
     fx.report(a, stale).unwrap();
@@ -171,7 +216,10 @@ fn r2_a_late_promise_does_not_hide_the_partners_change_from_a_release() {
     fx.promise(a, address(0x10), 1).unwrap();
     let mut stale = fx.update(UpdateKind::Release, address(0x10), 1);
     stale.base_version = seen;
-    assert_eq!(fx.report(a, stale.clone()).unwrap_err(), UpdateRefusal::ChangedSince);
+    assert_eq!(
+        fx.report(a, stale.clone()).unwrap_err(),
+        UpdateRefusal::ChangedSince
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     stale.base_version = fx.lease(address(0x10)).version;
     fx.report(a, stale).unwrap();
@@ -183,9 +231,15 @@ fn r2_a_release_of_another_clients_lease_changes_nothing() {
     let (mut fx, a, _) = partners();
     fx.promise(a, address(0x10), 1).unwrap();
     let update = fx.update(UpdateKind::Release, address(0x10), 2);
-    assert_eq!(fx.report(a, update).unwrap_err(), UpdateRefusal::OtherClient);
+    assert_eq!(
+        fx.report(a, update).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
     let update = fx.update(UpdateKind::Release, address(0x11), 2);
-    assert_eq!(fx.report(a, update).unwrap_err(), UpdateRefusal::UnknownLease);
+    assert_eq!(
+        fx.report(a, update).unwrap_err(),
+        UpdateRefusal::UnknownLease
+    );
 }
 
 #[test]
@@ -230,7 +284,11 @@ fn r9_a_binding_keeps_all_its_leases() {
     fx.promise(b, address(0x14), 1).unwrap();
     let link = fx.machine.network().unwrap().links[0].id;
     let duid = fx.lease(address(0x10)).binding.duid.clone();
-    let held: Vec<_> = fx.machine.leases_of_client(link, &duid).map(|l| l.prefix).collect();
+    let held: Vec<_> = fx
+        .machine
+        .leases_of_client(link, &duid)
+        .map(|l| l.prefix)
+        .collect();
     assert_eq!(held, [address(0x10), address(0x14)]);
 }
 
@@ -247,7 +305,11 @@ fn sec_01_lease_churn_does_not_leak_timers() {
         fx.acknowledge(a);
         fx.acknowledge(b);
     }
-    assert!(fx.machine.timer_count() < 1100, "{} timers for 4 leases", fx.machine.timer_count());
+    assert!(
+        fx.machine.timer_count() < 1100,
+        "{} timers for 4 leases",
+        fx.machine.timer_count()
+    );
     // The last assignment still expires on time.
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(u64::from(MCLT_SECS) * 2);
@@ -269,7 +331,11 @@ fn sec_01_blocked_lease_churn_does_not_leak_timers() {
         fx.acknowledge(a);
         fx.acknowledge(b);
     }
-    assert!(fx.machine.timer_count() < 1100, "{} timers for 1 lease", fx.machine.timer_count());
+    assert!(
+        fx.machine.timer_count() < 1100,
+        "{} timers for 1 lease",
+        fx.machine.timer_count()
+    );
 }
 
 #[test]

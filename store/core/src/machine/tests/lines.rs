@@ -22,15 +22,30 @@ fn taken_over() -> (Fixture, Epoch, [LeaseUpdate; 2]) {
 fn a_lease_shows_the_client_with_the_latest_contact() {
     let (mut fx, a, [first, second]) = taken_over();
     let lease = fx.lease(address(0x10));
-    assert_eq!((&lease.binding, lease.state_since), (&second.binding, fx.now()));
+    assert_eq!(
+        (&lease.binding, lease.state_since),
+        (&second.binding, fx.now())
+    );
     fx.report(a, first).unwrap();
-    assert_eq!(fx.lease(address(0x10)).binding, second.binding, "a late report changes nothing");
+    assert_eq!(
+        fx.lease(address(0x10)).binding,
+        second.binding,
+        "a late report changes nothing"
+    );
 }
 
 #[test]
 fn r2_a_released_lease_is_not_freed_while_the_earlier_client_may_use_it() {
     let (mut fx, a, [_, second]) = taken_over();
-    fx.report(a, LeaseUpdate { kind: UpdateKind::Release, base_version: fx.index(), ..second }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            kind: UpdateKind::Release,
+            base_version: fx.index(),
+            ..second
+        },
+    )
+    .unwrap();
     fx.acknowledge(a);
     fx.advance(MCLT_SECS.into());
     assert_eq!(fx.state(address(0x10)), LeaseState::Released);

@@ -10,8 +10,15 @@ const LONG_FLIGHT_MS: u32 = 60_000;
 /// Two sessions and a lease assigned under a large `flight`, which has just been lowered.
 fn lowered() -> (Fixture, Epoch, Epoch) {
     let mut fx = Fixture::new();
-    let timing = Some(v1::Timing { rho_ppm: 1000, flight_ms: LONG_FLIGHT_MS, send_ms: 1000 });
-    fx.configure(&v1::Network { timing, ..network() });
+    let timing = Some(v1::Timing {
+        rho_ppm: 1000,
+        flight_ms: LONG_FLIGHT_MS,
+        send_ms: 1000,
+    });
+    fx.configure(&v1::Network {
+        timing,
+        ..network()
+    });
     let (a, b) = (fx.open("a"), fx.open("b"));
     fx.grant(a, 1);
     fx.acknowledge(b);

@@ -23,13 +23,25 @@ fn with_removed_partner() -> (Fixture, Epoch, Epoch) {
 fn r4_removed_frontend_may_report_until_it_acknowledges_removal() {
     let (mut fx, _, b) = with_removed_partner();
     assert!(!fx.machine.is_configured(&frontend("b")) && fx.machine.admits(&frontend("b"), b));
-    assert!(!fx.machine.admits(&frontend("b"), Epoch::NONE), "it opens no new session");
+    assert!(
+        !fx.machine.admits(&frontend("b"), Epoch::NONE),
+        "it opens no new session"
+    );
     fx.promise(b, address(0x11), 2).unwrap();
-    assert!(fx.machine.lease(address(0x11)).is_some(), "promised before it saw its removal");
+    assert!(
+        fx.machine.lease(address(0x11)).is_some(),
+        "promised before it saw its removal"
+    );
     fx.acknowledge(b);
     assert!(!fx.machine.admits(&frontend("b"), b));
-    assert_eq!(fx.promise(b, address(0x11), 2).unwrap_err(), UpdateRefusal::NotGranted);
-    assert_eq!(fx.promise(b, address(0x12), 3).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(b, address(0x11), 2).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
+    assert_eq!(
+        fx.promise(b, address(0x12), 3).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
     // Once added again, it is a normal partner.
     fx.configure(&network());
     assert!(fx.machine.admits(&frontend("b"), Epoch::NONE));
@@ -42,10 +54,21 @@ fn r2_removed_frontend_blocks_nothing_after_acknowledging() {
     fx.acknowledge(b);
     fx.acknowledge(a);
     let released = fx.update(UpdateKind::Release, address(0x10), 1);
-    fx.report(a, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            base_version: fx.index(),
+            ..released
+        },
+    )
+    .unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Released);
     fx.acknowledge(a);
-    assert_eq!(fx.state(address(0x10)), LeaseState::Free, "nobody is left who could have extended it");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::Free,
+        "nobody is left who could have extended it"
+    );
 }
 
 #[test]
@@ -59,8 +82,14 @@ fn r4_removed_frontend_fully_expires_even_if_it_keeps_sending() {
         assert!(!fx.send(batch).0.extended, "its autonomy ends");
         accepted += u32::from(fx.promise(b, address(0x10), 1).is_ok());
     }
-    assert!(accepted > 0 && accepted < 200 && fx.promise(b, address(0x10), 1).is_err(), "{accepted}");
-    assert!(u64::from(accepted) * 30 >= AUTONOMY_SECS, "not before its last promises are over");
+    assert!(
+        accepted > 0 && accepted < 200 && fx.promise(b, address(0x10), 1).is_err(),
+        "{accepted}"
+    );
+    assert!(
+        u64::from(accepted) * 30 >= AUTONOMY_SECS,
+        "not before its last promises are over"
+    );
     assert!(!fx.machine.admits(&frontend("b"), b));
 }
 
@@ -69,7 +98,9 @@ fn format_2_accepts_updates_from_removed_frontend() {
     let (mut fx, _, b) = with_removed_partner();
     let (mut ack, mut batch) = (fx.batch(b), fx.batch(b));
     ack.acked_index = fx.index();
-    batch.updates.push(fx.update(UpdateKind::Promise, address(0x10), 1));
+    batch
+        .updates
+        .push(fx.update(UpdateKind::Promise, address(0x10), 1));
     for batch in [ack, batch] {
         fx.apply_as(2, vec![Command::Session(Arc::new(batch))]);
     }
@@ -88,12 +119,29 @@ fn r2_a_node_that_was_restarted_frees_leases_at_the_same_entry_as_the_others() {
     fx.configure(&alone);
     fx.grant(a, 1);
     let promise = fx.update(UpdateKind::Promise, address(0x10), 1);
-    fx.report(a, LeaseUpdate { ack_until: promise.valid_until, ..promise }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            ack_until: promise.valid_until,
+            ..promise
+        },
+    )
+    .unwrap();
     fx.promise(a, address(0x11), 2).unwrap();
-    fx.apply(vec![Command::DeclareDown { frontend: frontend("a"), newest: a }]);
+    fx.apply(vec![Command::DeclareDown {
+        frontend: frontend("a"),
+        newest: a,
+    }]);
     let again = fx.open("a");
     let released = fx.update(UpdateKind::Release, address(0x10), 1);
-    fx.report(again, LeaseUpdate { base_version: fx.lease(address(0x10)).version, ..released }).unwrap();
+    fx.report(
+        again,
+        LeaseUpdate {
+            base_version: fx.lease(address(0x10)).version,
+            ..released
+        },
+    )
+    .unwrap();
     fx.acknowledge(again);
     let no_ack = fx.batch(b);
     fx.send(no_ack);

@@ -48,7 +48,12 @@ impl Machine {
     fn check_network(&self, wire: &v1::Network) -> Result<(), NetworkRefusal> {
         super::accept_network(wire.clone())?;
         let new = leasehold_model::network::Network::from_wire(&self.expand(wire)).unwrap();
-        let (renumbered, hosts) = (self.fit_hosts(&new)?, Vec::from_iter(self.hosts_after("").cloned()));
-        self.network().map_or(Ok(()), |old| super::check_store_hosts(old, &hosts, &new, &renumbered))
+        let (renumbered, hosts) = (
+            self.fit_hosts(&new)?,
+            Vec::from_iter(self.hosts_after("").cloned()),
+        );
+        self.network().map_or(Ok(()), |old| {
+            super::check_store_hosts(old, &hosts, &new, &renumbered)
+        })
     }
 }

@@ -13,10 +13,21 @@ const FORWARD: &str = "lab";
 const REVERSE: &str = "8.b.d.0.1.0.0.2.ip6.arpa";
 
 fn with_zones() -> v1::Network {
-    let zone =
-        |name: &str| v1::Zone { name: name.into(), servers: vec!["[::1]:53".into()], key: String::new() };
-    let names = v1::Names { domain: FORWARD.into(), update: NameUpdates::Both.into(), ..Default::default() };
-    v1::Network { names: Some(names), zones: [FORWARD, REVERSE].map(zone).into(), ..network() }
+    let zone = |name: &str| v1::Zone {
+        name: name.into(),
+        servers: vec!["[::1]:53".into()],
+        key: String::new(),
+    };
+    let names = v1::Names {
+        domain: FORWARD.into(),
+        update: NameUpdates::Both.into(),
+        ..Default::default()
+    };
+    v1::Network {
+        names: Some(names),
+        zones: [FORWARD, REVERSE].map(zone).into(),
+        ..network()
+    }
 }
 
 fn serving() -> (Fixture, Epoch) {
@@ -32,14 +43,25 @@ fn with_name(update: LeaseUpdate, name: &str) -> LeaseUpdate {
 }
 
 fn with_name_from(update: LeaseUpdate, name: &str, dns_state: u32) -> LeaseUpdate {
-    let name = Some(v1::NameState { fqdn: format!("{name}.lab"), flags: 1, dns_state });
-    LeaseUpdate { extra: Some(LeaseExtra::new(None, false, name.as_ref())), ..update }
+    let name = Some(v1::NameState {
+        fqdn: format!("{name}.lab"),
+        flags: 1,
+        dns_state,
+    });
+    LeaseUpdate {
+        extra: Some(LeaseExtra::new(None, false, name.as_ref())),
+        ..update
+    }
 }
 
 impl Fixture {
     fn assign_name(&mut self, epoch: Epoch, at: u16, client: u8, name: &str) {
         self.wait(1);
-        self.report(epoch, with_name(self.update(UpdateKind::Promise, address(at), client), name)).unwrap();
+        self.report(
+            epoch,
+            with_name(self.update(UpdateKind::Promise, address(at), client), name),
+        )
+        .unwrap();
     }
 
     /// Assigns a pool address or a reserved one to a client that matches the host `db`.
@@ -52,7 +74,10 @@ impl Fixture {
         );
         let mut batch = self.batch(epoch);
         match self.machine.reservation(address(at)) {
-            Some(reserved) => batch.fixed.push(LeaseUpdate { base_version: reserved.since, ..update }),
+            Some(reserved) => batch.fixed.push(LeaseUpdate {
+                base_version: reserved.since,
+                ..update
+            }),
             None => batch.updates.push(update),
         }
         self.send(batch);
@@ -68,8 +93,14 @@ impl Fixture {
             ..Default::default()
         }));
         match host {
-            _ if in_file => self.configure(&v1::Network { hosts, ..with_zones() }),
-            Some(_) => self.apply(vec![Command::PutHosts { hosts, replace: true }]),
+            _ if in_file => self.configure(&v1::Network {
+                hosts,
+                ..with_zones()
+            }),
+            Some(_) => self.apply(vec![Command::PutHosts {
+                hosts,
+                replace: true,
+            }]),
             None => self.apply(vec![Command::RemoveHosts(vec!["h".into()])]),
         };
     }
@@ -77,9 +108,13 @@ impl Fixture {
     /// Completes all pending updates and returns the names that have records.
     fn published(&mut self) -> String {
         self.updates();
-        let rows =
-            self.machine.names_from(Bound::Unbounded).filter(|row| row.claim() != v1::NameClaim::Denied);
-        rows.map(|row| format!("{} {:x}", row.fqdn, row.address[15])).collect::<Vec<_>>().join(", ")
+        let rows = self
+            .machine
+            .names_from(Bound::Unbounded)
+            .filter(|row| row.claim() != v1::NameClaim::Denied);
+        rows.map(|row| format!("{} {:x}", row.fqdn, row.address[15]))
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     fn release(&mut self, epoch: Epoch, at: u16, client: u8) {
@@ -92,9 +127,18 @@ impl Fixture {
 
     /// Builds a result for the zone's first pending update.
     fn result(&self, zone: &str, state: UpdateState) -> v1::NameResult {
-        let (address, _) = self.machine.pending_names(zone).next().expect("a pending update");
+        let (address, _) = self
+            .machine
+            .pending_names(zone)
+            .next()
+            .expect("a pending update");
         let job = self.machine.name_job(zone, address).unwrap();
-        let v1::NameRow { address, version, removing, .. } = job.row;
+        let v1::NameRow {
+            address,
+            version,
+            removing,
+            ..
+        } = job.row;
         v1::NameResult {
             address,
             version,
@@ -112,14 +156,19 @@ impl Fixture {
     /// Completes all pending updates and returns their descriptions.
     fn updates(&mut self) -> Vec<String> {
         let mut sent = Vec::new();
-        while let Some(zone) =
-            [FORWARD, REVERSE].into_iter().find(|zone| self.machine.pending_names(zone).next().is_some())
+        while let Some(zone) = [FORWARD, REVERSE]
+            .into_iter()
+            .find(|zone| self.machine.pending_names(zone).next().is_some())
         {
             let (address, _) = self.machine.pending_names(zone).next().unwrap();
             let job = self.machine.name_job(zone, address).unwrap();
             let (fqdn, removing) = job.subject();
             let kind = if zone == FORWARD { "AAAA" } else { "PTR" };
-            sent.push(format!("{}{kind} {fqdn} {:x}", if removing { '-' } else { '+' }, address & 0xff));
+            sent.push(format!(
+                "{}{kind} {fqdn} {:x}",
+                if removing { '-' } else { '+' },
+                address & 0xff
+            ));
             self.answer(zone, Done);
         }
         sent
@@ -130,12 +179,29 @@ impl Fixture {
 fn dn_12_dn_17_a_renewal_sends_nothing_and_a_new_name_follows_the_removal_of_the_old() {
     let (mut fx, a) = serving();
     fx.assign_name(a, 0x10, 1, "pc");
-    assert_eq!(fx.machine.names_from(Bound::Unbounded).next().unwrap().ttl_secs, 600);
+    assert_eq!(
+        fx.machine
+            .names_from(Bound::Unbounded)
+            .next()
+            .unwrap()
+            .ttl_secs,
+        600
+    );
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
     fx.assign_name(a, 0x10, 1, "pc");
     assert_eq!(fx.updates(), [""; 0]);
-    ["one", "two", "new"].into_iter().for_each(|name| fx.assign_name(a, 0x10, 1, name));
-    assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "+AAAA new.lab 10", "-PTR pc.lab 10", "+PTR new.lab 10"]);
+    ["one", "two", "new"]
+        .into_iter()
+        .for_each(|name| fx.assign_name(a, 0x10, 1, name));
+    assert_eq!(
+        fx.updates(),
+        [
+            "-AAAA pc.lab 10",
+            "+AAAA new.lab 10",
+            "-PTR pc.lab 10",
+            "+PTR new.lab 10"
+        ]
+    );
 }
 
 #[test]
@@ -148,7 +214,15 @@ fn dn_14_dn_16_a_removal_outlives_the_lease_a_restart_and_a_late_result() {
     fx.assign_name(a, 0x10, 2, "next");
     let mut fx = fx.restarted();
     fx.apply(vec![Command::NameResults(vec![late])]);
-    assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "+AAAA next.lab 10", "-PTR pc.lab 10", "+PTR next.lab 10"]);
+    assert_eq!(
+        fx.updates(),
+        [
+            "-AAAA pc.lab 10",
+            "+AAAA next.lab 10",
+            "-PTR pc.lab 10",
+            "+PTR next.lab 10"
+        ]
+    );
 }
 
 #[test]
@@ -157,7 +231,10 @@ fn dn_15_name_is_kept_while_silent_frontend_may_extend_lease() {
     fx.assign_name(a, 0x10, 1, "pc");
     fx.updates();
     fx.advance(u64::from(MCLT_SECS) + 20);
-    assert_eq!((fx.state(address(0x10)), fx.updates()), (LeaseState::Expired, vec![]));
+    assert_eq!(
+        (fx.state(address(0x10)), fx.updates()),
+        (LeaseState::Expired, vec![])
+    );
     fx.acknowledge(a);
     assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "-PTR pc.lab 10"]);
     assert_eq!(fx.machine.name_counts(), Default::default());
@@ -172,11 +249,17 @@ fn dn_15_fixed_lease_ends_once_all_sessions_report_after_expiry() {
         fixed: vec![address(0x99).into()],
         ..Default::default()
     };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: false,
+    }]);
     let mut batch = fx.batch(a);
     let base_version = fx.machine.reservation(address(0x99)).unwrap().since;
     batch.fixed.push(with_name(
-        LeaseUpdate { base_version, ..fx.update(UpdateKind::Promise, address(0x99), 1) },
+        LeaseUpdate {
+            base_version,
+            ..fx.update(UpdateKind::Promise, address(0x99), 1)
+        },
         "h",
     ));
     assert_eq!(fx.send(batch).1.held.len(), 1);
@@ -197,7 +280,15 @@ fn a_taken_name_gets_no_ptr_and_goes_to_the_client_that_waits_for_it() {
     fx.answer(FORWARD, Taken);
     assert_eq!((fx.updates(), fx.machine.name_counts().taken), (vec![], 1));
     fx.release(a, 0x10, 1);
-    assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "+AAAA pc.lab 11", "-PTR pc.lab 10", "+PTR pc.lab 11"]);
+    assert_eq!(
+        fx.updates(),
+        [
+            "-AAAA pc.lab 10",
+            "+AAAA pc.lab 11",
+            "-PTR pc.lab 10",
+            "+PTR pc.lab 11"
+        ]
+    );
 }
 
 #[test]
@@ -218,7 +309,10 @@ fn refused_update_can_be_retried_or_abandoned() {
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
     fx.release(a, 0x10, 1);
     fx.answer(FORWARD, Refused);
-    assert_eq!((fx.updates().len(), fx.machine.name_counts().refused), (1, 1));
+    assert_eq!(
+        (fx.updates().len(), fx.machine.name_counts().refused),
+        (1, 1)
+    );
     fx.apply(retry(true));
     assert_eq!(fx.machine.name_counts(), Default::default());
 }
@@ -237,7 +331,14 @@ fn unreachable_reverse_zone_delays_only_ptr_updates() {
     assert_eq!(fx.updates(), ["-PTR pc.lab 10"]);
     fx.apply(vec![Command::NameResults(vec![late])]);
     assert_eq!(
-        fx.machine.names_from(Bound::Unbounded).next().unwrap().reverse.as_ref().unwrap().state(),
+        fx.machine
+            .names_from(Bound::Unbounded)
+            .next()
+            .unwrap()
+            .reverse
+            .as_ref()
+            .unwrap()
+            .state(),
         UpdateState::Waiting
     );
 }
@@ -248,7 +349,11 @@ fn all_addresses_of_a_client_get_a_name_that_has_become_free() {
     fx.assign_name(a, 0x10, 1, "pc");
     fx.updates();
     for at in [0x11, 0x12] {
-        fx.report(a, with_name(fx.update(UpdateKind::Promise, address(at), 2), "pc")).unwrap();
+        fx.report(
+            a,
+            with_name(fx.update(UpdateKind::Promise, address(at), 2), "pc"),
+        )
+        .unwrap();
         fx.answer(FORWARD, Taken);
     }
     fx.release(a, 0x10, 1);
@@ -262,7 +367,15 @@ fn name_follows_client_to_new_address() {
     fx.assign_name(a, 0x10, 1, "pc");
     fx.updates();
     fx.assign_name(a, 0x11, 1, "pc");
-    assert_eq!(fx.updates(), ["-AAAA pc.lab 10", "+AAAA pc.lab 11", "-PTR pc.lab 10", "+PTR pc.lab 11"]);
+    assert_eq!(
+        fx.updates(),
+        [
+            "-AAAA pc.lab 10",
+            "+AAAA pc.lab 11",
+            "-PTR pc.lab 10",
+            "+PTR pc.lab 11"
+        ]
+    );
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
 }
 
@@ -321,7 +434,11 @@ fn name_of_a_fixed_lease_follows_edits_without_a_renewal() {
 fn host_keeps_its_name_with_an_older_frontend() {
     let (mut fx, a) = serving();
     fx.set_host(false, Some(("db", &[])));
-    fx.report(a, with_name_from(fx.update(UpdateKind::Promise, address(0x10), 1), "db", 0)).unwrap();
+    fx.report(
+        a,
+        with_name_from(fx.update(UpdateKind::Promise, address(0x10), 1), "db", 0),
+    )
+    .unwrap();
     assert_eq!(fx.published(), "db.lab 10");
 }
 
@@ -351,7 +468,10 @@ fn hostname_stays_on_the_fixed_address_until_the_host_is_replaced() {
         fixed: vec![address(0x99).into()],
         ..Default::default()
     };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: true }]);
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: true,
+    }]);
     fx.assign_to_host(a, 0x12, 4);
     assert_eq!(fx.published(), "db.lab 12");
 }
@@ -365,10 +485,18 @@ fn r11_restored_names_are_sent_again_and_unknown_ones_are_stray_only_after_the_w
     let (now, later) = (fx.machine.unix_ms(), fx.machine.unix_ms() + 10_000);
     assert!(fx.machine.is_receiving_handover(now) && !fx.machine.may_have_stray_names(now));
     assert!(fx.machine.may_have_stray_names(later) && !old.machine.may_have_stray_names(later));
-    assert!(fx.machine.name_job(FORWARD, address(0x10).bits()).unwrap().is_unconfirmed);
+    assert!(
+        fx.machine
+            .name_job(FORWARD, address(0x10).bits())
+            .unwrap()
+            .is_unconfirmed
+    );
     assert_eq!(fx.updates(), ["+AAAA pc.lab 10", "+PTR pc.lab 10"]);
     let strays = |fx: &Fixture| {
-        [0x10, 0x11, 0xffff].map(|at| fx.machine.is_stray_name(address(at).bits(), "other.lab", |_| false))
+        [0x10, 0x11, 0xffff].map(|at| {
+            fx.machine
+                .is_stray_name(address(at).bits(), "other.lab", |_| false)
+        })
     };
     assert_eq!(strays(&fx), [false; 3]);
     fx.advance(wait_secs());

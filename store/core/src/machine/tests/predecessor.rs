@@ -7,70 +7,146 @@ use leasehold_proto::lease::UpdateKind;
 use leasehold_proto::types::{ClusterId, Epoch, UpdateSeq};
 use std::sync::Arc;
 
-const HOST: HostProof = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 7 };
-const RESTARTED: HostProof = HostProof { generation: 8, ..HOST };
-const REBOOTED: HostProof = HostProof { boot_id: [3; 16], generation: 1, ..HOST };
+const HOST: HostProof = HostProof {
+    boot_id: [1; 16],
+    lock_id: [2; 16],
+    generation: 7,
+};
+const RESTARTED: HostProof = HostProof {
+    generation: 8,
+    ..HOST
+};
+const REBOOTED: HostProof = HostProof {
+    boot_id: [3; 16],
+    generation: 1,
+    ..HOST
+};
 
 /// A session of `a` that has sent one batch and owns two ranges.
 fn crashed() -> (Fixture, FileAuthor) {
     let mut fx = Fixture::new();
     let epoch = fx.open_on("a", Some(HOST));
     assert_eq!(fx.grant(epoch, 2).len(), 2);
-    (fx, FileAuthor { cluster: ClusterId(1), epoch, host: HOST })
+    (
+        fx,
+        FileAuthor {
+            cluster: ClusterId(1),
+            epoch,
+            host: HOST,
+        },
+    )
 }
 
 fn count(fx: &Fixture, status: RangeStatus) -> usize {
-    fx.machine.ranges().filter(|range| range.status == status).count()
+    fx.machine
+        .ranges()
+        .filter(|range| range.status == status)
+        .count()
 }
 
 /// Whether a journal without updates returns the ranges, after `change` has been made to the offer.
 fn is_accepted(change: impl Fn(&mut JournalOffer)) -> bool {
     let (mut fx, author) = crashed();
-    let journal = JournalSummary { author, last_batch: UpdateSeq(1), nonces: Vec::new(), is_sealed: false };
-    let mut offer = JournalOffer { frontend: frontend("a"), host: RESTARTED, journal };
+    let journal = JournalSummary {
+        author,
+        last_batch: UpdateSeq(1),
+        nonces: Vec::new(),
+        is_sealed: false,
+    };
+    let mut offer = JournalOffer {
+        frontend: frontend("a"),
+        host: RESTARTED,
+        journal,
+    };
     change(&mut offer);
-    let batch =
-        SessionBatch { epoch: author.epoch, sequence: UpdateSeq(2), closing: true, ..Default::default() };
-    let applied = fx.apply(vec![Command::JournalBatch { offer: Box::new(offer), batch: Arc::new(batch) }]);
+    let batch = SessionBatch {
+        epoch: author.epoch,
+        sequence: UpdateSeq(2),
+        closing: true,
+        ..Default::default()
+    };
+    let applied = fx.apply(vec![Command::JournalBatch {
+        offer: Box::new(offer),
+        batch: Arc::new(batch),
+    }]);
     let is_accepted = applied.outcomes != [Outcome::JournalRefused];
-    assert_eq!(count(&fx, RangeStatus::Granted), if is_accepted { 0 } else { 2 });
+    assert_eq!(
+        count(&fx, RangeStatus::Granted),
+        if is_accepted { 0 } else { 2 }
+    );
     is_accepted
 }
 
 #[test]
 fn r12_journal_needs_its_session_and_a_terminated_writer() {
     assert!(is_accepted(|_| {}));
-    assert!(is_accepted(|offer| (offer.host, offer.journal.is_sealed) = (REBOOTED, true)));
+    assert!(is_accepted(
+        |offer| (offer.host, offer.journal.is_sealed) = (REBOOTED, true)
+    ));
     assert!(!is_accepted(|offer| offer.host = REBOOTED));
     assert!(!is_accepted(|offer| offer.host = HOST));
     assert!(!is_accepted(|offer| offer.host.lock_id = [4; 16]));
     assert!(!is_accepted(|offer| offer.frontend = frontend("b")));
-    assert!(!is_accepted(|offer| offer.journal.author.cluster = ClusterId(2)));
+    assert!(!is_accepted(
+        |offer| offer.journal.author.cluster = ClusterId(2)
+    ));
     assert!(!is_accepted(|offer| offer.journal.author.epoch = Epoch(1)));
-    assert!(!is_accepted(|offer| offer.journal.author.host.generation = 6));
+    assert!(!is_accepted(
+        |offer| offer.journal.author.host.generation = 6
+    ));
     assert!(!is_accepted(|offer| offer.journal.last_batch = UpdateSeq(0)));
     assert!(!is_accepted(|offer| offer.journal.last_batch = UpdateSeq(2)));
 }
 
 #[test]
 fn r12_working_set_reopens_the_other_ranges_since_format_5() {
-    for (format, host, closed) in [(5, REBOOTED, 1), (5, RESTARTED, 1), (5, HOST, 2), (4, REBOOTED, 2)] {
+    for (format, host, closed) in [
+        (5, REBOOTED, 1),
+        (5, RESTARTED, 1),
+        (5, HOST, 2),
+        (4, REBOOTED, 2),
+    ] {
         let (mut fx, author) = crashed();
-        let used = fx.machine.ranges().find(|range| range.status == RangeStatus::Granted).unwrap().range;
-        let working_set = Some(Box::new(WorkingSet { author, version: 1, ranges: vec![used] }));
+        let used = fx
+            .machine
+            .ranges()
+            .find(|range| range.status == RangeStatus::Granted)
+            .unwrap()
+            .range;
+        let working_set = Some(Box::new(WorkingSet {
+            author,
+            version: 1,
+            ranges: vec![used],
+        }));
         fx.apply_as(
             format,
-            vec![Command::OpenSession { frontend: frontend("a"), host: Some(host), working_set }],
+            vec![Command::OpenSession {
+                frontend: frontend("a"),
+                host: Some(host),
+                working_set,
+            }],
         );
-        assert_eq!(count(&fx, RangeStatus::Closed), closed, "format {format}, {host:?}");
+        assert_eq!(
+            count(&fx, RangeStatus::Closed),
+            closed,
+            "format {format}, {host:?}"
+        );
     }
 }
 
 #[test]
 fn r7_r12_a_reopened_range_allows_adoption() {
     let (mut fx, author) = crashed();
-    let working_set = Some(Box::new(WorkingSet { author, version: 1, ranges: Vec::new() }));
-    fx.apply(vec![Command::OpenSession { frontend: frontend("a"), host: Some(REBOOTED), working_set }]);
+    let working_set = Some(Box::new(WorkingSet {
+        author,
+        version: 1,
+        ranges: Vec::new(),
+    }));
+    fx.apply(vec![Command::OpenSession {
+        frontend: frontend("a"),
+        host: Some(REBOOTED),
+        working_set,
+    }]);
     let (a, b) = (fx.open("a"), fx.open("b"));
     assert_eq!(fx.grant(a, 4).len(), 4);
     let adopted = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1));

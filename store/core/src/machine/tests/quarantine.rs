@@ -19,8 +19,14 @@ fn leased() -> (Fixture, Epoch) {
 
 /// Applies a quarantine action to this client's lease and returns whether it succeeded.
 fn quarantine(fx: &mut Fixture, action: QuarantineAction, client: u8) -> bool {
-    let binding = fx.update(UpdateKind::Promise, address(0x10), client).binding;
-    let command = Command::Quarantine(QuarantineRequest { prefix: address(0x10), binding, action });
+    let binding = fx
+        .update(UpdateKind::Promise, address(0x10), client)
+        .binding;
+    let command = Command::Quarantine(QuarantineRequest {
+        prefix: address(0x10),
+        binding,
+        action,
+    });
     fx.apply(vec![command]).outcomes == [Outcome::Quarantined(true)]
 }
 
@@ -36,10 +42,16 @@ fn r2_a_lease_that_an_operator_ends_waits_for_every_promise() {
     let (mut fx, a) = leased();
     assert!(quarantine(&mut fx, QuarantineAction::End, 1));
     assert_eq!(fx.take_changes(), [ChangeKind::Leased, ChangeKind::Ended]);
-    assert_eq!(state_after(&mut fx, a, PROMISED_SECS - 10), LeaseState::Abandoned);
+    assert_eq!(
+        state_after(&mut fx, a, PROMISED_SECS - 10),
+        LeaseState::Abandoned
+    );
     // A frontend extends the lease before seeing the quarantine.
     fx.promise(a, address(0x10), 1).unwrap();
-    assert_eq!(state_after(&mut fx, a, PROMISED_SECS - 10), LeaseState::Abandoned);
+    assert_eq!(
+        state_after(&mut fx, a, PROMISED_SECS - 10),
+        LeaseState::Abandoned
+    );
     assert_eq!(state_after(&mut fx, a, PROMISED_SECS), LeaseState::Free);
     assert_eq!(fx.machine.quarantine_count(), 0);
 }
@@ -48,7 +60,10 @@ fn r2_a_lease_that_an_operator_ends_waits_for_every_promise() {
 fn quarantine_duration_survives_restart() {
     let (mut fx, a) = leased();
     assert!(quarantine(&mut fx, QuarantineAction::Hold(3_000_000), 1));
-    assert!(quarantine(&mut fx, QuarantineAction::End, 1), "which does not shorten it");
+    assert!(
+        quarantine(&mut fx, QuarantineAction::End, 1),
+        "which does not shorten it"
+    );
     let mut fx = fx.restarted();
     assert_eq!(state_after(&mut fx, a, 2900), LeaseState::Abandoned);
     assert_eq!(state_after(&mut fx, a, 200), LeaseState::Free);
@@ -58,16 +73,29 @@ fn quarantine_duration_survives_restart() {
 fn operator_can_lift_infinite_and_decline_quarantines() {
     let (mut fx, a) = leased();
     assert!(quarantine(&mut fx, QuarantineAction::Hold(u64::MAX), 1));
-    assert_eq!(fx.machine.quarantine_until(address(0x10)), Some(ClusterTime::NEVER));
+    assert_eq!(
+        fx.machine.quarantine_until(address(0x10)),
+        Some(ClusterTime::NEVER)
+    );
     assert_eq!(state_after(&mut fx, a, 5000), LeaseState::Abandoned);
     assert!(quarantine(&mut fx, QuarantineAction::Lift, 1));
     assert_eq!(state_after(&mut fx, a, 0), LeaseState::Free);
 
     fx.promise(a, address(0x10), 2).unwrap();
     let declined = fx.update(UpdateKind::Decline, address(0x10), 2);
-    fx.report(a, LeaseUpdate { base_version: fx.index(), ..declined }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            base_version: fx.index(),
+            ..declined
+        },
+    )
+    .unwrap();
     assert!(quarantine(&mut fx, QuarantineAction::Lift, 2));
-    assert_eq!(state_after(&mut fx, a, PROMISED_SECS - 10), LeaseState::Abandoned);
+    assert_eq!(
+        state_after(&mut fx, a, PROMISED_SECS - 10),
+        LeaseState::Abandoned
+    );
     assert_eq!(state_after(&mut fx, a, PROMISED_SECS), LeaseState::Free);
 }
 

@@ -26,8 +26,16 @@ fn first_address(fx: &Fixture, range: RangeId) -> Prefix {
 }
 
 fn sharded(length: u32) -> v1::Network {
-    let auto = v1::Auto { frontends: vec!["a".into(), "b".into()], shards: 16, ..Default::default() };
-    v1::Network { auto: Some(auto), relationships: Vec::new(), ..slash(length) }
+    let auto = v1::Auto {
+        frontends: vec!["a".into(), "b".into()],
+        shards: 16,
+        ..Default::default()
+    };
+    v1::Network {
+        auto: Some(auto),
+        relationships: Vec::new(),
+        ..slash(length)
+    }
 }
 
 fn in_order() -> v1::Network {
@@ -42,7 +50,9 @@ fn r11_only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
     let pool = &mut prefixes.pools[0];
     (pool.kind, pool.length_bits) = (v1::IaKind::Pd.into(), 124);
     pool.first = bits("2001:db8:2::").to_be_bytes().to_vec();
-    pool.last = bits("2001:db8:2:0:ffff:ffff:ffff:fff0").to_be_bytes().to_vec();
+    pool.last = bits("2001:db8:2:0:ffff:ffff:ffff:fff0")
+        .to_be_bytes()
+        .to_vec();
     for (name, network, is_random) in [
         ("/64", slash(64), true),
         ("/68", slash(68), true),
@@ -55,9 +65,24 @@ fn r11_only_very_large_hashed_address_pools_are_random_and_skip_the_wait() {
         let mut old = with(&network);
         let ranges = granted(&mut old, 3);
         assert_eq!(ranges.len(), 3, "{name}");
-        assert!(ranges.iter().all(|range| (range.index >= 1 << 16) == is_random), "{name}: {ranges:?}");
-        let mut fx = restore_with(&old, RestoreOptions { same_network: true, ..RestoreOptions::default() });
-        assert_eq!(granted(&mut fx, 3).len(), if is_random { 3 } else { 0 }, "{name}");
+        assert!(
+            ranges
+                .iter()
+                .all(|range| (range.index >= 1 << 16) == is_random),
+            "{name}: {ranges:?}"
+        );
+        let mut fx = restore_with(
+            &old,
+            RestoreOptions {
+                same_network: true,
+                ..RestoreOptions::default()
+            },
+        );
+        assert_eq!(
+            granted(&mut fx, 3).len(),
+            if is_random { 3 } else { 0 },
+            "{name}"
+        );
         assert_eq!(fx.machine.held_pools().is_empty(), is_random, "{name}");
     }
 }
@@ -69,7 +94,11 @@ fn r11_positions_depend_on_the_entry_and_on_nothing_in_the_rows() {
     reverted.seed = Some(9);
     let ranges = granted(&mut fx, 100);
     assert_eq!(granted(&mut replica, 100), ranges);
-    assert!(granted(&mut reverted, 100).iter().all(|range| !ranges.contains(range)));
+    assert!(
+        granted(&mut reverted, 100)
+            .iter()
+            .all(|range| !ranges.contains(range))
+    );
     assert!((30..70).contains(&ranges.iter().filter(|range| range.index >= 1 << 31).count()));
 }
 
@@ -78,7 +107,10 @@ fn r11_without_entropy_the_lowest_ranges_are_granted_but_not_during_the_wait() {
     let mut old = with(&slash(64));
     old.seed = None;
     assert_eq!(granted(&mut old, 1)[0].index, 0);
-    assert_eq!(granted(&mut restore_with(&old, RestoreOptions::default()), 1), []);
+    assert_eq!(
+        granted(&mut restore_with(&old, RestoreOptions::default()), 1),
+        []
+    );
 }
 
 #[test]
@@ -88,10 +120,19 @@ fn r10_a_low_address_is_reserved_at_once_after_crashes() {
         granted(&mut fx, 256);
     }
     let fixed = vec![address(0x21).into()];
-    let host = v1::Host { name: "printer".into(), duid: vec![0, 3, 0, 1, 1], fixed, ..Default::default() };
-    fx.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+    let host = v1::Host {
+        name: "printer".into(),
+        duid: vec![0, 3, 0, 1, 1],
+        fixed,
+        ..Default::default()
+    };
+    fx.apply(vec![Command::PutHosts {
+        hosts: vec![host],
+        replace: false,
+    }]);
     assert!(
-        fx.machine.reservation(address(0x21)).is_some() && !fx.machine.is_reservation_waiting(address(0x21))
+        fx.machine.reservation(address(0x21)).is_some()
+            && !fx.machine.is_reservation_waiting(address(0x21))
     );
 }
 
@@ -109,10 +150,20 @@ fn an_upgrade_keeps_low_grants_and_leases_but_does_not_grant_those_ranges_again(
     assert_ne!(drawn, low);
     fx.promise(a, address(0x21), 1).unwrap();
     fx.return_ranges(a, &drawn);
-    assert_eq!(fx.grant(a, 1), drawn, "returning clients get their addresses back after a restart");
+    assert_eq!(
+        fx.grant(a, 1),
+        drawn,
+        "returning clients get their addresses back after a restart"
+    );
     fx.return_ranges(a, &drawn);
     fx.configure(&in_order());
-    assert_eq!(fx.grant(a, 3).iter().map(|range| range.index).collect::<Vec<_>>(), [0, 1, 2]);
+    assert_eq!(
+        fx.grant(a, 3)
+            .iter()
+            .map(|range| range.index)
+            .collect::<Vec<_>>(),
+        [0, 1, 2]
+    );
 }
 
 #[test]
@@ -126,7 +177,10 @@ fn r11_a_format_4_cluster_opens_its_very_large_pools_when_it_is_upgraded_during_
         fx.format = FORMAT_VERSION;
         fx.advance(1);
         assert_eq!(granted(&mut fx.restarted(), 1).len(), usize::from(opens));
-        assert_eq!(fx.machine.held_pools().get("pool"), (!opens).then_some(&until));
+        assert_eq!(
+            fx.machine.held_pools().get("pool"),
+            (!opens).then_some(&until)
+        );
     }
 }
 
@@ -159,7 +213,10 @@ fn a_truncated_pool_drops_its_random_ranges_and_grants_in_order() {
     fx.configure(&network);
     fx.advance_with(a, 120);
     assert!(fx.machine.pool_views().all(|pool| !pool.shrinking));
-    assert_eq!((fx.grant(a, 1)[0].index, fx.machine.ranges().count()), (0, 1));
+    assert_eq!(
+        (fx.grant(a, 1)[0].index, fx.machine.ranges().count()),
+        (0, 1)
+    );
 }
 
 #[test]
@@ -171,9 +228,15 @@ fn r7_a_range_that_forgets_leases_is_replaced_by_a_random_one() {
     let range = fx.grant(a, 1)[0];
     fx.promise(a, first_address(&fx, range), 1).unwrap();
     fx.advance(100);
-    let new = fx.acknowledge(a).events.into_iter().find_map(|event| match event.event {
-        StoreEvent::Range(record) if record.fresh && record.owner != Epoch::NONE => Some(record.range),
-        _ => None,
-    });
+    let new = fx
+        .acknowledge(a)
+        .events
+        .into_iter()
+        .find_map(|event| match event.event {
+            StoreEvent::Range(record) if record.fresh && record.owner != Epoch::NONE => {
+                Some(record.range)
+            }
+            _ => None,
+        });
     assert!(new.is_some_and(|new| new.index >= 1 << 16), "{new:?}");
 }

@@ -21,15 +21,25 @@ fn auto_network(frontends: &[&str]) -> v1::Network {
 fn partners(fx: &Fixture) -> Vec<(String, BTreeSet<String>)> {
     let network = fx.machine.network().unwrap();
     let members = |r: &leasehold_model::network::Relationship| {
-        std::iter::once(&r.primary).chain(&r.secondary).map(ToString::to_string).collect()
+        std::iter::once(&r.primary)
+            .chain(&r.secondary)
+            .map(ToString::to_string)
+            .collect()
     };
-    network.relationships.iter().map(|r| (r.name.clone(), members(r))).collect()
+    network
+        .relationships
+        .iter()
+        .map(|r| (r.name.clone(), members(r)))
+        .collect()
 }
 
 fn rebalance(fx: &mut Fixture) -> bool {
     let needed = fx.machine.needs_rebalance();
     let applied = fx.apply(vec![Command::Rebalance]);
-    assert_eq!(matches!(applied.outcomes[..], [Outcome::Rebalanced(Some(_))]), needed);
+    assert_eq!(
+        matches!(applied.outcomes[..], [Outcome::Rebalanced(Some(_))]),
+        needed
+    );
     needed
 }
 
@@ -45,8 +55,14 @@ fn settle(fx: &mut Fixture, sessions: &[Epoch]) -> usize {
             return steps;
         }
         for ((name, old), (_, new)) in before.iter().zip(&partners(fx)) {
-            assert!(new.difference(old).count() <= 1, "{name}: {old:?} -> {new:?}");
-            assert!(new.intersection(old).count() >= 1, "{name}: {old:?} -> {new:?}");
+            assert!(
+                new.difference(old).count() <= 1,
+                "{name}: {old:?} -> {new:?}"
+            );
+            assert!(
+                new.intersection(old).count() >= 1,
+                "{name}: {old:?} -> {new:?}"
+            );
         }
     }
     panic!("rebalancing did not converge: {:?}", partners(fx))
@@ -59,12 +75,25 @@ fn fo_101_unassigned_pools_are_sharded_across_partner_pairs() {
     let network = fx.machine.network().unwrap();
     assert!(network.auto.is_none(), "frontends get the expanded network");
     assert_eq!(
-        network.pools.iter().map(|p| p.name.as_str()).collect::<Vec<_>>(),
+        network
+            .pools
+            .iter()
+            .map(|p| p.name.as_str())
+            .collect::<Vec<_>>(),
         ["pool#0", "pool#1", "pool#2", "pool#3"]
     );
     assert!(network.pools.iter().all(|p| p.geometry.last_slot() == 3));
-    assert!(network.relationships.iter().all(|r| r.secondary.is_some() && r.pools.len() == 1));
-    let duids: BTreeSet<_> = network.relationships.iter().map(|r| r.server_duid.to_string()).collect();
+    assert!(
+        network
+            .relationships
+            .iter()
+            .all(|r| r.secondary.is_some() && r.pools.len() == 1)
+    );
+    let duids: BTreeSet<_> = network
+        .relationships
+        .iter()
+        .map(|r| r.server_duid.to_string())
+        .collect();
     assert_eq!(duids.len(), 4, "each is its own server");
 }
 
@@ -77,16 +106,27 @@ fn fo_102_pools_of_explicit_relationships_are_not_sharded() {
     own.first = bits("2001:db8:1::80").to_be_bytes().to_vec();
     own.last = bits("2001:db8:1::8f").to_be_bytes().to_vec();
     mixed.pools.push(own);
-    mixed
-        .relationships
-        .push(v1::Relationship { pools: vec!["own".into()], ..network().relationships[0].clone() });
+    mixed.relationships.push(v1::Relationship {
+        pools: vec!["own".into()],
+        ..network().relationships[0].clone()
+    });
     fx.configure(&mixed);
-    let names: Vec<_> = fx.machine.network().unwrap().pools.iter().map(|p| p.name.clone()).collect();
+    let names: Vec<_> = fx
+        .machine
+        .network()
+        .unwrap()
+        .pools
+        .iter()
+        .map(|p| p.name.clone())
+        .collect();
     assert_eq!(names.iter().filter(|n| n.starts_with("own")).count(), 1);
     // Invalid: a pool in two relationships, an explicit use of a shard, a reserved name, and overlapping pools.
     let version = fx.machine.network().unwrap().version;
     let mut twice = mixed.clone();
-    twice.relationships.push(v1::Relationship { name: "more".into(), ..twice.relationships[0].clone() });
+    twice.relationships.push(v1::Relationship {
+        name: "more".into(),
+        ..twice.relationships[0].clone()
+    });
     let mut stolen = mixed.clone();
     stolen.relationships[0].pools = vec!["pool#1".into()];
     let mut named = mixed.clone();
@@ -96,7 +136,10 @@ fn fo_102_pools_of_explicit_relationships_are_not_sharded() {
     for bad in [twice, stolen, named, overlapping] {
         let applied = fx.configure(&bad);
         assert!(
-            matches!(applied.outcomes[..], [Outcome::NetworkRefused(NetworkRefusal::Invalid(_))]),
+            matches!(
+                applied.outcomes[..],
+                [Outcome::NetworkRefused(NetworkRefusal::Invalid(_))]
+            ),
             "{bad:?}"
         );
     }
@@ -115,7 +158,13 @@ fn written_network_round_trips_without_rebalancing() {
     assert_eq!(partners(&fx), before);
     assert_eq!(fx.machine.network().unwrap().pools, ids);
     let again = fx.machine.written_network().unwrap();
-    assert_eq!(v1::Network { version: written.version, ..again }, written);
+    assert_eq!(
+        v1::Network {
+            version: written.version,
+            ..again
+        },
+        written
+    );
 }
 
 #[test]
@@ -127,16 +176,32 @@ fn fo_606_a_frontend_is_added_and_drained_without_moving_a_pool_or_a_lease() {
         let network = fx.machine.network().unwrap();
         (
             network.pools.clone(),
-            network.relationships.iter().map(|r| r.server_duid.clone()).collect::<Vec<_>>(),
+            network
+                .relationships
+                .iter()
+                .map(|r| r.server_duid.clone())
+                .collect::<Vec<_>>(),
         )
     };
     // A lease with the first logical server, from its primary.
     let first = fx.machine.network().unwrap().relationships[0].clone();
-    let owner = if first.primary.as_str() == "a" { sessions[0] } else { sessions[1] };
+    let owner = if first.primary.as_str() == "a" {
+        sessions[0]
+    } else {
+        sessions[1]
+    };
     let pool = first.pools[0];
-    assert!(fx.request(owner, pool, 1).iter().any(|(_, e)| matches!(e, StoreEvent::Range(_))));
+    assert!(
+        fx.request(owner, pool, 1)
+            .iter()
+            .any(|(_, e)| matches!(e, StoreEvent::Range(_)))
+    );
     let promise = |fx: &mut Fixture, epoch: Epoch| {
-        let mut update = fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1);
+        let mut update = fx.update(
+            leasehold_proto::lease::UpdateKind::Promise,
+            address(0x10),
+            1,
+        );
         update.pool = pool;
         fx.report(epoch, update)
     };
@@ -147,21 +212,46 @@ fn fo_606_a_frontend_is_added_and_drained_without_moving_a_pool_or_a_lease() {
     assert!(settle(&mut fx, &sessions) <= 4);
     let shares = |fx: &Fixture, name: &str| {
         let network = fx.machine.network().unwrap();
-        network.relationships.iter().filter(|r| r.primary.as_str() == name).count()
+        network
+            .relationships
+            .iter()
+            .filter(|r| r.primary.as_str() == name)
+            .count()
     };
-    assert!(["a", "b", "c"].iter().all(|name| (1..=2).contains(&shares(&fx, name))));
+    assert!(
+        ["a", "b", "c"]
+            .iter()
+            .all(|name| (1..=2).contains(&shares(&fx, name)))
+    );
     // One frontend is drained. In the end it is a partner of no server.
-    fx.apply(vec![Command::Drain { frontend: super::fixture::frontend("a"), on: true }]);
+    fx.apply(vec![Command::Drain {
+        frontend: super::fixture::frontend("a"),
+        on: true,
+    }]);
     settle(&mut fx, &sessions);
-    assert!(partners(&fx).iter().all(|(_, p)| !p.contains("a")), "{:?}", partners(&fx));
+    assert!(
+        partners(&fx).iter().all(|(_, p)| !p.contains("a")),
+        "{:?}",
+        partners(&fx)
+    );
     // Pools, servers and the lease stayed; its partner now renews it.
     let network = fx.machine.network().unwrap();
     assert_eq!(network.pools, pools);
-    assert_eq!(network.relationships.iter().map(|r| r.server_duid.clone()).collect::<Vec<_>>(), duids);
+    assert_eq!(
+        network
+            .relationships
+            .iter()
+            .map(|r| r.server_duid.clone())
+            .collect::<Vec<_>>(),
+        duids
+    );
     promise(&mut fx, sessions[1]).unwrap();
     promise(&mut fx, sessions[2]).unwrap();
     // It serves again.
-    fx.apply(vec![Command::Drain { frontend: super::fixture::frontend("a"), on: false }]);
+    fx.apply(vec![Command::Drain {
+        frontend: super::fixture::frontend("a"),
+        on: false,
+    }]);
     settle(&mut fx, &sessions);
     assert!(shares(&fx, "a") >= 1);
 }
@@ -174,10 +264,17 @@ fn last_ready_partner_is_not_removed() {
     fx.acknowledge(a);
     // `b` is down; `a` is to be drained, and `c` and `d` take over, but know nothing yet.
     fx.configure(&auto_network(&["a", "b", "c", "d"]));
-    fx.apply(vec![Command::Drain { frontend: super::fixture::frontend("a"), on: true }]);
+    fx.apply(vec![Command::Drain {
+        frontend: super::fixture::frontend("a"),
+        on: true,
+    }]);
     for _ in 0..4 {
         rebalance(&mut fx);
-        assert!(partners(&fx).iter().all(|(_, p)| p.contains("a")), "{:?}", partners(&fx));
+        assert!(
+            partners(&fx).iter().all(|(_, p)| p.contains("a")),
+            "{:?}",
+            partners(&fx)
+        );
     }
     let sessions = [a, fx.open("b"), fx.open("c"), fx.open("d")];
     settle(&mut fx, &sessions);
@@ -203,7 +300,14 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
         ..Default::default()
     });
     fx.configure(&two);
-    let ids: Vec<PoolId> = fx.machine.network().unwrap().pools.iter().map(|p| p.id).collect();
+    let ids: Vec<PoolId> = fx
+        .machine
+        .network()
+        .unwrap()
+        .pools
+        .iter()
+        .map(|p| p.id)
+        .collect();
     let (a, b, s) = (fx.open("a"), fx.open("b"), fx.open("s"));
     let owns = |fx: &Fixture, epoch: Epoch, pool: PoolId| {
         let mut ranges = fx.machine.ranges();
@@ -213,8 +317,10 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
     fx.request(b, ids[1], 1);
     // One relationship's pool is exhausted, so its primary is asked to return ranges. The other grants one.
     let events = fx.request(s, ids[0], 1);
-    assert!(matches!(&events[..], [(to, StoreEvent::ReturnRanges { pool, .. })]
-        if *to == crate::machine::Audience::Session(a) && *pool == ids[0]));
+    assert!(
+        matches!(&events[..], [(to, StoreEvent::ReturnRanges { pool, .. })]
+        if *to == crate::machine::Audience::Session(a) && *pool == ids[0])
+    );
     fx.request(s, ids[1], 1);
     assert!(!owns(&fx, s, ids[0]) && owns(&fx, s, ids[1]) && owns(&fx, b, ids[1]));
     // FO-203: a primary gets nothing of the other relationship's pool.
@@ -225,5 +331,8 @@ fn fo_103_a_shared_standby_has_ranges_of_its_own_in_each_relationship() {
         matches!(&exhausted[..], [(_, StoreEvent::PoolExhausted { pool, exhausted: true })] if *pool == ids[0])
     );
     let more = fx.request(s, ids[1], 1);
-    assert!(more.iter().any(|(_, e)| matches!(e, StoreEvent::Range(r) if r.owner == s)));
+    assert!(
+        more.iter()
+            .any(|(_, e)| matches!(e, StoreEvent::Range(r) if r.owner == s))
+    );
 }

@@ -28,7 +28,11 @@ fn update(fx: &Fixture, last: u16, client: u8, secs: u64) -> RegistrationUpdate 
         address: address(last).bits(),
         link: fx.machine.network().unwrap().links[0].id,
         duid: Duid::new(&[0, 3, 0, 1, client]).unwrap(),
-        valid_until: if secs == 0 { ClusterTime::ZERO } else { fx.now() + Duration::from_secs(secs) },
+        valid_until: if secs == 0 {
+            ClusterTime::ZERO
+        } else {
+            fx.now() + Duration::from_secs(secs)
+        },
         extra: None,
     }
 }
@@ -63,11 +67,16 @@ fn sv_381_registration_is_recorded_broadcast_and_expires() {
     let relationship = fx.machine.network().unwrap().relationships[0].id;
     let applied = report(&mut fx, a, 0x99, 1, 100);
     let emitted = emitted(&applied);
-    let [(Audience::Relationship(audience), registration)] = &emitted[..] else { panic!("{emitted:?}") };
+    let [(Audience::Relationship(audience), registration)] = &emitted[..] else {
+        panic!("{emitted:?}")
+    };
     assert_eq!(*audience, relationship, "the reporter is notified too");
     assert_eq!(registration.duid.as_bytes(), [0, 3, 0, 1, 1]);
     assert_eq!((registration.epoch, registration.version), (a, fx.index()));
-    assert_eq!(registration.valid_until, fx.now() + Duration::from_secs(100));
+    assert_eq!(
+        registration.valid_until,
+        fx.now() + Duration::from_secs(100)
+    );
     assert_eq!(fx.machine.next_due().unwrap(), registration.valid_until);
     fx.advance(99);
     assert!(is_registered(&fx, 0x99));
@@ -87,14 +96,22 @@ fn sv_381_a_refresh_extends_and_only_its_client_ends_a_registration() {
     // `a` reports an earlier message late.
     report(&mut fx, a, 0x99, 1, 10);
     let known = fx.machine.registration(address(0x99).bits()).unwrap();
-    assert_eq!((known.since, known.valid_until), (since, fx.now() + Duration::from_secs(100)));
+    assert_eq!(
+        (known.since, known.valid_until),
+        (since, fx.now() + Duration::from_secs(100))
+    );
     // Another client cannot end the registration; the session is sent the store's record instead. It can register the
     // address for itself, because the latest report wins.
     let applied = report(&mut fx, a, 0x99, 2, 0);
-    assert!(matches!(&emitted(&applied)[..], [(Audience::Session(to), r)] if *to == a && !r.has_ended()));
+    assert!(
+        matches!(&emitted(&applied)[..], [(Audience::Session(to), r)] if *to == a && !r.has_ended())
+    );
     report(&mut fx, a, 0x99, 2, 30);
     let known = fx.machine.registration(address(0x99).bits()).unwrap();
-    assert_eq!((known.duid.as_bytes()[4], known.valid_until), (2, fx.now() + Duration::from_secs(30)));
+    assert_eq!(
+        (known.duid.as_bytes()[4], known.valid_until),
+        (2, fx.now() + Duration::from_secs(30))
+    );
     let applied = report(&mut fx, b, 0x99, 2, 0);
     assert!(matches!(&emitted(&applied)[..], [(Audience::Relationship(_), r)] if r.has_ended()));
     assert!(!is_registered(&fx, 0x99));
@@ -111,7 +128,13 @@ fn sv_381_registration_lasts_for_its_reported_lifetime() {
     // A shorter time counts if the same session reported the longer one, since it reports in order.
     let b = fx.open("b");
     report(&mut fx, b, 0x99, 1, 100);
-    assert_eq!(fx.machine.registration(infinite.address).unwrap().valid_until, ClusterTime::NEVER);
+    assert_eq!(
+        fx.machine
+            .registration(infinite.address)
+            .unwrap()
+            .valid_until,
+        ClusterTime::NEVER
+    );
     report(&mut fx, b, 0x99, 1, 100);
     fx.advance(100);
     assert!(!is_registered(&fx, 0x99));
@@ -119,7 +142,11 @@ fn sv_381_registration_lasts_for_its_reported_lifetime() {
     let mut batch = fx.batch(b);
     batch.registrations.push(infinite.clone());
     fx.apply_as(2, vec![Command::Session(Arc::new(batch))]);
-    let until = fx.machine.registration(infinite.address).unwrap().valid_until;
+    let until = fx
+        .machine
+        .registration(infinite.address)
+        .unwrap()
+        .valid_until;
     assert_eq!(until, fx.now() + LEGACY_LIFETIME_MAX);
 }
 
@@ -138,7 +165,15 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
     network.relationships[0].pools.push("prefixes".into());
     fx.configure(&network);
     let a = fx.open("a");
-    let pool = fx.machine.network().unwrap().pools.iter().find(|p| p.name == "prefixes").unwrap().id;
+    let pool = fx
+        .machine
+        .network()
+        .unwrap()
+        .pools
+        .iter()
+        .find(|p| p.name == "prefixes")
+        .unwrap()
+        .id;
     fx.request(a, pool, 4);
     let prefix: Prefix = "2001:db8:8000:100::/56".parse().unwrap();
     let promise = |fx: &mut Fixture, client| {
@@ -152,7 +187,9 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
         inside.address = bits("2001:db8:8000:100::7");
         let address = inside.address;
         report_update(fx, a, inside);
-        fx.machine.registration(address).map(|r| r.duid.as_bytes()[4])
+        fx.machine
+            .registration(address)
+            .map(|r| r.duid.as_bytes()[4])
     };
     assert_eq!(register(&mut fx, 1), None, "neither delegated nor on-link");
     promise(&mut fx, 1).unwrap();
@@ -166,7 +203,11 @@ fn sv_381_a_client_may_register_addresses_in_the_prefix_that_it_was_delegated() 
     fx.report(a, release).unwrap();
     assert_eq!(register(&mut fx, 2), Some(1), "not free yet");
     fx.acknowledge(a);
-    assert!(fx.machine.registration(bits("2001:db8:8000:100::7")).is_none());
+    assert!(
+        fx.machine
+            .registration(bits("2001:db8:8000:100::7"))
+            .is_none()
+    );
 }
 
 #[test]
@@ -209,7 +250,9 @@ fn sv_381_concurrent_lease_ends_registration() {
     // A lease also takes precedence within one batch.
     let mut batch = fx.batch(a);
     batch.registrations.push(update(&fx, 0x11, 2, 100));
-    batch.updates.push(fx.update(UpdateKind::Promise, address(0x11), 1));
+    batch
+        .updates
+        .push(fx.update(UpdateKind::Promise, address(0x11), 1));
     assert!(fx.send(batch).0.refused.is_empty());
     assert!(!is_registered(&fx, 0x11));
 }
@@ -218,7 +261,10 @@ fn sv_381_concurrent_lease_ends_registration() {
 fn sv_381_registration_requires_an_enabled_link() {
     let (mut fx, a, _) = setup();
     let mut elsewhere = update(&fx, 0x99, 1, 100);
-    elsewhere.address = "2001:db8:2::1".parse::<std::net::Ipv6Addr>().unwrap().to_bits();
+    elsewhere.address = "2001:db8:2::1"
+        .parse::<std::net::Ipv6Addr>()
+        .unwrap()
+        .to_bits();
     let mut unknown = update(&fx, 0x99, 1, 100);
     unknown.link = LinkId(99);
     for update in [elsewhere, unknown] {
@@ -235,7 +281,10 @@ fn sv_381_registration_requires_an_enabled_link() {
     fx.configure(&network());
     report(&mut fx, a, 0x98, 1, 100);
     assert!(!is_registered(&fx, 0x98), "registration is disabled");
-    assert!(!is_registered(&fx, 0x99), "existing registrations have ended");
+    assert!(
+        !is_registered(&fx, 0x99),
+        "existing registrations have ended"
+    );
 }
 
 #[test]
@@ -243,12 +292,18 @@ fn sv_381_addresses_are_registered_on_a_link_without_pools() {
     let (mut fx, mut network) = (Fixture::new(), network());
     network.links[0].register_addresses = true;
     network.pools.clear();
-    network.relationships.iter_mut().for_each(|r| r.pools.clear());
+    network
+        .relationships
+        .iter_mut()
+        .for_each(|r| r.pools.clear());
     fx.configure(&network);
     let a = fx.open("a");
     let applied = report(&mut fx, a, 0x99, 1, 100);
     assert!(is_registered(&fx, 0x99));
-    assert!(matches!(emitted(&applied)[..], [(Audience::Relationship(_), _)]));
+    assert!(matches!(
+        emitted(&applied)[..],
+        [(Audience::Relationship(_), _)]
+    ));
 }
 
 #[test]
@@ -260,7 +315,10 @@ fn sv_381_resent_batch_does_not_register_again() {
     fx.send(batch);
     report(&mut fx, a, 0x99, 1, 0);
     let applied = fx.apply(vec![again]);
-    assert!(matches!(applied.outcomes[..], [Outcome::BatchRepeated { .. }]));
+    assert!(matches!(
+        applied.outcomes[..],
+        [Outcome::BatchRepeated { .. }]
+    ));
     assert!(!is_registered(&fx, 0x99));
 }
 
@@ -292,7 +350,10 @@ fn sv_381_registrations_survive_restart_and_restore() {
         server_duid_seed: [7; 16],
         restored,
     };
-    assert_eq!(new.apply(vec![Command::Bootstrap(bootstrap)]).outcomes, [Outcome::Bootstrapped]);
+    assert_eq!(
+        new.apply(vec![Command::Bootstrap(bootstrap)]).outcomes,
+        [Outcome::Bootstrapped]
+    );
     assert!(is_registered(&new, 0x99));
     new.advance(50);
     assert!(!is_registered(&new, 0x99));
@@ -308,7 +369,12 @@ fn sv_381_row_from_newer_release_is_refused() {
     assert_eq!((value[0], u32::from(value[1])), (8, FORMAT_VERSION));
     value[1] += 1;
     let error = Machine::from_rows(&mut rows.into_iter()).unwrap_err();
-    assert!(error.to_string().contains(&format!("format {}", FORMAT_VERSION + 1)), "{error}");
+    assert!(
+        error
+            .to_string()
+            .contains(&format!("format {}", FORMAT_VERSION + 1)),
+        "{error}"
+    );
 }
 
 #[test]
@@ -322,7 +388,11 @@ fn sec_01_repeated_refreshes_do_not_leak_timers() {
     for n in 0..50 {
         report(&mut fx, a, 0x99, (n % 2) as u8 + 1, 2000 - n);
     }
-    assert_eq!(fx.machine.timer_count(), before + 1, "one timer per registration");
+    assert_eq!(
+        fx.machine.timer_count(),
+        before + 1,
+        "one timer per registration"
+    );
     report(&mut fx, a, 0x99, 2, 0);
     assert!(!is_registered(&fx, 0x99));
     assert_eq!(fx.machine.timer_count(), before);
@@ -336,7 +406,12 @@ fn sv_381_history_records_registrations_and_their_ends() {
         report(&mut fx, a, 0x99, client, secs);
     }
     fx.advance(100);
-    assert_eq!(fx.take_changes(), [Registered, Renewed, Ended, Registered, Released, Registered, Expired]);
+    assert_eq!(
+        fx.take_changes(),
+        [
+            Registered, Renewed, Ended, Registered, Released, Registered, Expired
+        ]
+    );
 }
 
 #[test]
@@ -346,17 +421,29 @@ fn history_records_shortened_moved_and_restored_registrations() {
     for secs in [200, 201, 3] {
         report(&mut fx, a, 0x900, 1, secs);
     }
-    let relay =
-        Some(RelayData { peer_address: 9.into(), relay_chain: &[], relay_source: Some((1.into(), 547)) });
+    let relay = Some(RelayData {
+        peer_address: 9.into(),
+        relay_chain: &[],
+        relay_source: Some((1.into(), 547)),
+    });
     let extra = Some(LeaseExtra::new(relay, false, None));
-    let moved = RegistrationUpdate { extra, ..update(&fx, 0x900, 1, 100) };
+    let moved = RegistrationUpdate {
+        extra,
+        ..update(&fx, 0x900, 1, 100)
+    };
     report_update(&mut fx, a, moved.clone());
     assert_eq!(fx.take_changes(), [Registered, Renewed, Renewed]);
-    assert_eq!(fx.machine.registration(moved.address).unwrap().extra, moved.extra);
+    assert_eq!(
+        fx.machine.registration(moved.address).unwrap().extra,
+        moved.extra
+    );
 
     let mut new = super::restore::restore_with(
         &fx,
-        RestoreOptions { without_waiting: true, ..RestoreOptions::default() },
+        RestoreOptions {
+            without_waiting: true,
+            ..RestoreOptions::default()
+        },
     );
     let a = new.open("a");
     report_update(&mut new, a, moved.clone());

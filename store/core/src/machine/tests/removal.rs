@@ -10,7 +10,12 @@ use leasehold_proto::v1::PoolChange;
 
 fn remove(fx: &mut Fixture, name: &str) -> Outcome {
     let newest = fx.machine.newest_epoch();
-    fx.apply(vec![Command::RemoveFrontend { frontend: frontend(name), newest }]).outcomes.remove(0)
+    fx.apply(vec![Command::RemoveFrontend {
+        frontend: frontend(name),
+        newest,
+    }])
+    .outcomes
+    .remove(0)
 }
 
 #[test]
@@ -21,7 +26,10 @@ fn r4_removed_frontend_is_deleted_despite_ongoing_renewals() {
     fx.grant(b, 1);
     fx.promise(a, address(0x10), 1).unwrap();
     fx.promise(b, address(0x14), 2).unwrap();
-    assert_eq!(remove(&mut fx, "b"), Outcome::DeclareRefused(DeclareRefusal::Configured));
+    assert_eq!(
+        remove(&mut fx, "b"),
+        Outcome::DeclareRefused(DeclareRefusal::Configured)
+    );
     assert!(!fx.machine.session(b).unwrap().removed);
     let mut alone = network();
     alone.relationships[0].secondary.clear();
@@ -34,8 +42,15 @@ fn r4_removed_frontend_is_deleted_despite_ongoing_renewals() {
         fx.acknowledge(a);
     }
     assert!(fx.machine.session(b).is_none());
-    assert_eq!(remove(&mut fx, "b"), Outcome::DeclareRefused(DeclareRefusal::NoSession));
-    assert!(fx.machine.ranges().all(|range| range.owner.is_none_or(|owner| owner.0 == a)));
+    assert_eq!(
+        remove(&mut fx, "b"),
+        Outcome::DeclareRefused(DeclareRefusal::NoSession)
+    );
+    assert!(
+        fx.machine
+            .ranges()
+            .all(|range| range.owner.is_none_or(|owner| owner.0 == a))
+    );
     // It can be configured again as a new frontend.
     fx.configure(&network());
     let again = fx.open("b");
@@ -52,23 +67,58 @@ fn blocked_forever() -> (Fixture, Epoch) {
     let (a, b) = (fx.open("a"), fx.open("b"));
     fx.grant(a, 1);
     let promised = fx.update(UpdateKind::Promise, address(0x10), 1);
-    fx.report(a, LeaseUpdate { ack_until: ClusterTime::NEVER, ..promised.clone() }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            ack_until: ClusterTime::NEVER,
+            ..promised.clone()
+        },
+    )
+    .unwrap();
     let (valid_until, valid) = (ClusterTime::NEVER, Lifetime::INFINITE);
-    fx.report(a, LeaseUpdate { ack_until: ClusterTime::NEVER, valid_until, valid, ..promised }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            ack_until: ClusterTime::NEVER,
+            valid_until,
+            valid,
+            ..promised
+        },
+    )
+    .unwrap();
     fx.open("a");
     let released = fx.update(UpdateKind::Release, address(0x10), 1);
-    fx.report(b, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+    fx.report(
+        b,
+        LeaseUpdate {
+            base_version: fx.index(),
+            ..released
+        },
+    )
+    .unwrap();
     fx.advance_with(b, 100_000);
-    assert_eq!(fx.state(address(0x10)), LeaseState::Released, "`a` may have promised it forever");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::Released,
+        "`a` may have promised it forever"
+    );
     (fx, b)
 }
 
 #[test]
 fn r2_operator_frees_lease_blocked_forever_by_terminated_session() {
     let (mut fx, b) = blocked_forever();
-    let freed = |fx: &mut Fixture| fx.apply(vec![Command::FreeLease(address(0x10))]).outcomes.remove(0);
+    let freed = |fx: &mut Fixture| {
+        fx.apply(vec![Command::FreeLease(address(0x10))])
+            .outcomes
+            .remove(0)
+    };
     assert_eq!(freed(&mut fx), Outcome::LeaseFreed(true));
-    assert_eq!(fx.state(address(0x10)), LeaseState::PendingFree, "`b` may be extending it");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::PendingFree,
+        "`b` may be extending it"
+    );
     assert_eq!(freed(&mut fx), Outcome::LeaseFreed(false));
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
@@ -88,8 +138,18 @@ fn network_change_can_be_previewed() {
         leasehold_model::network::fill_defaults(&mut network);
         fx.machine.consequences(&network)
     };
-    let unchanged = PoolChange { pool: "pool".into(), leases: 3, ..PoolChange::default() };
-    let pool = |run_out, other_server| vec![PoolChange { run_out, other_server, ..unchanged.clone() }];
+    let unchanged = PoolChange {
+        pool: "pool".into(),
+        leases: 3,
+        ..PoolChange::default()
+    };
+    let pool = |run_out, other_server| {
+        vec![PoolChange {
+            run_out,
+            other_server,
+            ..unchanged.clone()
+        }]
+    };
     assert_eq!(preview(&fx, network()), []);
     let mut smaller = network();
     (smaller.pools[0].first, smaller.pools[0].last) = (bits_of(0x11), bits_of(0x1e));
@@ -102,9 +162,18 @@ fn network_change_can_be_previewed() {
     renamed.relationships[0].name = "other".into();
     assert_eq!(preview(&fx, renamed), pool(0, 3));
     let mut narrower = network();
-    narrower.classes.push(leasehold_proto::v1::Class { name: "staff".into(), ..Default::default() });
+    narrower.classes.push(leasehold_proto::v1::Class {
+        name: "staff".into(),
+        ..Default::default()
+    });
     narrower.pools[0].classes.push("staff".into());
-    assert_eq!(preview(&fx, narrower), [PoolChange { by_class: 3, ..unchanged.clone() }]);
+    assert_eq!(
+        preview(&fx, narrower),
+        [PoolChange {
+            by_class: 3,
+            ..unchanged.clone()
+        }]
+    );
     let mut reserving = network();
     for (name, last) in [("its own", 0x10), ("another's", 0x14), ("nobody's", 0x15)] {
         let duid = fx.lease(address(0x10)).binding.duid.as_bytes().to_vec();
@@ -116,7 +185,13 @@ fn network_change_can_be_previewed() {
             ..Default::default()
         });
     }
-    assert_eq!(preview(&fx, reserving), [PoolChange { reserved: 1, ..unchanged.clone() }]);
+    assert_eq!(
+        preview(&fx, reserving),
+        [PoolChange {
+            reserved: 1,
+            ..unchanged.clone()
+        }]
+    );
     let mut divided = network();
     divided.pools[0].last = bits_of(0x17);
     let second = leasehold_proto::v1::Pool {
@@ -133,19 +208,37 @@ fn network_change_can_be_previewed() {
 #[test]
 fn r6_proven_terminated_session_is_deleted_despite_renewals() {
     let mut fx = Fixture::new();
-    let host = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 1 };
+    let host = HostProof {
+        boot_id: [1; 16],
+        lock_id: [2; 16],
+        generation: 1,
+    };
     let crashed = fx.open_on("a", Some(host));
     fx.grant(crashed, 1);
     fx.promise(crashed, address(0x10), 1).unwrap();
     let known = fx.lease(address(0x10)).acked_until;
-    let again = fx.open_on("a", Some(HostProof { generation: 2, ..host }));
+    let again = fx.open_on(
+        "a",
+        Some(HostProof {
+            generation: 2,
+            ..host
+        }),
+    );
     // Withdrawing a declaration does not affect the proof.
     fx.apply(vec![
-        Command::DeclareDown { frontend: frontend("a"), newest: again },
-        Command::WithdrawDown { frontend: frontend("a") },
+        Command::DeclareDown {
+            frontend: frontend("a"),
+            newest: again,
+        },
+        Command::WithdrawDown {
+            frontend: frontend("a"),
+        },
     ]);
     for _ in 0..2 * VALID_SECS / 30 {
-        assert!(fx.now() > known || fx.machine.session(crashed).is_some(), "its promise may still be valid");
+        assert!(
+            fx.now() > known || fx.machine.session(crashed).is_some(),
+            "its promise may still be valid"
+        );
         fx.advance(30);
         fx.promise(again, address(0x10), 1).unwrap();
         fx.acknowledge(again);
@@ -175,10 +268,18 @@ fn r6_crashed_session_without_proof_is_deleted_despite_renewals() {
         renew_for(&mut fx, AUTONOMY_SECS, again, keeps_sending.then_some(old));
         let known = fx.lease(address(0x10)).acked_until;
         while fx.now() < known {
-            assert!(fx.machine.session(old).is_some(), "it may have read this, and promised it");
+            assert!(
+                fx.machine.session(old).is_some(),
+                "it may have read this, and promised it"
+            );
             renew_for(&mut fx, 30, again, keeps_sending.then_some(old));
         }
-        renew_for(&mut fx, 3 * u64::from(VALID_SECS), again, keeps_sending.then_some(old));
+        renew_for(
+            &mut fx,
+            3 * u64::from(VALID_SECS),
+            again,
+            keeps_sending.then_some(old),
+        );
         assert_eq!(fx.machine.session(old).is_some(), keeps_sending);
     }
 }
@@ -186,7 +287,10 @@ fn r6_crashed_session_without_proof_is_deleted_despite_renewals() {
 #[test]
 fn preview_reports_moves_when_first_open_pool_is_added() {
     let mut wire = network();
-    wire.classes.push(leasehold_proto::v1::Class { name: "staff".into(), ..Default::default() });
+    wire.classes.push(leasehold_proto::v1::Class {
+        name: "staff".into(),
+        ..Default::default()
+    });
     wire.pools[0].classes.push("staff".into());
     leasehold_model::network::fill_defaults(&mut wire);
     let mut fx = Fixture::new();

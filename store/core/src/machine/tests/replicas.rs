@@ -45,7 +45,16 @@ fn step() -> impl Strategy<Value = Step> {
         1 => Just(UpdateKind::Decline),
         1 => Just(UpdateKind::Adopt),
     ];
-    let batch = (0..4usize, kind, 0..16u64, 0..4u8, any::<bool>(), 0..3u32, 0..40u8, 0..20u8);
+    let batch = (
+        0..4usize,
+        kind,
+        0..16u64,
+        0..4u8,
+        any::<bool>(),
+        0..3u32,
+        0..40u8,
+        0..20u8,
+    );
     prop_oneof![
         1 => (any::<bool>(), 0..3u8).prop_map(|(first, host)| Step::Open(first, host)),
         1 => (any::<bool>(), any::<bool>()).prop_map(|(first, withdraw)| Step::DeclareDown { first, withdraw }),
@@ -64,18 +73,43 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
     match step {
         Step::Open(first, host) => {
             // Host 0 sends no proof.
-            let generation = machine.sessions().map(|s| s.epoch.0).max().unwrap_or_default();
-            let host =
-                (*host > 0).then_some(HostProof { boot_id: [*host; 16], lock_id: [1; 16], generation });
-            vec![Command::OpenSession { frontend: partner(*first), host, working_set: None }]
+            let generation = machine
+                .sessions()
+                .map(|s| s.epoch.0)
+                .max()
+                .unwrap_or_default();
+            let host = (*host > 0).then_some(HostProof {
+                boot_id: [*host; 16],
+                lock_id: [1; 16],
+                generation,
+            });
+            vec![Command::OpenSession {
+                frontend: partner(*first),
+                host,
+                working_set: None,
+            }]
         }
-        Step::DeclareDown { first, withdraw: false } => {
-            vec![Command::DeclareDown { frontend: partner(*first), newest: machine.newest_epoch() }]
+        Step::DeclareDown {
+            first,
+            withdraw: false,
+        } => {
+            vec![Command::DeclareDown {
+                frontend: partner(*first),
+                newest: machine.newest_epoch(),
+            }]
         }
-        Step::DeclareDown { first, withdraw: true } => {
-            vec![Command::WithdrawDown { frontend: partner(*first) }]
+        Step::DeclareDown {
+            first,
+            withdraw: true,
+        } => {
+            vec![Command::WithdrawDown {
+                frontend: partner(*first),
+            }]
         }
-        Step::Drain { first, on } => vec![Command::Drain { frontend: partner(*first), on: *on }],
+        Step::Drain { first, on } => vec![Command::Drain {
+            frontend: partner(*first),
+            on: *on,
+        }],
         Step::Rebalance => vec![Command::Rebalance],
         Step::Advance(_) => Vec::new(),
         Step::Configure(variant) => {
@@ -84,14 +118,21 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
                 0 => network.pools[0].range_bits = Some(1),
                 1 => network.relationships[0].secondary = String::new(),
                 2 => {
-                    network.timing =
-                        Some(leasehold_proto::v1::Timing { rho_ppm: 500, flight_ms: 1000, send_ms: 500 })
+                    network.timing = Some(leasehold_proto::v1::Timing {
+                        rho_ppm: 500,
+                        flight_ms: 1000,
+                        send_ms: 500,
+                    })
                 }
                 // 3 truncates the pool mid-range, 4 grows it, and 5 and 6 use `[auto]` with two or three frontends.
                 3 => network.pools[0].last = address(0x19).bits().to_be_bytes().to_vec(),
                 4 => network.pools[0].last = address(0x26).bits().to_be_bytes().to_vec(),
                 5 | 6 => {
-                    let frontends = if *variant == 5 { vec!["a", "b"] } else { vec!["a", "b", "c"] };
+                    let frontends = if *variant == 5 {
+                        vec!["a", "b"]
+                    } else {
+                        vec!["a", "b", "c"]
+                    };
                     network.relationships.clear();
                     network.auto = Some(leasehold_proto::v1::Auto {
                         frontends: frontends.into_iter().map(str::to_owned).collect(),
@@ -103,17 +144,32 @@ fn command(machine: &Machine, step: &Step) -> Vec<Command> {
             }
             vec![network_command(network)]
         }
-        Step::Batch { session, kind, slot, client, ack, ranges, closing, back } => {
+        Step::Batch {
+            session,
+            kind,
+            slot,
+            client,
+            ack,
+            ranges,
+            closing,
+            back,
+        } => {
             let sessions: Vec<_> = machine.sessions().collect();
             let Some(view) = sessions.iter().rev().nth(*session % sessions.len().max(1)) else {
                 return Vec::new();
             };
-            let Some(network) = machine.network() else { return Vec::new() };
+            let Some(network) = machine.network() else {
+                return Vec::new();
+            };
             let configured = &network.pools[usize::from(*client) % network.pools.len()];
             // The stored pool includes the truncated part, for which late updates are accepted.
-            let Some(pool) = machine.pool(configured.id) else { return Vec::new() };
+            let Some(pool) = machine.pool(configured.id) else {
+                return Vec::new();
+            };
             let now = machine.time();
-            let prefix = pool.geometry.prefix_at((*slot).min(pool.geometry.last_slot()));
+            let prefix = pool
+                .geometry
+                .prefix_at((*slot).min(pool.geometry.last_slot()));
             let update = LeaseUpdate {
                 requested: false,
                 kind: *kind,
@@ -213,7 +269,15 @@ proptest! {
 fn rows_from_newer_release_are_refused() {
     let mut rows = vec![(vec![99u8], vec![])].into_iter();
     assert!(Machine::from_rows(&mut rows).is_err());
-    let newer = leasehold_proto::v1::ClusterRow { format_version: 99, ..Default::default() };
+    let newer = leasehold_proto::v1::ClusterRow {
+        format_version: 99,
+        ..Default::default()
+    };
     let mut rows = vec![(vec![1u8], prost::Message::encode_to_vec(&newer))].into_iter();
-    assert!(Machine::from_rows(&mut rows).unwrap_err().to_string().contains("format 99"));
+    assert!(
+        Machine::from_rows(&mut rows)
+            .unwrap_err()
+            .to_string()
+            .contains("format 99")
+    );
 }

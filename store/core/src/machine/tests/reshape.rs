@@ -20,13 +20,19 @@ fn a_pool_grows_at_its_end_and_keeps_leases_and_grants() {
     let (a, b) = (fx.open("a"), fx.open("b"));
     assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2, 3]);
     fx.promise(a, address(0x1d), 1).unwrap();
-    assert_eq!(fx.promise(a, address(0x1e), 2).unwrap_err(), UpdateRefusal::UnknownPool);
+    assert_eq!(
+        fx.promise(a, address(0x1e), 2).unwrap_err(),
+        UpdateRefusal::UnknownPool
+    );
     fx.configure(&ending_at(0x27));
     assert_eq!(fx.pool(), pool, "the same generation");
     assert_eq!(fx.state(address(0x1d)), LeaseState::Active);
     // The owner of the clipped range gets the rest of it; the other ranges are fresh.
     fx.promise(a, address(0x1e), 2).unwrap();
-    assert_eq!(fx.promise(b, address(0x1f), 3).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(b, address(0x1f), 3).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
     assert_eq!(grant_indexes(&mut fx, b, 8), [4, 5]);
     fx.promise(b, address(0x27), 3).unwrap();
 }
@@ -66,7 +72,10 @@ fn clipped_range_does_not_grow_into_another_pool() {
     assert_eq!(grant_indexes(&mut fx, a, 8), [0, 1, 2], "0x1e is `b`'s");
     fx.acknowledge(b);
     assert_eq!(grant_indexes(&mut fx, a, 8), [3]);
-    assert_eq!(fx.promise(a, address(0x1e), 1).unwrap_err(), UpdateRefusal::OtherClient);
+    assert_eq!(
+        fx.promise(a, address(0x1e), 1).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
 }
 
 #[test]
@@ -82,7 +91,11 @@ fn truncated_range_does_not_grow_into_another_pool() {
     fx.configure(&both);
     let (pool, other) = (fx.pool(), fx.machine.network().unwrap().pools[1].id);
     let (a, b) = (fx.open("a"), fx.open("b"));
-    assert_eq!(grant_indexes(&mut fx, a, 4), [0, 1, 2], "the last has one address");
+    assert_eq!(
+        grant_indexes(&mut fx, a, 4),
+        [0, 1, 2],
+        "the last has one address"
+    );
     assert_eq!(fx.request(b, other, 1).len(), 1);
     fx.configure(&ending_at(0x14));
     assert_eq!(fx.pool(), pool);
@@ -109,9 +122,18 @@ fn leases_past_the_end_of_a_shrunken_pool_run_out() {
     assert!(fx.machine.pool_views().any(|p| p.shrinking && p.slots == 6));
     fx.acknowledge(a);
     // Ranges entirely past the end are reclaimed. The owner keeps the one that straddles it.
-    let owned: Vec<u64> = fx.machine.ranges().filter(|r| r.owner.is_some()).map(|r| r.range.index).collect();
+    let owned: Vec<u64> = fx
+        .machine
+        .ranges()
+        .filter(|r| r.owner.is_some())
+        .map(|r| r.range.index)
+        .collect();
     assert_eq!(owned, [0, 1]);
-    assert_eq!(grant_indexes(&mut fx, b, 8), [0u64; 0], "nothing past the end is granted");
+    assert_eq!(
+        grant_indexes(&mut fx, b, 8),
+        [0u64; 0],
+        "nothing past the end is granted"
+    );
     fx.acknowledge(b);
     fx.advance(100);
     assert_eq!(fx.state(address(0x1c)), LeaseState::Expired);
@@ -151,7 +173,11 @@ fn rest_of_split_range_waits_for_owners_acknowledgement() {
     fx.promise(a, address(0x16), 1).unwrap();
     fx.acknowledge(a);
     assert_eq!(granted(&mut fx), 2, "both");
-    assert_eq!(fx.lease(address(0x16)).pool, other, "its lease is there already");
+    assert_eq!(
+        fx.lease(address(0x16)).pool,
+        other,
+        "its lease is there already"
+    );
     assert_eq!(fx.machine.pool(pool).unwrap().geometry.last_slot(), 5);
 }
 
@@ -184,9 +210,16 @@ fn a_pool_moved_to_another_relationship_hands_over_by_r2_and_r4() {
     moved.relationships[0].name = "cd".into();
     moved.relationships[0].primary = "c".into();
     moved.relationships[0].secondary = "d".into();
-    assert!(matches!(fx.configure(&moved).outcomes[..], [Outcome::NetworkApplied { .. }]));
+    assert!(matches!(
+        fx.configure(&moved).outcomes[..],
+        [Outcome::NetworkApplied { .. }]
+    ));
     assert_ne!(fx.pool(), old);
-    assert_eq!(grant_indexes(&mut fx, c, 8), [1, 2, 3], "the first range is the old partner's");
+    assert_eq!(
+        grant_indexes(&mut fx, c, 8),
+        [1, 2, 3],
+        "the first range is the old partner's"
+    );
     // An in-flight promise is accepted. The old partners must also acknowledge the end of the lease.
     let mut late = fx.update(UpdateKind::Promise, address(0x11), 2);
     late.pool = old;
@@ -218,7 +251,11 @@ fn lease_ended_by_new_partner_waits_for_former_partners() {
     fx.report(c, release).unwrap();
     fx.acknowledge(a);
     fx.acknowledge(c);
-    assert_eq!(fx.state(address(0x10)), LeaseState::Released, "`b` has not acknowledged it");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::Released,
+        "`b` has not acknowledged it"
+    );
     fx.acknowledge(b);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
@@ -230,7 +267,11 @@ fn changing_prefix_length_drops_free_records_before_granting() {
         let pool = &mut network.pools[0];
         pool.kind = v1::IaKind::Pd.into();
         pool.first = bits("2001:db8:100::").to_be_bytes().to_vec();
-        let last = if length == 56 { "2001:db8:100:f00::" } else { "2001:db8:100:fff0::" };
+        let last = if length == 56 {
+            "2001:db8:100:f00::"
+        } else {
+            "2001:db8:100:fff0::"
+        };
         pool.last = bits(last).to_be_bytes().to_vec();
         pool.length_bits = length;
         pool.range_bits = Some(0);
@@ -238,7 +279,11 @@ fn changing_prefix_length_drops_free_records_before_granting() {
     };
     let mut fx = Fixture::new();
     let promise = |fx: &mut Fixture, epoch: Epoch, prefix: &str, client: u8| {
-        let mut update = fx.update(UpdateKind::Promise, prefix.parse::<Prefix>().unwrap(), client);
+        let mut update = fx.update(
+            UpdateKind::Promise,
+            prefix.parse::<Prefix>().unwrap(),
+            client,
+        );
         update.binding.kind = leasehold_proto::types::IaKind::Pd;
         fx.report(epoch, update)
     };
@@ -276,10 +321,16 @@ fn removed_partner_loses_its_ranges_on_acknowledgement() {
     fx.promise(b, address(0x14), 2).unwrap();
     fx.acknowledge(b);
     assert_eq!(grant_indexes(&mut fx, c, 8), [0, 1, 2]);
-    assert_eq!(fx.promise(b, address(0x18), 3).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(b, address(0x18), 3).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
     // The lease stays with its client.
     fx.promise(a, address(0x10), 1).unwrap();
-    assert_eq!(fx.promise(c, address(0x10), 4).unwrap_err(), UpdateRefusal::OtherClient);
+    assert_eq!(
+        fx.promise(c, address(0x10), 4).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
 }
 
 #[test]
@@ -295,24 +346,39 @@ fn r7_no_adoption_where_pool_grew_over_former_grants() {
     fx.configure(&both);
     let (pool, other) = (fx.pool(), fx.machine.network().unwrap().pools[1].id);
     let (a, b) = (fx.open("a"), fx.open("b"));
-    assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1], "the last has two addresses");
+    assert_eq!(
+        grant_indexes(&mut fx, a, 2),
+        [0, 1],
+        "the last has two addresses"
+    );
     assert_eq!(fx.request(b, other, 1).len(), 1);
     // Remove the other pool, which has no lease records.
     fx.configure(&ending_at(0x15));
     for epoch in [a, b] {
         fx.acknowledge(epoch);
     }
-    assert!(fx.machine.pool_views().all(|p| p.name != "other"), "nothing is left of it");
+    assert!(
+        fx.machine.pool_views().all(|p| p.name != "other"),
+        "nothing is left of it"
+    );
     let rows: Vec<_> = fx.machine.rows().collect();
     let restored = Machine::from_rows(&mut rows.clone().into_iter()).unwrap();
-    assert_eq!(restored.rows().collect::<Vec<_>>(), rows, "it is remembered over a restart");
+    assert_eq!(
+        restored.rows().collect::<Vec<_>>(),
+        rows,
+        "it is remembered over a restart"
+    );
     fx.machine = restored;
     fx.configure(&ending_at(0x1f));
     assert_eq!(fx.pool(), pool, "the same generation");
     assert_eq!(grant_indexes(&mut fx, a, 8), [2, 3]);
     for last in [0x16, 0x17, 0x18] {
         let claim = fx.update(UpdateKind::Adopt, address(last), 1);
-        assert_eq!(fx.report(b, claim).unwrap_err(), UpdateRefusal::NotAdopted, "{last:x}");
+        assert_eq!(
+            fx.report(b, claim).unwrap_err(),
+            UpdateRefusal::NotAdopted,
+            "{last:x}"
+        );
     }
     let claim = fx.update(UpdateKind::Adopt, address(0x1e), 1);
     fx.report(b, claim).expect("never granted before");

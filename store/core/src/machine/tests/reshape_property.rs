@@ -13,7 +13,8 @@ use leasehold_model::session::{RangeRequest, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId, UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LogIndex, Prefix, RangeId,
+    UpdateSeq,
 };
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +72,12 @@ fn configuration(
     other: u16,
     swap: bool,
 ) -> leasehold_proto::v1::Network {
-    let at = |n: u16| super::fixture::address(0x10 + n).bits().to_be_bytes().to_vec();
+    let at = |n: u16| {
+        super::fixture::address(0x10 + n)
+            .bits()
+            .to_be_bytes()
+            .to_vec()
+    };
     let mut network = network();
     let mut second = network.pools[0].clone();
     let (from, to) = (if first == 0 { 2 } else { 0 }, 4 + last);
@@ -88,13 +94,15 @@ fn configuration(
         network.relationships[0].pools.push("second".into());
         if swap {
             network.relationships[0].pools.pop();
-            network.relationships.push(leasehold_proto::v1::Relationship {
-                name: "ba".into(),
-                primary: "b".into(),
-                secondary: "a".into(),
-                pools: vec!["second".into()],
-                ..Default::default()
-            });
+            network
+                .relationships
+                .push(leasehold_proto::v1::Relationship {
+                    name: "ba".into(),
+                    primary: "b".into(),
+                    secondary: "a".into(),
+                    pools: vec!["second".into()],
+                    ..Default::default()
+                });
         }
     }
     network
@@ -130,7 +138,8 @@ impl Model {
         let applied = self.machine.apply(LogIndex(self.index), &batch);
         invariants::check(&self.machine).map_err(|e| TestCaseError::fail(e.to_string()))?;
         let index = self.index;
-        self.stream.extend(applied.events.into_iter().map(|e| (index, e.event)));
+        self.stream
+            .extend(applied.events.into_iter().map(|e| (index, e.event)));
         Ok(applied.outcomes)
     }
 
@@ -143,7 +152,9 @@ impl Model {
         epoch: Epoch,
         fill: impl FnOnce(&mut SessionBatch),
     ) -> Result<Vec<StoreEvent>, TestCaseError> {
-        let Some(reader) = self.readers.get_mut(&epoch) else { return Ok(Vec::new()) };
+        let Some(reader) = self.readers.get_mut(&epoch) else {
+            return Ok(Vec::new());
+        };
         reader.sequence += 1;
         let mut batch = SessionBatch {
             epoch,
@@ -163,7 +174,9 @@ impl Model {
         let from = self.stream.len();
         self.apply(vec![Command::Session(Arc::new(batch))])?;
         let events: Vec<StoreEvent> = self.stream[from..].iter().map(|(_, e)| e.clone()).collect();
-        let extended = events.iter().any(|e| matches!(e, StoreEvent::Batch(o) if o.extended));
+        let extended = events
+            .iter()
+            .any(|e| matches!(e, StoreEvent::Batch(o) if o.extended));
         let time = self.machine.time();
         if let Some(reader) = self.readers.get_mut(&epoch)
             && extended
@@ -174,7 +187,9 @@ impl Model {
     }
 
     fn read(&mut self, epoch: Epoch) {
-        let Some(reader) = self.readers.get_mut(&epoch) else { return };
+        let Some(reader) = self.readers.get_mut(&epoch) else {
+            return;
+        };
         let read = reader.read;
         for (index, event) in self.stream.iter().filter(|(index, _)| *index > read) {
             match event {
@@ -193,21 +208,34 @@ impl Model {
 
     fn promise(&mut self, epoch: Epoch, prefix: Prefix, client: u8) -> Result<(), TestCaseError> {
         let now = self.machine.time();
-        let Some(reader) = self.readers.get(&epoch) else { return Ok(()) };
-        let Some(network) = reader.network.clone() else { return Ok(()) };
-        let Some(pool) = network.pools.iter().find(|p| p.geometry.slot_of(prefix).is_some()) else {
+        let Some(reader) = self.readers.get(&epoch) else {
             return Ok(());
         };
-        let Some(range) = pool.range_of(prefix) else { return Ok(()) };
+        let Some(network) = reader.network.clone() else {
+            return Ok(());
+        };
+        let Some(pool) = network
+            .pools
+            .iter()
+            .find(|p| p.geometry.slot_of(prefix).is_some())
+        else {
+            return Ok(());
+        };
+        let Some(range) = pool.range_of(prefix) else {
+            return Ok(());
+        };
         // R4: autonomy is 300 s here. R1: the range is its own. R2: the address is free, and the frontend has read
         // this.
         let within_autonomy = now.saturating_since(reader.extended_at) < Duration::from_secs(300);
         let record = self.machine.lease(prefix);
         let is_taken = record.as_ref().is_some_and(|l| {
-            l.binding.duid != duid(client) && (l.state != LeaseState::Free || l.version.0 > reader.read)
+            l.binding.duid != duid(client)
+                && (l.state != LeaseState::Free || l.version.0 > reader.read)
         });
         let extends = record.as_ref().is_some_and(|l| {
-            l.binding.duid == duid(client) && l.state == LeaseState::Active && l.version.0 <= reader.read
+            l.binding.duid == duid(client)
+                && l.state == LeaseState::Active
+                && l.version.0 <= reader.read
         });
         if !within_autonomy || is_taken || !(extends || reader.owned.contains(&range)) {
             return Ok(());
@@ -219,7 +247,10 @@ impl Model {
             StoreEvent::Batch(outcome) => outcome.refused.first().map(|r| r.refusal),
             _ => None,
         });
-        prop_assert!(refused.is_none(), "a promise of {prefix} by {epoch} was refused: {refused:?}");
+        prop_assert!(
+            refused.is_none(),
+            "a promise of {prefix} by {epoch} was refused: {refused:?}"
+        );
         Ok(())
     }
 
@@ -242,15 +273,31 @@ impl Model {
     }
 
     fn claim(&mut self, epoch: Epoch, held: usize) -> Result<(), TestCaseError> {
-        let nth = held.checked_rem(self.history.len()).and_then(|n| self.history.iter().nth(n));
-        let Some((prefix, client)) = nth.copied() else { return Ok(()) };
-        let network = self.readers.get(&epoch).and_then(|r| r.network.clone());
-        let Some(network) = network else { return Ok(()) };
-        let Some(pool) = network.pools.iter().find(|p| p.geometry.slot_of(prefix).is_some()) else {
+        let nth = held
+            .checked_rem(self.history.len())
+            .and_then(|n| self.history.iter().nth(n));
+        let Some((prefix, client)) = nth.copied() else {
             return Ok(());
         };
-        let own = self.machine.lease(prefix).filter(|lease| lease.binding.duid == duid(client));
-        if own.as_ref().is_some_and(|lease| lease.state != LeaseState::Free) {
+        let network = self.readers.get(&epoch).and_then(|r| r.network.clone());
+        let Some(network) = network else {
+            return Ok(());
+        };
+        let Some(pool) = network
+            .pools
+            .iter()
+            .find(|p| p.geometry.slot_of(prefix).is_some())
+        else {
+            return Ok(());
+        };
+        let own = self
+            .machine
+            .lease(prefix)
+            .filter(|lease| lease.binding.duid == duid(client));
+        if own
+            .as_ref()
+            .is_some_and(|lease| lease.state != LeaseState::Free)
+        {
             return Ok(());
         }
         let claim = update(UpdateKind::Adopt, pool, prefix, client, self.machine.time());
@@ -260,18 +307,34 @@ impl Model {
         if adopted == after {
             return Ok(());
         }
-        prop_assert!(own.is_some(), "{} was adopted for {}, which was not its last client", prefix, client);
+        prop_assert!(
+            own.is_some(),
+            "{} was adopted for {}, which was not its last client",
+            prefix,
+            client
+        );
         self.record_promise(prefix, client, until)
     }
 }
 
-fn update(kind: UpdateKind, pool: &Pool, prefix: Prefix, client: u8, now: ClusterTime) -> LeaseUpdate {
+fn update(
+    kind: UpdateKind,
+    pool: &Pool,
+    prefix: Prefix,
+    client: u8,
+    now: ClusterTime,
+) -> LeaseUpdate {
     LeaseUpdate {
         requested: false,
         kind,
         prefix,
         pool: pool.id,
-        binding: BindingKey { link: pool.link, duid: duid(client), kind: IaKind::Na, iaid: Iaid(1) },
+        binding: BindingKey {
+            link: pool.link,
+            duid: duid(client),
+            kind: IaKind::Na,
+            iaid: Iaid(1),
+        },
         valid_until: now + VALID,
         preferred: Lifetime::from_wire(60),
         valid: Lifetime::from_wire(60),
@@ -303,15 +366,24 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
         server_duid_seed: [7; 16],
         restored: None,
     };
-    model.apply(vec![Command::Bootstrap(bootstrap), network_command(network())])?;
+    model.apply(vec![
+        Command::Bootstrap(bootstrap),
+        network_command(network()),
+    ])?;
     for step in steps {
         match step {
             Step::Open(which) => {
                 let frontend = FrontendId::new(if which == 0 { "a" } else { "b" }).unwrap();
-                let outcomes =
-                    model.apply(vec![Command::OpenSession { frontend, host: None, working_set: None }])?;
+                let outcomes = model.apply(vec![Command::OpenSession {
+                    frontend,
+                    host: None,
+                    working_set: None,
+                }])?;
                 if let [Outcome::SessionOpened(epoch)] = outcomes[..] {
-                    let reader = Reader { extended_at: model.machine.time(), ..Reader::default() };
+                    let reader = Reader {
+                        extended_at: model.machine.time(),
+                        ..Reader::default()
+                    };
                     model.readers.insert(epoch, reader);
                     model.read(epoch);
                 }
@@ -332,11 +404,19 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
                 if let Some(epoch) = model.session(n)
                     && let Some(network) = model.readers.get(&epoch).and_then(|r| r.network.clone())
                 {
-                    let requests: Vec<_> = network.pools.iter().map(|p| RangeRequest::new(p.id, 2)).collect();
+                    let requests: Vec<_> = network
+                        .pools
+                        .iter()
+                        .map(|p| RangeRequest::new(p.id, 2))
+                        .collect();
                     model.send(epoch, |batch| batch.requests = requests)?;
                 }
             }
-            Step::Promise { session, address, client } => {
+            Step::Promise {
+                session,
+                address,
+                client,
+            } => {
                 if let Some(epoch) = model.session(session) {
                     model.promise(epoch, super::fixture::address(0x10 + address), client)?;
                 }
@@ -354,10 +434,20 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
                     model.send(epoch, |batch| batch.returned.push(range))?;
                 }
             }
-            Step::Configure { first, last, bits, other, swap } => {
-                let outcomes =
-                    model.apply(vec![network_command(configuration(first, last, bits, other, swap))])?;
-                prop_assert!(matches!(outcomes[..], [Outcome::NetworkApplied { .. }]), "{outcomes:?}");
+            Step::Configure {
+                first,
+                last,
+                bits,
+                other,
+                swap,
+            } => {
+                let outcomes = model.apply(vec![network_command(configuration(
+                    first, last, bits, other, swap,
+                ))])?;
+                prop_assert!(
+                    matches!(outcomes[..], [Outcome::NetworkApplied { .. }]),
+                    "{outcomes:?}"
+                );
             }
         }
     }
@@ -376,7 +466,10 @@ fn run(steps: Vec<Step>) -> Result<(), TestCaseError> {
     }
     let current = model.machine.network().map_or(0, |n| n.pools.len());
     let views: Vec<_> = model.machine.pool_views().collect();
-    prop_assert!(views.len() == current && views.iter().all(|p| !p.shrinking && !p.retired), "{views:?}");
+    prop_assert!(
+        views.len() == current && views.iter().all(|p| !p.shrinking && !p.retired),
+        "{views:?}"
+    );
     Ok(())
 }
 

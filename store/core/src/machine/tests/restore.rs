@@ -1,6 +1,8 @@
 //! FO-907: restoring a cluster from the rows of an old one.
 
-use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, frontend, network, slash};
+use super::fixture::{
+    AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, frontend, network, slash,
+};
 use crate::machine::{
     Bootstrap, Command, CommandBatch, Machine, OldRows, Outcome, RestoreOptions, invariants,
 };
@@ -24,7 +26,10 @@ fn old_cluster() -> Fixture {
     let mut release = fx.update(UpdateKind::Release, address(0x11), 2);
     release.base_version = fx.index();
     fx.report(a, release).unwrap();
-    fx.apply(vec![Command::Drain { frontend: frontend("b"), on: true }]);
+    fx.apply(vec![Command::Drain {
+        frontend: frontend("b"),
+        on: true,
+    }]);
     fx.advance(30);
     fx
 }
@@ -34,11 +39,17 @@ fn rows(fx: &Fixture) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 fn stage_all(fx: &Fixture) -> Command {
-    Command::RestoreRows { first: true, rows: OldRows(rows(fx)) }
+    Command::RestoreRows {
+        first: true,
+        rows: OldRows(rows(fx)),
+    }
 }
 
 fn bootstrap(without_waiting: bool) -> Command {
-    bootstrap_with(RestoreOptions { without_waiting, ..RestoreOptions::default() })
+    bootstrap_with(RestoreOptions {
+        without_waiting,
+        ..RestoreOptions::default()
+    })
 }
 
 fn bootstrap_with(options: RestoreOptions) -> Command {
@@ -52,7 +63,13 @@ fn bootstrap_with(options: RestoreOptions) -> Command {
 }
 
 fn restore(old: &Fixture, without_waiting: bool) -> Fixture {
-    restore_with(old, RestoreOptions { without_waiting, ..RestoreOptions::default() })
+    restore_with(
+        old,
+        RestoreOptions {
+            without_waiting,
+            ..RestoreOptions::default()
+        },
+    )
 }
 
 /// Restores a cluster from an old one's rows, in its format and in chunks of three.
@@ -60,7 +77,10 @@ pub(super) fn restore_with(old: &Fixture, options: RestoreOptions) -> Fixture {
     let mut fx = Fixture::empty(old.now());
     (fx.format, fx.seed) = (old.format, old.seed.map(|seed| seed + 1));
     for (i, chunk) in rows(old).chunks(3).enumerate() {
-        let applied = fx.apply(vec![Command::RestoreRows { first: i == 0, rows: OldRows(chunk.to_vec()) }]);
+        let applied = fx.apply(vec![Command::RestoreRows {
+            first: i == 0,
+            rows: OldRows(chunk.to_vec()),
+        }]);
         assert_eq!(applied.outcomes, [Outcome::RowsStaged]);
     }
     assert!(fx.machine.is_restoring() && fx.machine.cluster().is_none());
@@ -78,11 +98,21 @@ pub(super) fn wait_secs() -> u64 {
 fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
     let old = old_cluster();
     let mut fx = restore(&old, false);
-    let duid = |fx: &Fixture| fx.machine.network().unwrap().relationships[0].server_duid.clone();
+    let duid = |fx: &Fixture| {
+        fx.machine.network().unwrap().relationships[0]
+            .server_duid
+            .clone()
+    };
     assert_eq!(duid(&fx), duid(&old));
-    assert_eq!(fx.machine.network().unwrap().version, old.machine.network().unwrap().version);
+    assert_eq!(
+        fx.machine.network().unwrap().version,
+        old.machine.network().unwrap().version
+    );
     assert_eq!(fx.machine.cluster(), Some(("test", 2)));
-    assert!(fx.machine.time() >= old.machine.time(), "cluster time never goes back");
+    assert!(
+        fx.machine.time() >= old.machine.time(),
+        "cluster time never goes back"
+    );
     let (before, after) = (old.lease(address(0x10)), fx.lease(address(0x10)));
     assert_eq!(
         (&after.binding, after.state, after.acked_until),
@@ -107,11 +137,16 @@ fn fo_907_restore_keeps_leases_configuration_and_duids_but_not_sessions() {
 fn fo_907_nothing_is_granted_until_the_old_promises_are_over_and_known_leases_are_renewed() {
     let mut fx = restore(&old_cluster(), false);
     let a = fx.open("a");
-    assert!(a > Epoch::new(1, u64::MAX >> 16), "above all epochs of the old cluster");
+    assert!(
+        a > Epoch::new(1, u64::MAX >> 16),
+        "above all epochs of the old cluster"
+    );
     assert_eq!(fx.grant(a, 1), []);
     fx.promise(a, address(0x10), 1).unwrap();
     // An unrecorded address may still have been promised, so it is neither granted nor adopted.
-    let refused = fx.report(a, fx.update(UpdateKind::Adopt, address(0x12), 5)).unwrap_err();
+    let refused = fx
+        .report(a, fx.update(UpdateKind::Adopt, address(0x12), 5))
+        .unwrap_err();
     assert_eq!(refused, UpdateRefusal::NotAdopted);
     for _ in 0..(wait_secs() - 5) / 100 {
         fx.advance(100);
@@ -130,9 +165,13 @@ fn fo_907_r7_nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_e
     shorter.pools[0].last = address(0x15).bits().to_be_bytes().to_vec();
     old.configure(&shorter);
     let mut fx = Fixture::empty(old.now());
-    let (network_row, others): (Vec<_>, Vec<_>) = rows(&old).into_iter().partition(|(key, _)| key[0] < 4);
+    let (network_row, others): (Vec<_>, Vec<_>) =
+        rows(&old).into_iter().partition(|(key, _)| key[0] < 4);
     for (first, chunk) in [(true, network_row), (false, others)] {
-        fx.apply(vec![Command::RestoreRows { first, rows: OldRows(chunk) }]);
+        fx.apply(vec![Command::RestoreRows {
+            first,
+            rows: OldRows(chunk),
+        }]);
     }
     fx.apply(vec![bootstrap(true)]);
     fx.configure(&network());
@@ -140,7 +179,11 @@ fn fo_907_r7_nothing_is_adopted_where_the_old_cluster_may_have_grown_after_the_e
     assert_eq!(fx.grant(a, 8).len(), 4);
     for last in [0x10, 0x14, 0x19, 0x1f] {
         let claim = fx.update(UpdateKind::Adopt, address(last), 5);
-        assert_eq!(fx.report(b, claim).unwrap_err(), UpdateRefusal::NotAdopted, "{last:x}");
+        assert_eq!(
+            fx.report(b, claim).unwrap_err(),
+            UpdateRefusal::NotAdopted,
+            "{last:x}"
+        );
     }
 }
 
@@ -153,7 +196,10 @@ fn whole_link() -> Fixture {
 }
 
 fn same_network(seed: u64) -> RestoreOptions {
-    RestoreOptions { ahead_seed: NonZeroU64::new(seed), ..RestoreOptions::default() }
+    RestoreOptions {
+        ahead_seed: NonZeroU64::new(seed),
+        ..RestoreOptions::default()
+    }
 }
 
 /// Clients may have leases of the first cluster.
@@ -165,8 +211,14 @@ fn fo_907_format_4_two_clusters_from_one_export_grant_different_ranges_at_once()
         let a = fx.open("a");
         fx.grant(a, 5)
     });
-    assert!(granted.iter().all(|ranges| !ranges.is_empty()), "{granted:?}");
-    assert!(granted[0].iter().all(|range| !granted[1].contains(range)), "{granted:?}");
+    assert!(
+        granted.iter().all(|ranges| !ranges.is_empty()),
+        "{granted:?}"
+    );
+    assert!(
+        granted[0].iter().all(|range| !granted[1].contains(range)),
+        "{granted:?}"
+    );
 }
 
 /// The owners of the former pool's ranges are unknown after a restore.
@@ -178,7 +230,13 @@ fn fo_907_format_4_a_pool_waits_if_a_former_one_had_some_of_its_addresses() {
     let mut wire = old.machine.written_network().unwrap();
     wire.pools[0].range_bits = Some(20);
     old.configure(&wire);
-    assert_eq!(restore_with(&old, same_network(1)).machine.pools_not_held().count(), 0);
+    assert_eq!(
+        restore_with(&old, same_network(1))
+            .machine
+            .pools_not_held()
+            .count(),
+        0
+    );
 }
 
 #[test]
@@ -221,15 +279,23 @@ fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
     let (ahead, more) = (fx.grant(a, 2), fx.grant(b, 2));
     assert_eq!((ahead.len(), more.len()), (2, 2));
     for range in ahead.iter().chain(&more) {
-        assert!(!known.contains(range) && !lost.contains(range) && range.index > 1 << 26, "{range}");
+        assert!(
+            !known.contains(range) && !lost.contains(range) && range.index > 1 << 26,
+            "{range}"
+        );
     }
     fx.return_ranges(a, &ahead);
     assert_eq!(fx.grant(b, 2), ahead, "returned ranges are granted first");
     let mut specific = fx.batch(b);
-    specific.requests.push(RangeRequest { index: Some(5), ..RangeRequest::new(fx.pool(), 1) });
+    specific.requests.push(RangeRequest {
+        index: Some(5),
+        ..RangeRequest::new(fx.pool(), 1)
+    });
     let events = fx.send(specific).1.events;
     assert!(
-        !events.iter().any(|e| matches!(e.event, StoreEvent::Range(_))),
+        !events
+            .iter()
+            .any(|e| matches!(e.event, StoreEvent::Range(_))),
         "of the old cluster: {events:?}"
     );
     // Granting ahead continues after a restart, and after a second restore.
@@ -247,7 +313,10 @@ fn fo_907_format_4_slash_64_pool_grants_ahead_immediately() {
 
 #[test]
 fn fo_907_format_4_granting_ahead_needs_large_pool_and_unchanged_network() {
-    for (mut old, options) in [(whole_link(), RestoreOptions::default()), (old_cluster(), same_network(1))] {
+    for (mut old, options) in [
+        (whole_link(), RestoreOptions::default()),
+        (old_cluster(), same_network(1)),
+    ] {
         old.format = 4;
         let mut fx = restore_with(&old, options);
         let a = fx.open("a");
@@ -269,7 +338,10 @@ fn fo_907_unlimited_autonomy_waits_for_an_override() {
     let mut unlimited = network();
     unlimited.pools[0].autonomy_ms = u64::MAX;
     old.configure(&unlimited);
-    assert_eq!(restore(&old, false).machine.grants_held_until(), ClusterTime::NEVER);
+    assert_eq!(
+        restore(&old, false).machine.grants_held_until(),
+        ClusterTime::NEVER
+    );
 }
 
 #[test]
@@ -280,7 +352,10 @@ fn interrupted_restore_can_be_retried_and_blocks_empty_bootstrap() {
     let mut other = old_cluster();
     let a = other.machine.sessions().next().unwrap().epoch;
     other.promise(a, address(0x12), 9).unwrap();
-    other.apply(vec![Command::Drain { frontend: frontend("a"), on: true }]);
+    other.apply(vec![Command::Drain {
+        frontend: frontend("a"),
+        on: true,
+    }]);
     fx.apply(vec![stage_all(&other)]);
     let mut empty = bootstrap(false);
     if let Command::Bootstrap(found) = &mut empty {
@@ -300,21 +375,37 @@ fn interrupted_restore_can_be_retried_and_blocks_empty_bootstrap() {
     let mut uninterrupted = Fixture::empty(old.now());
     uninterrupted.apply(vec![stage_all(&old)]);
     uninterrupted.apply(vec![bootstrap(false)]);
-    let leases =
-        |fx: &Fixture| fx.machine.leases_from(Bound::Unbounded).map(|l| l.prefix).collect::<Vec<_>>();
-    assert_eq!(leases(&fx), leases(&uninterrupted), "nothing of the first attempt is left");
+    let leases = |fx: &Fixture| {
+        fx.machine
+            .leases_from(Bound::Unbounded)
+            .map(|l| l.prefix)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(
+        leases(&fx),
+        leases(&uninterrupted),
+        "nothing of the first attempt is left"
+    );
     assert!(!fx.machine.is_draining(&frontend("a")));
     let mut running = restore(&old, false);
     let applied = running.apply(vec![stage_all(&old)]);
-    assert_eq!(applied.outcomes, [Outcome::AlreadyBootstrapped], "a running cluster is not overwritten");
+    assert_eq!(
+        applied.outcomes,
+        [Outcome::AlreadyBootstrapped],
+        "a running cluster is not overwritten"
+    );
     // In the released formats, a restore without staged rows fails.
     assert_eq!(
-        Fixture::empty(old.now()).apply_as(3, vec![bootstrap(false)]).outcomes,
+        Fixture::empty(old.now())
+            .apply_as(3, vec![bootstrap(false)])
+            .outcomes,
         [Outcome::RestoreIncomplete]
     );
     let invalid = vec![(vec![77u8], vec![1u8])];
-    let applied =
-        Fixture::empty(old.now()).apply(vec![Command::RestoreRows { first: true, rows: OldRows(invalid) }]);
+    let applied = Fixture::empty(old.now()).apply(vec![Command::RestoreRows {
+        first: true,
+        rows: OldRows(invalid),
+    }]);
     assert!(matches!(&applied.outcomes[..], [Outcome::RowRefused(why)] if why.contains("newer")));
 }
 
@@ -337,8 +428,11 @@ fn fo_907_the_wait_follows_the_t1_that_is_configured() {
     let held_until = |t1_permille| {
         let mut old = Fixture::new();
         let mut network = network();
-        network.pools[0].lifetimes =
-            Some(v1::Lifetimes { t1_permille, t2_permille: 1000, ..v1::Lifetimes::default() });
+        network.pools[0].lifetimes = Some(v1::Lifetimes {
+            t1_permille,
+            t2_permille: 1000,
+            ..v1::Lifetimes::default()
+        });
         old.configure(&network);
         restore(&old, false).machine.grants_held_until()
     };

@@ -31,7 +31,9 @@ fn lease_and_release(fx: &mut Fixture, session: Epoch, n: u8) -> Applied {
 }
 
 fn kept(fx: &Fixture) -> Vec<u16> {
-    (0x10..0x20).filter(|n| fx.machine.lease(address(*n)).is_some()).collect()
+    (0x10..0x20)
+        .filter(|n| fx.machine.lease(address(*n)).is_some())
+        .collect()
 }
 
 /// The index and `replaced` flag of each range event.
@@ -40,7 +42,11 @@ fn ranges(applied: &Applied) -> Vec<(u64, bool)> {
         StoreEvent::Range(record) => Some((record.range.index, record.replaced)),
         _ => None,
     };
-    applied.events.iter().filter_map(|e| range(&e.event)).collect()
+    applied
+        .events
+        .iter()
+        .filter_map(|e| range(&e.event))
+        .collect()
 }
 
 #[test]
@@ -48,12 +54,20 @@ fn sec_02_the_oldest_free_lease_is_forgotten_and_its_range_replaced_once() {
     let (mut fx, a) = keeping_two(true);
     lease_and_release(&mut fx, a, 0x12);
     assert_eq!(ranges(&lease_and_release(&mut fx, a, 0x11)), []);
-    assert_eq!(ranges(&lease_and_release(&mut fx, a, 0x10)), [(4, false), (0, true)]);
+    assert_eq!(
+        ranges(&lease_and_release(&mut fx, a, 0x10)),
+        [(4, false), (0, true)]
+    );
     assert_eq!(kept(&fx), [0x10, 0x11]);
     fx = fx.restarted();
     assert_eq!(ranges(&lease_and_release(&mut fx, a, 0x14)), []);
     assert_eq!(kept(&fx), [0x10, 0x14]);
-    assert!(fx.machine.owned_ranges_above(None).next().is_some_and(|range| range.replaced));
+    assert!(
+        fx.machine
+            .owned_ranges_above(None)
+            .next()
+            .is_some_and(|range| range.replaced)
+    );
 
     let first = fx.machine.owned_ranges_above(None).next().unwrap().range;
     fx.return_ranges(a, &[first]);

@@ -42,7 +42,11 @@ fn pd_14_readded_pool_keeps_its_leases() {
     assert_ne!(fx.pool(), pool);
     fx.acknowledge(a);
     fx.acknowledge(b);
-    assert_eq!(fx.machine.ranges().filter(|r| r.owner.is_some()).count(), 0, "both have acknowledged");
+    assert_eq!(
+        fx.machine.ranges().filter(|r| r.owner.is_some()).count(),
+        0,
+        "both have acknowledged"
+    );
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
     fx.configure(&network());
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
@@ -53,7 +57,11 @@ fn pd_14_readded_pool_keeps_its_leases() {
     granted.sort_unstable();
     granted.dedup();
     assert_eq!(granted, [0, 1, 2, 3]);
-    assert_eq!(fx.promise(b, address(0x11), 2).unwrap_err(), UpdateRefusal::OtherClient, "R2");
+    assert_eq!(
+        fx.promise(b, address(0x11), 2).unwrap_err(),
+        UpdateRefusal::OtherClient,
+        "R2"
+    );
 }
 
 /// An operator applies the wrong file, and then the right one again.
@@ -79,10 +87,12 @@ fn remove_and_readd(explicit_duid: bool) {
     fx.acknowledge(b);
     fx.configure(&wrong);
     // The former names are on disk, too.
-    fx.machine = Machine::from_rows(&mut fx.machine.rows().collect::<Vec<_>>().into_iter()).unwrap();
+    fx.machine =
+        Machine::from_rows(&mut fx.machine.rows().collect::<Vec<_>>().into_iter()).unwrap();
     let mut right = network();
     if explicit_duid {
-        right.relationships[0].server_duid = before.relationships[0].server_duid.as_bytes().to_vec();
+        right.relationships[0].server_duid =
+            before.relationships[0].server_duid.as_bytes().to_vec();
     }
     fx.configure(&right);
     let after = fx.machine.network().unwrap().clone();
@@ -90,7 +100,10 @@ fn remove_and_readd(explicit_duid: bool) {
         (after.links[0].id, after.relationships[0].id),
         (before.links[0].id, before.relationships[0].id)
     );
-    assert_eq!(after.relationships[0].server_duid, before.relationships[0].server_duid);
+    assert_eq!(
+        after.relationships[0].server_duid,
+        before.relationships[0].server_duid
+    );
     assert_eq!(fx.state(address(0x11)), LeaseState::Active);
     fx.promise(b, address(0x11), 1).unwrap();
 }
@@ -110,8 +123,12 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
     let mut both = renamed(&[]);
     let mut another = network();
     (another.links[0].name, another.pools[0].name) = ("other-link".into(), "other".into());
-    another.links[0].prefixes =
-        vec!["2001:db8:2::/64".parse::<leasehold_proto::types::Prefix>().unwrap().into()];
+    another.links[0].prefixes = vec![
+        "2001:db8:2::/64"
+            .parse::<leasehold_proto::types::Prefix>()
+            .unwrap()
+            .into(),
+    ];
     another.pools[0].link = "other-link".into();
     another.pools[0].first = bits("2001:db8:2::10").to_be_bytes().to_vec();
     another.pools[0].last = bits("2001:db8:2::1f").to_be_bytes().to_vec();
@@ -120,14 +137,22 @@ fn fo_908_renamed_relationship_keeps_exclusive_server_duid() {
     both.pools.append(&mut another.pools);
     both.relationships.append(&mut another.relationships);
     let applied = fx.configure(&both);
-    assert!(matches!(applied.outcomes[..], [Outcome::NetworkApplied { .. }]), "{:?}", applied.outcomes);
+    assert!(
+        matches!(applied.outcomes[..], [Outcome::NetworkApplied { .. }]),
+        "{:?}",
+        applied.outcomes
+    );
     let after = fx.machine.network().unwrap();
     assert_eq!(after.relationships[0].server_duid, before.server_duid);
     assert_ne!(after.relationships[1].server_duid, before.server_duid);
     // Another relationship cannot have the same DUID.
     both.relationships[1].server_duid = before.server_duid.as_bytes().to_vec();
     let applied = fx.configure(&both);
-    assert!(matches!(applied.outcomes[..], [Outcome::NetworkRefused(_)]), "{:?}", applied.outcomes);
+    assert!(
+        matches!(applied.outcomes[..], [Outcome::NetworkRefused(_)]),
+        "{:?}",
+        applied.outcomes
+    );
 }
 
 #[test]
@@ -164,10 +189,19 @@ fn pd_14_session_that_missed_pool_removal_keeps_its_ranges() {
     fx.configure(&elsewhere());
     fx.acknowledge(b);
     fx.configure(&network());
-    let owners: Vec<_> = fx.machine.ranges().filter(|r| r.owner.is_some()).map(|r| r.range.index).collect();
+    let owners: Vec<_> = fx
+        .machine
+        .ranges()
+        .filter(|r| r.owner.is_some())
+        .map(|r| r.range.index)
+        .collect();
     assert_eq!(owners, [0], "`a` never acknowledged the removal");
     fx.promise(a, address(0x12), 1).unwrap();
-    assert_eq!(fx.promise(b, address(0x15), 2).unwrap_err(), UpdateRefusal::NotGranted, "R1");
+    assert_eq!(
+        fx.promise(b, address(0x15), 2).unwrap_err(),
+        UpdateRefusal::NotGranted,
+        "R1"
+    );
     let mut granted = grant_indexes(&mut fx, b, 8);
     granted.sort_unstable();
     assert_eq!(granted, [1, 2, 3]);
@@ -186,15 +220,25 @@ fn deleted_pool_returns_as_new_generation() {
     fx.advance(100);
     fx.acknowledge(a);
     fx.acknowledge(b);
-    assert!(fx.machine.lease(address(0x11)).is_none(), "its lease has run out");
-    assert!(fx.machine.pool_views().all(|p| !p.retired), "and it is forgotten");
+    assert!(
+        fx.machine.lease(address(0x11)).is_none(),
+        "its lease has run out"
+    );
+    assert!(
+        fx.machine.pool_views().all(|p| !p.retired),
+        "and it is forgotten"
+    );
     fx.configure(&network());
     assert_ne!(fx.pool(), pool);
     // A client may claim its old address, which another client may since hold on an unreported lease.
     assert_eq!(grant_indexes(&mut fx, a, 2), [0, 1]);
     let mut claim = fx.update(UpdateKind::Adopt, address(0x11), 1);
     claim.pool = fx.pool();
-    assert_eq!(fx.report(b, claim.clone()).unwrap_err(), UpdateRefusal::NotAdopted, "R7");
+    assert_eq!(
+        fx.report(b, claim.clone()).unwrap_err(),
+        UpdateRefusal::NotAdopted,
+        "R7"
+    );
     claim.prefix = address(0x19);
     assert_eq!(grant_indexes(&mut fx, a, 1), [2]);
     fx.report(b, claim).expect("never granted before");
@@ -218,13 +262,24 @@ fn readded_pool_waits_for_ranges_of_interim_pool() {
     fx.configure(&network());
     let mut granted = grant_indexes(&mut fx, b, 8);
     granted.sort_unstable();
-    assert_eq!(granted, [1, 2, 3], "`a` owns range 0 through the other pool");
+    assert_eq!(
+        granted,
+        [1, 2, 3],
+        "`a` owns range 0 through the other pool"
+    );
     fx.acknowledge(a);
     fx.acknowledge(b);
     assert_eq!(grant_indexes(&mut fx, b, 8), [0]);
-    assert_eq!(fx.promise(b, address(0x11), 1).unwrap_err(), UpdateRefusal::OtherClient);
+    assert_eq!(
+        fx.promise(b, address(0x11), 1).unwrap_err(),
+        UpdateRefusal::OtherClient
+    );
     let claim = fx.update(UpdateKind::Adopt, address(0x12), 3);
-    assert_eq!(fx.report(a, claim).unwrap_err(), UpdateRefusal::NotAdopted, "R7");
+    assert_eq!(
+        fx.report(a, claim).unwrap_err(),
+        UpdateRefusal::NotAdopted,
+        "R7"
+    );
 }
 
 #[test]

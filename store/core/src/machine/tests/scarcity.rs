@@ -17,7 +17,13 @@ fn return_request(events: &[(Audience, StoreEvent)]) -> Option<(Epoch, u32)> {
 fn is_exhausted(events: &[(Audience, StoreEvent)], session: Epoch) -> bool {
     events.iter().any(|(to, event)| {
         *to == Audience::Session(session)
-            && matches!(event, StoreEvent::PoolExhausted { exhausted: true, .. })
+            && matches!(
+                event,
+                StoreEvent::PoolExhausted {
+                    exhausted: true,
+                    ..
+                }
+            )
     })
 }
 
@@ -48,14 +54,26 @@ fn exhaustion_is_reported_a_second_after_return_request() {
     let pool = fx.pool();
     assert_eq!(fx.grant(a, 4).len(), 4);
     let events = fx.request(b, pool, 4);
-    assert_eq!(return_request(&events), Some((a, 4)), "the partner knows what it can spare");
+    assert_eq!(
+        return_request(&events),
+        Some((a, 4)),
+        "the partner knows what it can spare"
+    );
     assert!(!is_exhausted(&events, b));
-    assert_eq!(fx.request(b, pool, 4), [], "it is not asked twice, and nothing is known yet");
+    assert_eq!(
+        fx.request(b, pool, 4),
+        [],
+        "it is not asked twice, and nothing is known yet"
+    );
     fx.advance(1);
     let events = fx.request(b, pool, 4);
     assert!(is_exhausted(&events, b) && return_request(&events).is_none());
     fx.advance(4);
-    assert_eq!(return_request(&fx.request(b, pool, 1)), Some((a, 1)), "asked again after five seconds");
+    assert_eq!(
+        return_request(&fx.request(b, pool, 1)),
+        Some((a, 1)),
+        "asked again after five seconds"
+    );
 }
 
 #[test]
@@ -66,7 +84,11 @@ fn returned_ranges_go_to_the_requester() {
     let a_ranges = fx.grant(a, 4);
     fx.request(b, pool, 1);
     fx.return_ranges(a, &a_ranges[..1]);
-    assert_eq!(fx.request(a, pool, 1), [], "not granted back to the returning session");
+    assert_eq!(
+        fx.request(a, pool, 1),
+        [],
+        "not granted back to the returning session"
+    );
     assert_eq!(granted(&fx.request(b, pool, 1), b), a_ranges[..1]);
     // Both need more ranges now, but return requests are rate-limited.
     let mut requests = 0;
@@ -92,7 +114,10 @@ fn successful_return_resets_backoff() {
         fx.return_ranges(a, range);
         assert_eq!(granted(&fx.request(b, pool, 1), b), range);
     }
-    assert!(is_exhausted(&fx.request(b, pool, 1), b), "it has nothing left");
+    assert!(
+        is_exhausted(&fx.request(b, pool, 1), b),
+        "it has nothing left"
+    );
 }
 
 #[test]
@@ -163,7 +188,10 @@ fn fo_211_a_pool_of_one_address_has_one_owner_at_any_time() {
         assert!(waited < 2000, "never granted");
     };
     assert_eq!(b_range, only[0]);
-    assert!(waited >= AUTONOMY_SECS + u64::from(MCLT_SECS), "after {waited} s");
+    assert!(
+        waited >= AUTONOMY_SECS + u64::from(MCLT_SECS),
+        "after {waited} s"
+    );
     // The old owner has fully expired, so its promise is refused.
     assert!(fx.promise(a, address(0x10), 1).is_err());
     fx.promise(b, address(0x10), 2).unwrap();
@@ -188,7 +216,9 @@ fn a_crash_looping_frontend_leaves_its_partner_half_of_any_pool() {
     for last in 0..=7u32 {
         let mut fx = Fixture::new();
         let mut network = network();
-        network.pools[0].last = (bits("2001:db8:1::10") + u128::from(last)).to_be_bytes().to_vec();
+        network.pools[0].last = (bits("2001:db8:1::10") + u128::from(last))
+            .to_be_bytes()
+            .to_vec();
         network.pools[0].range_bits = Some(0);
         fx.configure(&network);
         let ranges = last + 1;
@@ -201,7 +231,11 @@ fn a_crash_looping_frontend_leaves_its_partner_half_of_any_pool() {
         let left = fx.grant(b, ranges).len();
         let half = usize::try_from(ranges).unwrap().div_ceil(2);
         if ranges == 1 {
-            assert_eq!((stranded, left), (1, 0), "one address is with whoever had it first");
+            assert_eq!(
+                (stranded, left),
+                (1, 0),
+                "one address is with whoever had it first"
+            );
         } else {
             assert!(left >= half, "{left} of {ranges}");
         }
@@ -222,7 +256,11 @@ fn after_one_crash_a_frontend_that_had_most_of_a_pool_can_serve_new_clients() {
         let a = fx.open("a");
         left.push(fx.grant(a, 16).len());
     }
-    assert_eq!(left, [1, 0, 0], "and most of the rest stays with the partner");
+    assert_eq!(
+        left,
+        [1, 0, 0],
+        "and most of the rest stays with the partner"
+    );
 }
 
 #[test]
@@ -249,7 +287,10 @@ fn pool_view_reports_granted_and_closed_slots() {
     fx.promise(a, address(0x10), 1).unwrap();
     fx.grant(b, 3);
     let stats = view(&fx.machine, pool);
-    assert_eq!((stats.slots, stats.granted, stats.closed, stats.free), (15, 15, 0, 0));
+    assert_eq!(
+        (stats.slots, stats.granted, stats.closed, stats.free),
+        (15, 15, 0, 0)
+    );
     assert_eq!(stats.leases.iter().map(|(_, n)| n).sum::<u64>(), 1);
     assert!(stats.leases.contains(&(LeaseState::Active, 1)) && stats.closed_until.is_none());
     fx.open("b");

@@ -14,12 +14,21 @@ fn fo_803_fo_909_resent_batch_is_applied_once() {
     let a = fx.open("a");
     fx.grant(a, 1);
     let mut batch = fx.batch(a);
-    batch.updates.push(fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
+    batch.updates.push(fx.update(
+        leasehold_proto::lease::UpdateKind::Promise,
+        address(0x10),
+        1,
+    ));
     let again = batch.clone();
     fx.send(batch);
     let before = fx.lease(address(0x10));
     let applied = fx.apply(vec![Command::Session(Arc::new(again))]);
-    assert_eq!(applied.outcomes, [Outcome::BatchRepeated { applied: UpdateSeq(2) }]);
+    assert_eq!(
+        applied.outcomes,
+        [Outcome::BatchRepeated {
+            applied: UpdateSeq(2)
+        }]
+    );
     assert_eq!(fx.lease(address(0x10)), before);
 }
 
@@ -30,7 +39,12 @@ fn order_a_gap_is_refused() {
     let _lost = fx.batch(a);
     let batch = fx.batch(a);
     let applied = fx.apply(vec![Command::Session(Arc::new(batch))]);
-    assert_eq!(applied.outcomes, [Outcome::BatchOutOfOrder { applied: UpdateSeq(0) }]);
+    assert_eq!(
+        applied.outcomes,
+        [Outcome::BatchOutOfOrder {
+            applied: UpdateSeq(0)
+        }]
+    );
 }
 
 #[test]
@@ -52,14 +66,25 @@ fn r6_a_new_session_supersedes_the_old_and_gets_other_ranges() {
     let new_grant = fx.grant(new, 1);
     assert_ne!(old_grant, new_grant);
     // The old session's ranges are closed. It gets no grants or extensions, but its late updates are accepted.
-    assert!(fx.machine.ranges().any(|r| r.range == old_grant[0] && r.status == RangeStatus::Closed));
+    assert!(
+        fx.machine
+            .ranges()
+            .any(|r| r.range == old_grant[0] && r.status == RangeStatus::Closed)
+    );
     assert_eq!(fx.grant(old, 1), []);
     let mut batch = fx.batch(old);
-    batch.updates.push(fx.update(leasehold_proto::lease::UpdateKind::Promise, address(0x10), 1));
+    batch.updates.push(fx.update(
+        leasehold_proto::lease::UpdateKind::Promise,
+        address(0x10),
+        1,
+    ));
     let (outcome, _) = fx.send(batch);
     assert!(!outcome.extended && outcome.refused.is_empty());
     // The new session may not assign from the old one's range.
-    assert_eq!(fx.promise(new, address(0x11), 2).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(new, address(0x11), 2).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
 }
 
 #[test]
@@ -70,8 +95,16 @@ fn r4_closed_ranges_reopen_exactly_at_full_expiry() {
     let extended_at = fx.now();
     fx.open("a");
     let wait = AUTONOMY_SECS + u64::from(MCLT_SECS);
-    let margin = Timing::default().margin(Duration::from_secs(wait)).as_secs();
-    let status = |fx: &Fixture| fx.machine.ranges().find(|r| r.range == old_grant).map(|r| r.status).unwrap();
+    let margin = Timing::default()
+        .margin(Duration::from_secs(wait))
+        .as_secs();
+    let status = |fx: &Fixture| {
+        fx.machine
+            .ranges()
+            .find(|r| r.range == old_grant)
+            .map(|r| r.status)
+            .unwrap()
+    };
     fx.advance(wait + margin - 1);
     assert_eq!(status(&fx), RangeStatus::Closed);
     fx.advance(2);
@@ -97,7 +130,10 @@ fn r4_updates_from_fully_expired_session_are_fenced() {
     assert!(fx.machine.session(a).is_some_and(|s| s.ended && s.current));
     let before = fx.lease(address(0x10));
     for slot in [0x10, 0x11] {
-        assert_eq!(fx.promise(a, address(slot), 1).unwrap_err(), UpdateRefusal::Fenced);
+        assert_eq!(
+            fx.promise(a, address(slot), 1).unwrap_err(),
+            UpdateRefusal::Fenced
+        );
     }
     assert_eq!(fx.lease(address(0x10)), before);
 }
@@ -160,12 +196,18 @@ fn crash_looping_leaves_half_of_a_pool_to_the_partner() {
 fn r1_range_can_be_requested_by_index() {
     let request = |fx: &mut Fixture, epoch, index| {
         let mut batch = fx.batch(epoch);
-        batch.requests.push(RangeRequest { index: Some(index), ..RangeRequest::new(fx.pool(), 1) });
-        let (_, applied) = fx.send(batch);
-        let granted = applied.events.into_iter().filter_map(|event| match event.event {
-            StoreEvent::Range(range) if range.owner == epoch => Some(range.range.index),
-            _ => None,
+        batch.requests.push(RangeRequest {
+            index: Some(index),
+            ..RangeRequest::new(fx.pool(), 1)
         });
+        let (_, applied) = fx.send(batch);
+        let granted = applied
+            .events
+            .into_iter()
+            .filter_map(|event| match event.event {
+                StoreEvent::Range(range) if range.owner == epoch => Some(range.range.index),
+                _ => None,
+            });
         granted.collect::<Vec<_>>()
     };
     let mut fx = Fixture::new();

@@ -21,8 +21,12 @@ fn with_pool_bounds(first: u16, last: u16) -> v1::Network {
 /// The default pool split in two after 0x17.
 fn divided() -> v1::Network {
     let mut two = ending_at(0x17);
-    let second =
-        v1::Pool { name: "second".into(), first: bits_of(0x18), last: bits_of(0x1f), ..two.pools[0].clone() };
+    let second = v1::Pool {
+        name: "second".into(),
+        first: bits_of(0x18),
+        last: bits_of(0x1f),
+        ..two.pools[0].clone()
+    };
     two.pools.push(second);
     two.relationships[0].pools.push("second".into());
     two
@@ -52,18 +56,36 @@ fn moved() -> v1::Network {
 /// An update for the pool that currently has the address.
 fn current_update(fx: &Fixture, kind: UpdateKind, prefix: Prefix, client: u8) -> LeaseUpdate {
     let pools = &fx.machine.network().unwrap().pools;
-    let pool = pools.iter().find(|pool| pool.geometry.slot_of(prefix).is_some()).unwrap().id;
-    LeaseUpdate { pool, ..fx.update(kind, prefix, client) }
+    let pool = pools
+        .iter()
+        .find(|pool| pool.geometry.slot_of(prefix).is_some())
+        .unwrap()
+        .id;
+    LeaseUpdate {
+        pool,
+        ..fx.update(kind, prefix, client)
+    }
 }
 
 /// Requests ranges from every active pool and returns the total granted.
 fn granted(fx: &mut Fixture, epoch: Epoch) -> usize {
-    let pools: Vec<PoolId> = fx.machine.network().unwrap().pools.iter().map(|pool| pool.id).collect();
-    let is_grant =
-        |event: &(Audience, StoreEvent)| matches!(&event.1, StoreEvent::Range(r) if r.owner == epoch);
+    let pools: Vec<PoolId> = fx
+        .machine
+        .network()
+        .unwrap()
+        .pools
+        .iter()
+        .map(|pool| pool.id)
+        .collect();
+    let is_grant = |event: &(Audience, StoreEvent)| matches!(&event.1, StoreEvent::Range(r) if r.owner == epoch);
     pools
         .into_iter()
-        .map(|pool| fx.request(epoch, pool, 99).iter().filter(|event| is_grant(event)).count())
+        .map(|pool| {
+            fx.request(epoch, pool, 99)
+                .iter()
+                .filter(|event| is_grant(event))
+                .count()
+        })
         .sum()
 }
 
@@ -81,9 +103,24 @@ fn clients_keep_offered_addresses_across_pool_changes() {
         other
     };
     for (case, before, after, ranges) in [
-        ("it begins earlier", network(), with_pool_bounds(0x04, 0x1f), 7),
-        ("it begins later", network(), with_pool_bounds(0x0c, 0x1f), 5),
-        ("it grows at both ends", network(), with_pool_bounds(0x04, 0x2f), 11),
+        (
+            "it begins earlier",
+            network(),
+            with_pool_bounds(0x04, 0x1f),
+            7,
+        ),
+        (
+            "it begins later",
+            network(),
+            with_pool_bounds(0x0c, 0x1f),
+            5,
+        ),
+        (
+            "it grows at both ends",
+            network(),
+            with_pool_bounds(0x04, 0x2f),
+            11,
+        ),
         // Same generation, so `a` still owns its ranges.
         ("it gets another name", network(), renamed, 0),
         ("it gets another range size", network(), other_ranges, 8),
@@ -96,13 +133,22 @@ fn clients_keep_offered_addresses_across_pool_changes() {
         let (a, b) = (fx.open("a"), fx.open("b"));
         granted(&mut fx, a);
         for (client, last) in [(1, 0x11), (2, 0x1c)] {
-            fx.report(a, current_update(&fx, UpdateKind::Promise, address(last), client)).unwrap();
+            fx.report(
+                a,
+                current_update(&fx, UpdateKind::Promise, address(last), client),
+            )
+            .unwrap();
         }
         fx.configure(&after);
         for (client, last) in [(1, 0x11), (2, 0x1c)] {
             // `b` has seen the change, but `a` has not.
-            fx.report(a, fx.update(UpdateKind::Promise, address(last), client)).expect(case);
-            fx.report(b, current_update(&fx, UpdateKind::Promise, address(last), client)).expect(case);
+            fx.report(a, fx.update(UpdateKind::Promise, address(last), client))
+                .expect(case);
+            fx.report(
+                b,
+                current_update(&fx, UpdateKind::Promise, address(last), client),
+            )
+            .expect(case);
             assert_eq!(fx.state(address(last)), LeaseState::Active, "{case}");
         }
         fx.acknowledge(a);
@@ -110,8 +156,15 @@ fn clients_keep_offered_addresses_across_pool_changes() {
         // The remaining ranges can be granted.
         assert_eq!(granted(&mut fx, b), ranges, "{case}");
         let other_client = current_update(&fx, UpdateKind::Promise, address(0x11), 9);
-        assert_eq!(fx.report(b, other_client).unwrap_err(), UpdateRefusal::OtherClient, "{case}");
-        assert!(fx.machine.pool_views().all(|pool| !pool.retired), "{case}: the old pool is gone");
+        assert_eq!(
+            fx.report(b, other_client).unwrap_err(),
+            UpdateRefusal::OtherClient,
+            "{case}"
+        );
+        assert!(
+            fx.machine.pool_views().all(|pool| !pool.retired),
+            "{case}: the old pool is gone"
+        );
     }
 }
 
@@ -139,12 +192,24 @@ fn r5_new_relationship_receives_migrated_leases() {
     fx.promise(a, address(0x11), 1).unwrap();
     let applied = fx.configure(&moved());
     let cd = fx.machine.network().unwrap().relationships[1].id;
-    let events = applied.events.iter().filter(|event| event.audience == Audience::Relationship(cd));
-    let is_lease = |event: &StoreEvent| matches!(event, StoreEvent::Lease(l) if l.prefix == address(0x11));
+    let events = applied
+        .events
+        .iter()
+        .filter(|event| event.audience == Audience::Relationship(cd));
+    let is_lease =
+        |event: &StoreEvent| matches!(event, StoreEvent::Lease(l) if l.prefix == address(0x11));
     assert_eq!(events.filter(|event| is_lease(&event.event)).count(), 1);
     let c = fx.open("c");
-    fx.report(c, current_update(&fx, UpdateKind::Promise, address(0x11), 1)).unwrap();
-    assert_eq!(granted(&mut fx, c), 3, "`a` may assign from its range until it sees the change");
+    fx.report(
+        c,
+        current_update(&fx, UpdateKind::Promise, address(0x11), 1),
+    )
+    .unwrap();
+    assert_eq!(
+        granted(&mut fx, c),
+        3,
+        "`a` may assign from its range until it sees the change"
+    );
     fx.acknowledge(a);
     assert_eq!(granted(&mut fx, c), 1);
 }
@@ -183,7 +248,10 @@ fn r5_extension_migrates_its_lease_and_reaches_both_relationships() {
         }
     }
     let [ab, cd] = [0, 1].map(|at| fx.machine.network().unwrap().relationships[at].id);
-    assert_eq!(audiences, [Audience::Relationship(cd), Audience::Relationship(ab)]);
+    assert_eq!(
+        audiences,
+        [Audience::Relationship(cd), Audience::Relationship(ab)]
+    );
 }
 
 /// R2, R4: a frontend that has not seen its pool move may keep extending leases.
@@ -191,7 +259,14 @@ fn r5_extension_migrates_its_lease_and_reaches_both_relationships() {
 fn r2_migrated_lease_waits_for_former_partners() {
     let release = |fx: &mut Fixture, by: Epoch| {
         let released = current_update(fx, UpdateKind::Release, address(0x11), 1);
-        fx.report(by, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+        fx.report(
+            by,
+            LeaseUpdate {
+                base_version: fx.index(),
+                ..released
+            },
+        )
+        .unwrap();
         fx.acknowledge(by);
     };
     let mut fx = Fixture::new();
@@ -212,7 +287,10 @@ fn r2_migrated_lease_waits_for_former_partners() {
     fx.acknowledge(c);
     release(&mut fx, c);
     assert_eq!(fx.state(address(0x11)), LeaseState::Free);
-    assert_eq!(fx.promise(a, address(0x11), 1).unwrap_err(), UpdateRefusal::NotGranted);
+    assert_eq!(
+        fx.promise(a, address(0x11), 1).unwrap_err(),
+        UpdateRefusal::NotGranted
+    );
 }
 
 #[test]
@@ -229,7 +307,14 @@ fn r4_silent_former_partner_blocks_leases_until_fully_expired() {
     let c = fx.open("c");
     fx.acknowledge(b);
     let released = current_update(&fx, UpdateKind::Release, address(0x11), 1);
-    fx.report(c, LeaseUpdate { base_version: fx.index(), ..released }).unwrap();
+    fx.report(
+        c,
+        LeaseUpdate {
+            base_version: fx.index(),
+            ..released
+        },
+    )
+    .unwrap();
     let mut waited = 0;
     while fx.state(address(0x11)) != LeaseState::Free {
         assert!(waited < 10 * AUTONOMY_SECS, "the wait must end");
@@ -273,7 +358,11 @@ fn r6_closed_ranges_count_for_successor_pool() {
     // Two ranges of four addresses are closed, which is half of the pool.
     let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
     assert_eq!((view.slots, view.free), (16, 8));
-    assert_eq!(fx.grant(again, 8).len(), 1, "the rest is kept for its partner");
+    assert_eq!(
+        fx.grant(again, 8).len(),
+        1,
+        "the rest is kept for its partner"
+    );
 }
 
 #[test]
@@ -290,7 +379,11 @@ fn r6_closed_ranges_outside_smaller_pool_do_not_count() {
         let again = fx.open("a");
         fx.configure(&smaller);
         let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
-        assert_eq!((view.slots, view.free), (4, 4), "nothing of this pool is closed");
+        assert_eq!(
+            (view.slots, view.free),
+            (4, 4),
+            "nothing of this pool is closed"
+        );
         assert!(!fx.grant(again, 1).is_empty());
     }
 }
@@ -310,8 +403,15 @@ fn r4_later_edits_do_not_lengthen_the_wait_for_a_session_that_knew_the_pool() {
     fx.acknowledge(b);
     fx.grant(a, 1);
     fx.open("a");
-    let closed_until =
-        |fx: &Fixture| fx.machine.pool_views().find(|view| !view.retired).unwrap().closed_until.unwrap().last;
+    let closed_until = |fx: &Fixture| {
+        fx.machine
+            .pool_views()
+            .find(|view| !view.retired)
+            .unwrap()
+            .closed_until
+            .unwrap()
+            .last
+    };
     let before = closed_until(&fx);
     assert!(before.saturating_since(fx.now()).as_secs() < AUTONOMY_SECS);
     other.relationships[0].preference = 7;

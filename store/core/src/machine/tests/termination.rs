@@ -9,28 +9,51 @@ use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::types::{Epoch, RangeId};
 use std::time::Duration;
 
-const HOST: HostProof = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 7 };
+const HOST: HostProof = HostProof {
+    boot_id: [1; 16],
+    lock_id: [2; 16],
+    generation: 7,
+};
 /// The next process that holds the same lock.
-const HOST_AGAIN: HostProof = HostProof { generation: 8, ..HOST };
-const OTHER_LOCK: HostProof = HostProof { lock_id: [3; 16], ..HOST_AGAIN };
+const HOST_AGAIN: HostProof = HostProof {
+    generation: 8,
+    ..HOST
+};
+const OTHER_LOCK: HostProof = HostProof {
+    lock_id: [3; 16],
+    ..HOST_AGAIN
+};
 
 /// How long a session's last promise may remain valid, including the margin.
 fn promise_secs() -> u64 {
     let mclt = u64::from(MCLT_SECS);
-    mclt + Timing::default().margin(Duration::from_secs(mclt)).as_secs()
+    mclt + Timing::default()
+        .margin(Duration::from_secs(mclt))
+        .as_secs()
 }
 
 fn status(fx: &Fixture, range: RangeId) -> RangeStatus {
-    fx.machine.ranges().find(|r| r.range == range).map(|r| r.status).unwrap()
+    fx.machine
+        .ranges()
+        .find(|r| r.range == range)
+        .map(|r| r.status)
+        .unwrap()
 }
 
 fn declare(fx: &mut Fixture, name: &str) -> Applied {
     let newest = fx.machine.newest_epoch();
-    fx.apply(vec![Command::DeclareDown { frontend: frontend(name), newest }])
+    fx.apply(vec![Command::DeclareDown {
+        frontend: frontend(name),
+        newest,
+    }])
 }
 
 fn withdraw(fx: &mut Fixture, name: &str) -> Outcome {
-    fx.apply(vec![Command::WithdrawDown { frontend: frontend(name) }]).outcomes.remove(0)
+    fx.apply(vec![Command::WithdrawDown {
+        frontend: frontend(name),
+    }])
+    .outcomes
+    .remove(0)
 }
 
 #[test]
@@ -39,20 +62,40 @@ fn r6_restart_with_same_lock_proves_predecessor_terminated() {
     let old = fx.open_on("a", Some(HOST));
     let range = fx.grant(old, 1)[0];
     fx.open_on("a", Some(HOST_AGAIN));
-    assert_eq!(status(&fx, range), RangeStatus::Closed, "its last promises are still valid");
+    assert_eq!(
+        status(&fx, range),
+        RangeStatus::Closed,
+        "its last promises are still valid"
+    );
     fx.advance(promise_secs() - 1);
     assert_eq!(status(&fx, range), RangeStatus::Closed);
     fx.advance(2);
-    assert_eq!(status(&fx, range), RangeStatus::Free, "long before its autonomy would have ended");
+    assert_eq!(
+        status(&fx, range),
+        RangeStatus::Free,
+        "long before its autonomy would have ended"
+    );
     assert!(promise_secs() < AUTONOMY_SECS);
 }
 
 #[test]
 fn r6_another_lock_or_none_proves_nothing() {
     // A proof with the same count comes from the same process: a late message, or a second session.
-    let other_boot = HostProof { boot_id: [9; 16], ..HOST_AGAIN };
-    let earlier = HostProof { generation: HOST.generation - 1, ..HOST };
-    for host in [None, Some(OTHER_LOCK), Some(other_boot), Some(HOST), Some(earlier)] {
+    let other_boot = HostProof {
+        boot_id: [9; 16],
+        ..HOST_AGAIN
+    };
+    let earlier = HostProof {
+        generation: HOST.generation - 1,
+        ..HOST
+    };
+    for host in [
+        None,
+        Some(OTHER_LOCK),
+        Some(other_boot),
+        Some(HOST),
+        Some(earlier),
+    ] {
         let mut fx = Fixture::new();
         let old = fx.open_on("a", Some(HOST));
         let range = fx.grant(old, 1)[0];
@@ -82,7 +125,10 @@ fn r6_reported_leases_of_terminated_session_are_kept() {
     fx.promise(new, address(0x10), 1).unwrap();
     assert_eq!(fx.state(address(0x10)), LeaseState::Active);
     fx.advance(promise_secs() + 2);
-    assert_eq!(fx.promise(old, address(0x12), 3).unwrap_err(), UpdateRefusal::Fenced);
+    assert_eq!(
+        fx.promise(old, address(0x12), 3).unwrap_err(),
+        UpdateRefusal::Fenced
+    );
 }
 
 /// A released lease from a crashed session of `a`. All active sessions have acknowledged the release.
@@ -91,21 +137,33 @@ fn ended_lease_of_a_crashed_session(host: Option<HostProof>) -> (Fixture, Epoch)
     let (old, b) = (fx.open_on("a", host), fx.open("b"));
     fx.grant(old, 1);
     fx.promise(old, address(0x10), 1).unwrap();
-    let a = fx.open_on("a", host.map(|held| HostProof { generation: held.generation + 1, ..held }));
+    let a = fx.open_on(
+        "a",
+        host.map(|held| HostProof {
+            generation: held.generation + 1,
+            ..held
+        }),
+    );
     fx.acknowledge(a);
     let mut release = fx.update(UpdateKind::Release, address(0x10), 1);
     release.base_version = fx.index();
     fx.report(b, release).unwrap();
     fx.acknowledge(a);
     fx.acknowledge(b);
-    assert_eq!(fx.state(address(0x10)), LeaseState::Released, "the crashed session may have extended it");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::Released,
+        "the crashed session may have extended it"
+    );
     (fx, b)
 }
 
 #[test]
 fn r2_host_proof_unblocks_leases_once_promises_run_out() {
     let acked = u64::from(VALID_SECS + MCLT_SECS);
-    let margin = Timing::default().margin(Duration::from_secs(acked + AUTONOMY_SECS)).as_secs();
+    let margin = Timing::default()
+        .margin(Duration::from_secs(acked + AUTONOMY_SECS))
+        .as_secs();
     let (mut fx, b) = ended_lease_of_a_crashed_session(Some(HOST));
     fx.advance_with(b, acked + margin + 60);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
@@ -126,7 +184,11 @@ fn r2_superseded_session_does_not_block_later_assignments() {
     fx.report(b, release).unwrap();
     fx.acknowledge(a);
     fx.acknowledge(b);
-    assert_eq!(fx.state(address(0x14)), LeaseState::Free, "the old session never saw it");
+    assert_eq!(
+        fx.state(address(0x14)),
+        LeaseState::Free,
+        "the old session never saw it"
+    );
 }
 
 #[test]
@@ -162,7 +224,11 @@ fn r2_lease_stays_blocked_when_another_session_is_deleted() {
     fx.report(a, release).unwrap();
     fx.acknowledge(a);
     fx.acknowledge(b);
-    assert_eq!(fx.state(address(0x10)), LeaseState::Released, "the old session may have extended it");
+    assert_eq!(
+        fx.state(address(0x10)),
+        LeaseState::Released,
+        "the old session may have extended it"
+    );
     // A clean restart triggers a rescan of blocked leases.
     let mut last = fx.batch(a);
     last.closing = true;
@@ -193,7 +259,10 @@ fn fo_704_declaring_a_frontend_down_ends_its_autonomy_now() {
     fx.promise(a, address(0x10), 1).unwrap();
     fx.advance(promise_secs() + 2);
     assert_eq!(fx.grant(b, 4).len(), 4);
-    assert_eq!(fx.promise(a, address(0x11), 2).unwrap_err(), UpdateRefusal::Fenced);
+    assert_eq!(
+        fx.promise(a, address(0x11), 2).unwrap_err(),
+        UpdateRefusal::Fenced
+    );
     assert_eq!(
         declare(&mut fx, "a").outcomes,
         [Outcome::DeclareRefused(DeclareRefusal::NothingLeft)],
@@ -208,7 +277,10 @@ fn fo_704_declare_down_spares_newer_sessions() {
     fx.grant(old, 1);
     let newest = fx.machine.newest_epoch();
     let new = fx.open("a");
-    let applied = fx.apply(vec![Command::DeclareDown { frontend: frontend("a"), newest }]);
+    let applied = fx.apply(vec![Command::DeclareDown {
+        frontend: frontend("a"),
+        newest,
+    }]);
     assert_eq!(applied.outcomes, [Outcome::Declared(vec![old])]);
     assert!(!fx.grant(new, 1).is_empty());
 }
@@ -232,13 +304,23 @@ fn fo_704_declaration_can_be_withdrawn_before_full_expiry() {
     let range = fx.grant(a, 1)[0];
     declare(&mut fx, "a");
     fx.advance(promise_secs() - 2);
-    let applied = fx.apply(vec![Command::WithdrawDown { frontend: frontend("a") }]);
+    let applied = fx.apply(vec![Command::WithdrawDown {
+        frontend: frontend("a"),
+    }]);
     assert_eq!(applied.outcomes, [Outcome::Declared(vec![a])]);
-    assert!(applied.events.iter().any(|e| matches!(&e.event, StoreEvent::Range(r) if !r.closed)));
+    assert!(
+        applied
+            .events
+            .iter()
+            .any(|e| matches!(&e.event, StoreEvent::Range(r) if !r.closed))
+    );
     assert_eq!(status(&fx, range), RangeStatus::Granted);
     fx.promise(a, address(0x10), 1).unwrap();
     let batch = fx.batch(a);
-    assert!(fx.send(batch).0.extended, "still within its original deadline");
+    assert!(
+        fx.send(batch).0.extended,
+        "still within its original deadline"
+    );
     // Its autonomy ends as if there had been no declaration.
     fx.advance(promise_secs() + 2);
     assert_eq!(status(&fx, range), RangeStatus::Granted);
@@ -247,7 +329,10 @@ fn fo_704_declaration_can_be_withdrawn_before_full_expiry() {
 #[test]
 fn fo_704_declaration_cannot_be_withdrawn_after_full_expiry() {
     let mut fx = Fixture::new();
-    assert_eq!(withdraw(&mut fx, "a"), Outcome::DeclareRefused(DeclareRefusal::NotDeclared));
+    assert_eq!(
+        withdraw(&mut fx, "a"),
+        Outcome::DeclareRefused(DeclareRefusal::NotDeclared)
+    );
     assert_eq!(
         declare(&mut fx, "a").outcomes,
         [Outcome::DeclareRefused(DeclareRefusal::NoSession)],
@@ -257,7 +342,10 @@ fn fo_704_declaration_cannot_be_withdrawn_after_full_expiry() {
     fx.grant(a, 1);
     declare(&mut fx, "a");
     fx.advance(promise_secs() + 2);
-    assert_eq!(withdraw(&mut fx, "a"), Outcome::DeclareRefused(DeclareRefusal::TooLate));
+    assert_eq!(
+        withdraw(&mut fx, "a"),
+        Outcome::DeclareRefused(DeclareRefusal::TooLate)
+    );
 }
 
 #[test]
@@ -292,7 +380,10 @@ fn fo_704_old_expired_sessions_do_not_prevent_withdrawal() {
         fx.promise(b, address(0x10), 1).unwrap();
     }
     assert!(fx.machine.session(old).is_some(), "its row is kept");
-    assert_eq!(declare(&mut fx, "a").outcomes, [Outcome::Declared(vec![new])]);
+    assert_eq!(
+        declare(&mut fx, "a").outcomes,
+        [Outcome::Declared(vec![new])]
+    );
     assert_eq!(withdraw(&mut fx, "a"), Outcome::Declared(vec![new]));
 }
 
@@ -315,8 +406,16 @@ fn r4_old_limits_apply_only_until_session_acknowledges_change() {
     let mut restarted = fx.restarted();
     for fx in [&mut fx, &mut restarted] {
         fx.advance(AUTONOMY_SECS + promise_secs() + 2);
-        assert_eq!(status(fx, a_range), RangeStatus::Free, "it uses the current values");
-        assert_eq!(status(fx, b_range), RangeStatus::Granted, "it may use the mistaken values");
+        assert_eq!(
+            status(fx, a_range),
+            RangeStatus::Free,
+            "it uses the current values"
+        );
+        assert_eq!(
+            status(fx, b_range),
+            RangeStatus::Granted,
+            "it may use the mistaken values"
+        );
         // `b` acknowledges the correction and then goes silent.
         fx.acknowledge(b);
         assert_eq!(status(fx, b_range), RangeStatus::Granted);

@@ -20,12 +20,22 @@ fn old_cluster() -> Fixture {
     fx.promise(a, address(HELD), 1).unwrap();
     fx.promise(a, address(RELEASED), 2).unwrap();
     let release = fx.update(UpdateKind::Release, address(RELEASED), 2);
-    fx.report(a, LeaseUpdate { base_version: fx.index(), ..release }).unwrap();
+    fx.report(
+        a,
+        LeaseUpdate {
+            base_version: fx.index(),
+            ..release
+        },
+    )
+    .unwrap();
     fx
 }
 
 pub(super) fn aged(secs: u64) -> RestoreOptions {
-    RestoreOptions { age: Some(Duration::from_secs(secs)), ..RestoreOptions::default() }
+    RestoreOptions {
+        age: Some(Duration::from_secs(secs)),
+        ..RestoreOptions::default()
+    }
 }
 
 fn confirmation(fx: &Fixture) -> Confirmation {
@@ -38,11 +48,26 @@ fn r11_a_renewal_may_confirm_only_a_lease_that_cannot_have_expired() {
         (aged(66), Restored),
         (aged(67), Outdated),
         (RestoreOptions::default(), Restored),
-        (RestoreOptions { trust_renewals: true, ..aged(67) }, Restored),
-        (RestoreOptions { without_waiting: true, ..aged(67) }, Confirmed),
+        (
+            RestoreOptions {
+                trust_renewals: true,
+                ..aged(67)
+            },
+            Restored,
+        ),
+        (
+            RestoreOptions {
+                without_waiting: true,
+                ..aged(67)
+            },
+            Confirmed,
+        ),
     ] {
         let fx = restore_with(&old_cluster(), options);
-        assert_eq!((fx.state(address(HELD)), confirmation(&fx)), (LeaseState::Active, expected));
+        assert_eq!(
+            (fx.state(address(HELD)), confirmation(&fx)),
+            (LeaseState::Active, expected)
+        );
     }
 }
 
@@ -58,8 +83,15 @@ fn r11_a_promise_confirms_a_lease_but_an_ended_one_is_not_revived() {
     let a = fx.open("a");
     assert_eq!(fx.machine.unconfirmed(), (1, 0));
     fx.promise(a, address(HELD), 1).unwrap();
-    assert_eq!((confirmation(&fx), fx.machine.unconfirmed()), (Confirmed, (0, 0)));
-    assert_eq!(fx.report(a, fx.update(UpdateKind::Adopt, address(RELEASED), 2)).err(), Some(NotAdopted));
+    assert_eq!(
+        (confirmation(&fx), fx.machine.unconfirmed()),
+        (Confirmed, (0, 0))
+    );
+    assert_eq!(
+        fx.report(a, fx.update(UpdateKind::Adopt, address(RELEASED), 2))
+            .err(),
+        Some(NotAdopted)
+    );
 }
 
 #[test]
@@ -70,14 +102,33 @@ fn r11_a_handover_does_not_shorten_what_a_restarted_partner_may_promise() {
     // `b` has loaded the restored lease. In the lost cluster, less of it is left.
     let (a, b) = (fx.open("a"), fx.open("b"));
     let renewal = fx.update(UpdateKind::Promise, address(HELD), 1);
-    let leases = vec![LeaseUpdate { ack_until: renewal.valid_until, ..renewal.clone() }];
+    let leases = vec![LeaseUpdate {
+        ack_until: renewal.valid_until,
+        ..renewal.clone()
+    }];
     let mut batch = fx.batch(a);
-    let part = Handover { cluster: old.machine.cluster_id(), time: fx.now(), leases, ..Handover::default() };
+    let part = Handover {
+        cluster: old.machine.cluster_id(),
+        time: fx.now(),
+        leases,
+        ..Handover::default()
+    };
     batch.handover = Some(Box::new(part));
     fx.send(batch);
-    assert_ne!(confirmation(&fx), Restored, "the handover has replaced the record");
+    assert_ne!(
+        confirmation(&fx),
+        Restored,
+        "the handover has replaced the record"
+    );
     assert_eq!(fx.lease(address(HELD)).acked_until, acked_until);
-    fx.report(b, LeaseUpdate { valid_until: acked_until, ..renewal }).unwrap();
+    fx.report(
+        b,
+        LeaseUpdate {
+            valid_until: acked_until,
+            ..renewal
+        },
+    )
+    .unwrap();
     assert_eq!(fx.lease(address(HELD)).valid_until, acked_until);
 }
 
@@ -86,17 +137,37 @@ fn r11_a_disputed_lease_is_listed_once_and_blocks_its_address_for_the_wait() {
     let mut fx = restore_with(&old_cluster(), aged(1));
     let a = fx.open("a");
     for client in [1, 9, 9, 8] {
-        assert_eq!(fx.report(a, fx.update(UpdateKind::Adopt, address(HELD), client)).err(), Some(NotAdopted));
+        assert_eq!(
+            fx.report(a, fx.update(UpdateKind::Adopt, address(HELD), client))
+                .err(),
+            Some(NotAdopted)
+        );
     }
     let claimant = fx.update(UpdateKind::Adopt, address(HELD), 9).binding;
-    let kinds: Vec<_> = fx.machine.conflicts().map(|(_, conflict)| conflict.kind.clone()).collect();
-    assert_eq!((kinds, confirmation(&fx)), (vec![ConflictKind::Disputed { claimant }], Disputed));
+    let kinds: Vec<_> = fx
+        .machine
+        .conflicts()
+        .map(|(_, conflict)| conflict.kind.clone())
+        .collect();
     assert_eq!(
-        confirmation(&restore_with(&fx, RestoreOptions { trust_renewals: true, ..aged(1) })),
+        (kinds, confirmation(&fx)),
+        (vec![ConflictKind::Disputed { claimant }], Disputed)
+    );
+    assert_eq!(
+        confirmation(&restore_with(
+            &fx,
+            RestoreOptions {
+                trust_renewals: true,
+                ..aged(1)
+            }
+        )),
         Disputed
     );
     fx.advance_with(a, wait_secs() - 120);
     assert_eq!(fx.state(address(HELD)), LeaseState::Active);
     fx.advance_with(a, 240);
-    assert_eq!((fx.state(address(HELD)), confirmation(&fx)), (LeaseState::Free, Confirmed));
+    assert_eq!(
+        (fx.state(address(HELD)), confirmation(&fx)),
+        (LeaseState::Free, Confirmed)
+    );
 }

@@ -19,7 +19,10 @@ fn fo_905_stale_leader_neither_resumes_nor_refuses_a_session_that_is_ahead() {
     }
     w.apply(Vec::new());
     w.hello(id(4), "fe-a", Some((a, ahead)));
-    assert!(w.welcome(id(4)).resumed, "resumes once the node has caught up");
+    assert!(
+        w.welcome(id(4)).resumed,
+        "resumes once the node has caught up"
+    );
 }
 
 /// The requester receives no updates for other relationships' leases, so they would go stale.
@@ -37,7 +40,13 @@ fn lookup_returns_only_leases_of_own_relationships() {
     w.open(id(3), "fe-c");
     w.take(id(2));
     let mut leases_for = |n| {
-        w.send(id(n), ToStore::Lookup { link, duid: duid.clone() });
+        w.send(
+            id(n),
+            ToStore::Lookup {
+                link,
+                duid: duid.clone(),
+            },
+        );
         let answers = w.take(id(n)).into_iter().find_map(|m| match m {
             FromStore::Lookup { leases, .. } => Some(leases.len()),
             _ => None,

@@ -25,11 +25,20 @@ fn foreign() -> PreviousSession {
 }
 
 fn own(epoch: Epoch) -> PreviousSession {
-    PreviousSession { cluster: ClusterId(1), epoch, ..foreign() }
+    PreviousSession {
+        cluster: ClusterId(1),
+        epoch,
+        ..foreign()
+    }
 }
 
 /// Tries to resume a session, and returns the reason if it is refused.
-fn resume(w: &mut World, n: u64, frontend: &str, session: &PreviousSession) -> Option<RefusalReason> {
+fn resume(
+    w: &mut World,
+    n: u64,
+    frontend: &str,
+    session: &PreviousSession,
+) -> Option<RefusalReason> {
     let hello = Hello {
         frontend: name(frontend),
         resume_epoch: session.epoch,
@@ -58,31 +67,57 @@ fn refusal(w: &mut World, n: u64) -> Option<RefusalReason> {
 
 /// Whether each range sent to a connection is closed.
 fn closed(w: &mut World, n: u64) -> Vec<bool> {
-    let closed = |event| if let StoreEvent::Range(range) = event { Some(range.closed) } else { None };
-    events(&w.take(id(n))).into_iter().filter_map(closed).collect()
+    let closed = |event| {
+        if let StoreEvent::Range(range) = event {
+            Some(range.closed)
+        } else {
+            None
+        }
+    };
+    events(&w.take(id(n)))
+        .into_iter()
+        .filter_map(closed)
+        .collect()
 }
 
 fn is_granted(w: &mut World, n: u64, epoch: Epoch, sequence: u64) -> bool {
     let pool = w.pool();
-    w.batch(id(n), epoch, sequence, |batch| batch.requests.push(RangeRequest::new(pool, 1)));
+    w.batch(id(n), epoch, sequence, |batch| {
+        batch.requests.push(RangeRequest::new(pool, 1))
+    });
     w.commit();
     closed(w, n) == [false]
 }
 
 #[test]
 fn r11_pools_of_another_cluster_are_held_until_the_override() {
-    for session in [foreign(), PreviousSession { cluster: ClusterId::NONE, ..foreign() }] {
+    for session in [
+        foreign(),
+        PreviousSession {
+            cluster: ClusterId::NONE,
+            ..foreign()
+        },
+    ] {
         let mut w = World::unconfigured();
-        assert_eq!(resume(&mut w, 1, "fe-a", &session), Some(RefusalReason::Forbidden));
+        assert_eq!(
+            resume(&mut w, 1, "fe-a", &session),
+            Some(RefusalReason::Forbidden)
+        );
         w.apply_network(network("fe-a", "fe-b"));
         let restarted = w.open(id(2), "fe-a");
         assert_ne!(restarted, session.epoch);
         assert!(!is_granted(&mut w, 2, restarted, 1));
-        assert_eq!(resume(&mut w, 3, "fe-a", &session), Some(RefusalReason::Forbidden));
+        assert_eq!(
+            resume(&mut w, 3, "fe-a", &session),
+            Some(RefusalReason::Forbidden)
+        );
         assert_eq!(w.machine.data_loss().len(), 1);
 
         w.apply(vec![Command::SkipRecovery]);
-        assert_eq!(resume(&mut w, 4, "fe-a", &session), Some(RefusalReason::UnknownSession));
+        assert_eq!(
+            resume(&mut w, 4, "fe-a", &session),
+            Some(RefusalReason::UnknownSession)
+        );
         assert!(is_granted(&mut w, 2, restarted, 2));
     }
 }
@@ -90,9 +125,24 @@ fn r11_pools_of_another_cluster_are_held_until_the_override() {
 #[test]
 fn r11_other_pools_keep_working() {
     let mut w = World::new();
-    let unconfigured = PreviousSession { network_version: 0, spans: Vec::new(), ..foreign() };
-    assert_eq!(resume(&mut w, 1, "fe-a", &unconfigured), Some(RefusalReason::UnknownSession));
-    resume(&mut w, 2, "unlisted", &PreviousSession { spans: vec![(1, 9)], ..foreign() });
+    let unconfigured = PreviousSession {
+        network_version: 0,
+        spans: Vec::new(),
+        ..foreign()
+    };
+    assert_eq!(
+        resume(&mut w, 1, "fe-a", &unconfigured),
+        Some(RefusalReason::UnknownSession)
+    );
+    resume(
+        &mut w,
+        2,
+        "unlisted",
+        &PreviousSession {
+            spans: vec![(1, 9)],
+            ..foreign()
+        },
+    );
     assert_eq!(w.machine.data_loss().len(), 1);
     let a = w.open(id(3), "fe-a");
     assert!(is_granted(&mut w, 3, a, 1));
@@ -104,8 +154,13 @@ fn r11_withdrawing_a_declaration_reopens_no_range_on_hold() {
     let b = w.open(id(1), "fe-b");
     assert!(is_granted(&mut w, 1, b, 1));
     resume(&mut w, 2, "fe-a", &foreign());
-    w.apply(vec![Command::DeclareDown { frontend: name("fe-b"), newest: b }]);
-    w.apply(vec![Command::WithdrawDown { frontend: name("fe-b") }]);
+    w.apply(vec![Command::DeclareDown {
+        frontend: name("fe-b"),
+        newest: b,
+    }]);
+    w.apply(vec![Command::WithdrawDown {
+        frontend: name("fe-b"),
+    }]);
     assert!(!closed(&mut w, 1).contains(&false));
 }
 
@@ -120,10 +175,14 @@ fn r11_late_evidence_takes_back_ranges_and_reservations() {
             fixed: vec![World::address(n).into()],
             ..Default::default()
         };
-        w.apply(vec![Command::PutHosts { hosts: vec![host], replace: false }]);
+        w.apply(vec![Command::PutHosts {
+            hosts: vec![host],
+            replace: false,
+        }]);
     };
     let open = |w: &World| {
-        [50, 51, 200].map(|n| w.machine.reservation(World::address(n)).unwrap().access == Access::Open)
+        [50, 51, 200]
+            .map(|n| w.machine.reservation(World::address(n)).unwrap().access == Access::Open)
     };
     reserve(&mut w, 50);
     let b = w.open(id(1), "fe-b");
@@ -145,12 +204,43 @@ fn r11_late_evidence_takes_back_ranges_and_reservations() {
 fn r11_rollback_is_detected_after_the_log_has_grown_again() {
     let (a, b) = (Epoch::new(1, 1), Epoch::new(1, 2));
     for (session, is_lost) in [
-        (PreviousSession { index: LogIndex(4), ..own(a) }, false),
-        (PreviousSession { index: LogIndex(5), ..own(a) }, true),
-        (PreviousSession { index: LogIndex(5), cluster: ClusterId::NONE, ..own(a) }, true),
-        (PreviousSession { answered: UpdateSeq(1), ..own(a) }, true),
+        (
+            PreviousSession {
+                index: LogIndex(4),
+                ..own(a)
+            },
+            false,
+        ),
+        (
+            PreviousSession {
+                index: LogIndex(5),
+                ..own(a)
+            },
+            true,
+        ),
+        (
+            PreviousSession {
+                index: LogIndex(5),
+                cluster: ClusterId::NONE,
+                ..own(a)
+            },
+            true,
+        ),
+        (
+            PreviousSession {
+                answered: UpdateSeq(1),
+                ..own(a)
+            },
+            true,
+        ),
         (own(b), true),
-        (PreviousSession { epoch: Epoch::new(2, 1), ..foreign() }, true),
+        (
+            PreviousSession {
+                epoch: Epoch::new(2, 1),
+                ..foreign()
+            },
+            true,
+        ),
         (own(Epoch::new(1, 3)), true),
     ] {
         let mut w = World::new();
@@ -161,7 +251,11 @@ fn r11_rollback_is_detected_after_the_log_has_grown_again() {
             w.apply(Vec::new());
         }
         let is_refused = resume(&mut w, 3, "fe-a", &session).is_some();
-        assert_eq!((is_refused, w.machine.is_rolled_back()), (is_lost, is_lost), "{session:?}");
+        assert_eq!(
+            (is_refused, w.machine.is_rolled_back()),
+            (is_lost, is_lost),
+            "{session:?}"
+        );
     }
 }
 
@@ -172,21 +266,36 @@ fn r11_rolled_back_store_serves_nobody_and_expires_nothing() {
     w.request_range(id(2), b, 1);
     let update = w.promise(3);
     w.batch(id(2), b, 2, |batch| batch.updates.push(update));
-    let ahead = PreviousSession { answered: UpdateSeq(9), ..own(a) };
+    let ahead = PreviousSession {
+        answered: UpdateSeq(9),
+        ..own(a)
+    };
     resume(&mut w, 3, "fe-a", &ahead);
     assert_eq!(closed(&mut w, 2), [true]);
     w.heartbeat(id(2), b);
     w.hello(id(4), "fe-b", None);
-    assert_eq!([refusal(&mut w, 2), refusal(&mut w, 4)], [Some(RefusalReason::Forbidden); 2]);
+    assert_eq!(
+        [refusal(&mut w, 2), refusal(&mut w, 4)],
+        [Some(RefusalReason::Forbidden); 2]
+    );
     w.advance(Duration::from_secs(4 * 3600));
     w.commit();
-    assert_eq!(w.machine.lease(World::address(3)).unwrap().state, LeaseState::Active);
+    assert_eq!(
+        w.machine.lease(World::address(3)).unwrap().state,
+        LeaseState::Active
+    );
     assert_eq!(w.machine.next_due(), None);
 
     w.apply(vec![Command::SkipRecovery]);
-    assert_eq!(resume(&mut w, 5, "fe-a", &ahead), Some(RefusalReason::UnknownSession));
+    assert_eq!(
+        resume(&mut w, 5, "fe-a", &ahead),
+        Some(RefusalReason::UnknownSession)
+    );
     assert_eq!(resume(&mut w, 6, "fe-b", &own(b)), None);
-    assert_ne!(w.machine.lease(World::address(3)).unwrap().state, LeaseState::Active);
+    assert_ne!(
+        w.machine.lease(World::address(3)).unwrap().state,
+        LeaseState::Active
+    );
 }
 
 #[test]
@@ -211,15 +320,24 @@ fn r11_new_process_waits_briefly_for_its_partner() {
 
     let mut w = waiting();
     resume(&mut w, 2, "fe-a", &own(Epoch::new(1, 1)));
-    assert_eq!((refusal(&mut w, 1), w.machine.sessions().count()), (Some(RefusalReason::Forbidden), 0));
+    assert_eq!(
+        (refusal(&mut w, 1), w.machine.sessions().count()),
+        (Some(RefusalReason::Forbidden), 0)
+    );
 }
 
 #[test]
 fn r11_records_of_one_frontend_are_bounded() {
     let mut w = World::new();
     for n in 10..30 {
-        let session = PreviousSession { cluster: ClusterId(n), ..foreign() };
-        assert_eq!(resume(&mut w, n, "fe-a", &session), Some(RefusalReason::Forbidden));
+        let session = PreviousSession {
+            cluster: ClusterId(n),
+            ..foreign()
+        };
+        assert_eq!(
+            resume(&mut w, n, "fe-a", &session),
+            Some(RefusalReason::Forbidden)
+        );
     }
     assert_eq!(w.machine.data_loss().len(), 4);
 }

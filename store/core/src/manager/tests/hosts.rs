@@ -3,7 +3,9 @@
 use super::world::{World, id, name};
 use crate::machine::{Bootstrap, Command, Machine, OldRows};
 use leasehold_model::host::{HostEvent, HostKey};
-use leasehold_model::session::{FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore};
+use leasehold_model::session::{
+    FromStore, Handover, Hello, LoadChunk, RefusalReason, StoreEvent, ToStore,
+};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex};
 use leasehold_proto::v1;
@@ -16,7 +18,10 @@ fn put(w: &mut World, numbers: impl IntoIterator<Item = u8>) {
         fixed: vec![World::address(n).into()],
         ..Default::default()
     };
-    w.apply(vec![Command::PutHosts { hosts: numbers.into_iter().map(host).collect(), replace: false }]);
+    w.apply(vec![Command::PutHosts {
+        hosts: numbers.into_iter().map(host).collect(),
+        replace: false,
+    }]);
 }
 
 fn remove(w: &mut World, n: u8) {
@@ -27,7 +32,12 @@ fn legacy_hello(w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)
     hello_at(FrontendLevel::FIRST, w, connection, resume);
 }
 
-fn hello_at(level: FrontendLevel, w: &mut World, connection: u64, resume: Option<(Epoch, LogIndex)>) {
+fn hello_at(
+    level: FrontendLevel,
+    w: &mut World,
+    connection: u64,
+    resume: Option<(Epoch, LogIndex)>,
+) {
     let (resume_epoch, resume_index) = resume.unwrap_or_default();
     let (frontend, loaded) = (name("fe-a"), resume.is_some());
     let hello = Hello {
@@ -58,11 +68,22 @@ fn r10_load_sends_hosts_and_reservations_before_ranges() {
     w.commit();
     w.tick_until_idle();
     assert!(w.welcome(id(2)).hosts_follow);
-    let chunks = w.take(id(2)).into_iter().filter_map(|message| match message {
-        FromStore::Load(chunk) => Some((chunk.hosts.len(), chunk.hosts_done, chunk.ranges.len())),
-        _ => None,
-    });
-    let expected = [(4, false, 0), (2, false, 0), (4, false, 0), (2, true, 0), (0, false, 1)];
+    let chunks = w
+        .take(id(2))
+        .into_iter()
+        .filter_map(|message| match message {
+            FromStore::Load(chunk) => {
+                Some((chunk.hosts.len(), chunk.hosts_done, chunk.ranges.len()))
+            }
+            _ => None,
+        });
+    let expected = [
+        (4, false, 0),
+        (2, false, 0),
+        (4, false, 0),
+        (2, true, 0),
+        (0, false, 1),
+    ];
     assert_eq!(chunks.take(5).collect::<Vec<_>>(), expected);
 }
 
@@ -75,12 +96,25 @@ fn r10_host_and_its_reservation_are_sent_on_request_during_a_load() {
     let last = w.machine.host_named("h20").unwrap().clone();
     let has_shape = |message: &FromStore| matches!(message, FromStore::Load(chunk) if chunk.host_shapes == Some(vec![last.key.shape()]));
     assert!(w.take(id(1)).iter().any(has_shape));
-    let tag = v1::QueryTag { client: 1, message: 2 };
-    let keys = vec![HostKey::from_bytes(&[1, 1, b'x']).unwrap(), last.key.clone()];
+    let tag = v1::QueryTag {
+        client: 1,
+        message: 2,
+    };
+    let keys = vec![
+        HostKey::from_bytes(&[1, 1, b'x']).unwrap(),
+        last.key.clone(),
+    ];
     w.send(id(1), ToStore::HostRequest { tag, keys });
     let reservation = w.machine.reservation(World::address(20)).unwrap().clone();
-    let hosts = vec![HostEvent::Host(last), HostEvent::Reservation(reservation.into())];
-    let expected = FromStore::Load(LoadChunk { hosts, host_request: Some(tag), ..Default::default() });
+    let hosts = vec![
+        HostEvent::Host(last),
+        HostEvent::Reservation(reservation.into()),
+    ];
+    let expected = FromStore::Load(LoadChunk {
+        hosts,
+        host_request: Some(tag),
+        ..Default::default()
+    });
     assert!(w.take(id(1)).contains(&expected));
 }
 
@@ -97,7 +131,13 @@ fn r10_edits_between_load_chunks_are_not_missed() {
         w.tick();
     }
     w.tick_until_idle();
-    let host_event = |event| if let StoreEvent::Host(event) = event { Some(event) } else { None };
+    let host_event = |event| {
+        if let StoreEvent::Host(event) = event {
+            Some(event)
+        } else {
+            None
+        }
+    };
     let events = w.take(id(1)).into_iter().flat_map(|message| match message {
         FromStore::Load(chunk) => chunk.hosts,
         FromStore::Entry(entry) => entry.events.into_iter().filter_map(host_event).collect(),
@@ -113,8 +153,17 @@ fn r10_edits_between_load_chunks_are_not_missed() {
         }
     }
     assert_eq!((hosts.len(), reservations.len()), (16, 16));
-    assert!(hosts.iter().all(|(key, host)| w.machine.host_with(key) == Some(host)));
-    assert!(reservations.values().map(AsRef::as_ref).eq(w.machine.reservations_above(None)));
+    assert!(
+        hosts
+            .iter()
+            .all(|(key, host)| w.machine.host_with(key) == Some(host))
+    );
+    assert!(
+        reservations
+            .values()
+            .map(AsRef::as_ref)
+            .eq(w.machine.reservations_above(None))
+    );
 }
 
 #[test]
@@ -125,11 +174,19 @@ fn r10_older_frontend_is_refused_while_hosts_exist_then_reloads() {
     w.tick_until_idle();
     let position = Some((w.welcome(id(1)).epoch, w.machine.applied()));
     w.take(id(1));
-    assert_eq!(w.hub.frontends_below(FrontendLevel::SECOND).collect::<Vec<_>>(), [&name("fe-a")]);
+    assert_eq!(
+        w.hub
+            .frontends_below(FrontendLevel::SECOND)
+            .collect::<Vec<_>>(),
+        [&name("fe-a")]
+    );
     put(&mut w, [1]);
     legacy_hello(&mut w, 2, position);
     legacy_hello(&mut w, 3, None);
-    assert_eq!([1, 2, 3].map(|connection| is_refused(&mut w, connection)), [true; 3]);
+    assert_eq!(
+        [1, 2, 3].map(|connection| is_refused(&mut w, connection)),
+        [true; 3]
+    );
     remove(&mut w, 1);
     legacy_hello(&mut w, 4, position);
     let welcome = w.welcome(id(4));
@@ -158,13 +215,19 @@ fn r11_an_older_frontend_serves_unconfirmed_records_only_if_it_hands_over() {
             server_duid_seed: [7; 16],
             restored: Some(Default::default()),
         };
-        w.apply(vec![Command::RestoreRows { first: true, rows }, Command::Bootstrap(bootstrap)]);
+        w.apply(vec![
+            Command::RestoreRows { first: true, rows },
+            Command::Bootstrap(bootstrap),
+        ]);
         hello_at(FrontendLevel::SECOND, &mut w, 1, None);
         w.commit();
         w.tick_until_idle();
         let epoch = w.welcome(id(1)).epoch;
         w.take(id(1));
-        let part = version.map(|network_version| Handover { network_version, ..Handover::default() });
+        let part = version.map(|network_version| Handover {
+            network_version,
+            ..Handover::default()
+        });
         w.batch(id(1), epoch, 1, |batch| batch.handover = part.map(Box::new));
         assert_eq!(is_refused(&mut w, 1), expected);
     }

@@ -8,8 +8,14 @@ use leasehold_proto::types::Epoch;
 fn inquire(w: &mut World, address: u8) -> Inquiry {
     let claimed = w.promise(address);
     let (binding, prefix, pool) = (claimed.binding, claimed.prefix, claimed.pool);
-    let inquiry =
-        Inquiry { binding, prefix, pool, may_assign: true, is_returning: false, requester: Epoch::NONE };
+    let inquiry = Inquiry {
+        binding,
+        prefix,
+        pool,
+        may_assign: true,
+        is_returning: false,
+        requester: Epoch::NONE,
+    };
     w.send(id(2), ToStore::Inquire(inquiry.clone()));
     inquiry
 }
@@ -38,7 +44,10 @@ fn r7_inquiry_goes_to_range_owner_and_denial_is_forwarded() {
     w.batch(id(2), b, 1, |_| {});
     assert_eq!(received(&mut w, 1), []);
     w.commit();
-    let forwarded = Inquiry { requester: b, ..inquiry };
+    let forwarded = Inquiry {
+        requester: b,
+        ..inquiry
+    };
     assert_eq!(received(&mut w, 1), [FromStore::Inquire(forwarded.clone())]);
     assert_eq!(received(&mut w, 2), []);
     w.send(id(1), ToStore::Denied(forwarded.clone()));
@@ -55,7 +64,13 @@ fn r7_fo_905_store_denies_only_after_confirming_leadership() {
     assert_eq!(received(&mut w, 2), [], "the batch predates the inquiry");
     w.batch(id(2), b, 2, |_| {});
     w.commit();
-    assert_eq!(received(&mut w, 2), [FromStore::Denied(Inquiry { requester: b, ..inquiry })]);
+    assert_eq!(
+        received(&mut w, 2),
+        [FromStore::Denied(Inquiry {
+            requester: b,
+            ..inquiry
+        })]
+    );
     // If the address is recorded for another client, the store denies it without consulting the range owner.
     w.batch(id(1), a, 2, |batch| batch.updates.push(earlier));
     w.commit();
@@ -66,7 +81,10 @@ fn r7_fo_905_store_denies_only_after_confirming_leadership() {
     w.commit();
     assert_eq!(
         received(&mut w, 2),
-        [FromStore::Denied(Inquiry { requester: b, ..another })],
+        [FromStore::Denied(Inquiry {
+            requester: b,
+            ..another
+        })],
         "the recorded binding is not denied"
     );
 }

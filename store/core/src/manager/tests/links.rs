@@ -22,7 +22,11 @@ fn interface(link: &str, carrier: bool) -> InterfaceHealth {
 }
 
 fn report(link: LinkId, received: u64, unanswered: u64) -> LinkReport {
-    LinkReport { link, received, unanswered }
+    LinkReport {
+        link,
+        received,
+        unanswered,
+    }
 }
 
 /// Takes the liveness updates about one frontend that were sent to a connection.
@@ -68,7 +72,9 @@ impl Pair {
         for (connection, epoch, counts) in [(1, self.a, a), (2, self.b, b)] {
             self.w.heartbeat_with(id(connection), epoch, |h| {
                 h.dirty_leases = 0;
-                h.links.extend(counts.map(|(received, unanswered)| report(link, received, unanswered)));
+                h.links.extend(
+                    counts.map(|(received, unanswered)| report(link, received, unanswered)),
+                );
             });
         }
     }
@@ -82,7 +88,11 @@ impl Pair {
     }
 
     fn reason(&self, of: &str) -> Option<LinkDownReason> {
-        self.w.hub.links().find(|d| d.frontend == name(of)).map(|d| d.reason)
+        self.w
+            .hub
+            .links()
+            .find(|d| d.frontend == name(of))
+            .map(|d| d.reason)
     }
 
     /// Sends heartbeats that report nothing until the mark is removed. Returns how long that took, in milliseconds.
@@ -109,7 +119,12 @@ fn fo_206_carrier_loss_marks_link_down_and_notifies_both_partners() {
         let last = updates.last().expect("a liveness update");
         assert!(last.live && last.links_down == [link], "{last:?}");
     }
-    assert!(p.w.hub.liveness().any(|(f, live)| f == name("fe-a") && live), "the frontend stays live");
+    assert!(
+        p.w.hub
+            .liveness()
+            .any(|(f, live)| f == name("fe-a") && live),
+        "the frontend stays live"
+    );
 }
 
 #[test]
@@ -232,7 +247,11 @@ fn fo_206_mute_frontend_is_marked_but_packet_loss_is_tolerated() {
             few.beat(Some((1, 0)), Some((1, 0)));
         }
     }
-    assert_eq!(few.reason("fe-a"), None, "one client in trouble is no fault of the server");
+    assert_eq!(
+        few.reason("fe-a"),
+        None,
+        "one client in trouble is no fault of the server"
+    );
 }
 
 #[test]
@@ -292,10 +311,18 @@ fn new_leader_presumes_links_up_until_next_heartbeat() {
     p.w.hello(id(3), "fe-a", Some((p.a, position)));
     p.w.hello(id(4), "fe-b", Some((p.b, position)));
     let of_a = updates(&mut p.w, id(4), "fe-a");
-    assert!(of_a.iter().all(|l| l.live && l.links_down.is_empty() && l.relays_seen.is_none()), "{of_a:?}");
+    assert!(
+        of_a.iter()
+            .all(|l| l.live && l.links_down.is_empty() && l.relays_seen.is_none()),
+        "{of_a:?}"
+    );
     let a = p.a;
     p.w.heartbeat_with(id(3), a, |h| h.interfaces = vec![interface("lan", false)]);
-    assert_eq!(downs(&updates(&mut p.w, id(4), "fe-a")), [true], "the first heartbeat marks it down again");
+    assert_eq!(
+        downs(&updates(&mut p.w, id(4), "fe-a")),
+        [true],
+        "the first heartbeat marks it down again"
+    );
 }
 
 #[test]
@@ -317,13 +344,20 @@ fn relay_lists_are_sent_to_both_partners_and_after_welcome() {
     }
     report_relays(&mut p, &[9]);
     let silent = updates(&mut p.w, id(2), "fe-a");
-    assert_eq!(silent[0].relays_seen.as_deref(), Some([9].as_slice()), "announced immediately");
+    assert_eq!(
+        silent[0].relays_seen.as_deref(),
+        Some([9].as_slice()),
+        "announced immediately"
+    );
     p.w.disconnect(id(2));
     p.w.hello(id(5), "fe-b", None);
     p.w.commit();
     let welcomed = updates(&mut p.w, id(5), "fe-a");
     assert_eq!(welcomed[0].relays_seen.as_deref(), Some([9].as_slice()));
-    assert!(!updates(&mut p.w, id(1), "fe-b").is_empty(), "the disconnect is announced");
+    assert!(
+        !updates(&mut p.w, id(1), "fe-b").is_empty(),
+        "the disconnect is announced"
+    );
 }
 
 /// In the opposite order, both partners would answer the messages that they had deferred for the new relay.

@@ -7,7 +7,9 @@ use std::time::Duration;
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
 fn is_live(w: &World, frontend: &str) -> bool {
-    w.hub.liveness().any(|(f, live)| f == name(frontend) && live)
+    w.hub
+        .liveness()
+        .any(|(f, live)| f == name(frontend) && live)
 }
 
 #[test]
@@ -49,7 +51,10 @@ fn simultaneous_silence_extends_timeout_by_a_second() {
             w.heartbeat(id(2), b);
         }
         w.advance(MS(500));
-        assert_eq!((is_live(&w, "fe-a"), is_live(&w, "fe-b")), (is_back, is_back));
+        assert_eq!(
+            (is_live(&w, "fe-a"), is_live(&w, "fe-b")),
+            (is_back, is_back)
+        );
     }
 }
 
@@ -96,13 +101,18 @@ fn frontend_seeking_another_leader_stays_live() {
         w.advance(MS(200));
         w.heartbeat(id(1), a);
     }
-    assert_eq!(liveness_of(&w.take(id(1)), "fe-b"), [false], "the grace period ends");
+    assert_eq!(
+        liveness_of(&w.take(id(1)), "fe-b"),
+        [false],
+        "the grace period ends"
+    );
 }
 
 #[test]
 fn frontend_disconnecting_as_quorum_returns_stays_live() {
     // A disconnect counts as a crash unless it closely follows a commit stall.
-    for (waited_ms, leaves_after_ms, is_expected) in [(5000, 50, true), (5000, 600, false), (1000, 50, false)]
+    for (waited_ms, leaves_after_ms, is_expected) in
+        [(5000, 50, true), (5000, 600, false), (1000, 50, false)]
     {
         let mut w = World::new();
         let (a, b) = (w.open(id(1), "fe-a"), w.open(id(2), "fe-b"));
@@ -115,7 +125,11 @@ fn frontend_disconnecting_as_quorum_returns_stays_live() {
         w.commit();
         w.advance(MS(leaves_after_ms));
         w.disconnect(id(2));
-        assert_eq!(is_live(&w, "fe-b"), is_expected, "{waited_ms} {leaves_after_ms}");
+        assert_eq!(
+            is_live(&w, "fe-b"),
+            is_expected,
+            "{waited_ms} {leaves_after_ms}"
+        );
     }
 }
 
@@ -153,7 +167,10 @@ fn frontend_is_live_only_while_it_reports_serving() {
 #[test]
 fn new_leader_presumes_sessions_live_for_twice_the_timeout() {
     let mut w = World::new();
-    assert!(!is_live(&w, "fe-a") && !is_live(&w, "fe-b"), "neither has connected");
+    assert!(
+        !is_live(&w, "fe-a") && !is_live(&w, "fe-b"),
+        "neither has connected"
+    );
     w.open(id(1), "fe-a");
     w.hub.become_follower(None);
     w.lead();
@@ -195,7 +212,10 @@ fn r6_superseded_session_does_not_affect_liveness() {
     let position = w.machine.applied();
     w.hello(id(4), "fe-a", Some((old, position)));
     w.heartbeat(id(4), old);
-    assert!(!is_live(&w, "fe-a"), "the old process may still run, but serves no new clients");
+    assert!(
+        !is_live(&w, "fe-a"),
+        "the old process may still run, but serves no new clients"
+    );
 }
 
 #[test]

@@ -17,7 +17,10 @@ fn refusal(messages: &[FromStore]) -> Option<RefusalReason> {
 fn a_session_is_opened_and_loads() {
     let mut w = World::new();
     w.hello(id(1), "fe-a", None);
-    assert!(w.take(id(1)).is_empty(), "nothing before the opening is committed");
+    assert!(
+        w.take(id(1)).is_empty(),
+        "nothing before the opening is committed"
+    );
     w.commit();
     w.tick_until_idle();
     let welcome = w.welcome(id(1));
@@ -25,7 +28,9 @@ fn a_session_is_opened_and_loads() {
     assert_eq!(welcome.index, w.machine.applied());
     assert_eq!(welcome.network.unwrap().version, 1);
     let messages = w.take(id(1));
-    assert!(matches!(messages.last(), Some(FromStore::Load(c)) if c.done == Some(w.machine.applied())));
+    assert!(
+        matches!(messages.last(), Some(FromStore::Load(c)) if c.done == Some(w.machine.applied()))
+    );
 }
 
 #[test]
@@ -34,7 +39,11 @@ fn fo_908_partners_get_the_same_server_duid() {
     w.hello(id(1), "fe-a", None);
     w.hello(id(2), "fe-b", None);
     w.commit();
-    let duid = |n| w.welcome(id(n)).network.unwrap().relationships[0].server_duid.clone();
+    let duid = |n| {
+        w.welcome(id(n)).network.unwrap().relationships[0]
+            .server_duid
+            .clone()
+    };
     assert_eq!(duid(1), duid(2));
 }
 
@@ -50,7 +59,9 @@ fn fo_908_a_lease_of_one_partner_reaches_the_other_and_a_new_session() {
     let received = entries(&w.take(id(2)));
     assert_eq!(received.len(), 1);
     assert_eq!(received[0].index, index);
-    assert!(matches!(&received[0].events[..], [StoreEvent::Lease(l)] if l.prefix == World::address(3)));
+    assert!(
+        matches!(&received[0].events[..], [StoreEvent::Lease(l)] if l.prefix == World::address(3))
+    );
     // The sender gets only the outcome of its batch, since it knows the lease.
     let events = events(&w.take(id(1)));
     assert!(matches!(&events[..], [StoreEvent::Batch(b)] if b.sequence.0 == 2 && b.extended));
@@ -81,8 +92,15 @@ fn fo_909_resent_batch_is_applied_once() {
     let version = w.machine.lease(World::address(3)).unwrap().version;
     w.hello(id(2), "fe-a", Some((a, position)));
     let welcome = w.welcome(id(2));
-    assert!(welcome.resumed && welcome.applied_sequence.0 == 2, "{welcome:?}");
-    assert_eq!(acked_batches(&w.take(id(2))), [2], "the outcome comes from the history");
+    assert!(
+        welcome.resumed && welcome.applied_sequence.0 == 2,
+        "{welcome:?}"
+    );
+    assert_eq!(
+        acked_batches(&w.take(id(2))),
+        [2],
+        "the outcome comes from the history"
+    );
     w.batch(id(2), a, 2, |b| b.updates.push(update));
     w.commit();
     assert!(w.take(id(2)).is_empty() && !w.is_closed(id(2)));
@@ -115,10 +133,16 @@ fn r6_newer_session_supersedes_and_notifies_the_old_one() {
     assert!(new > old);
     let received = events(&w.take(id(1)));
     assert!(
-        received.iter().any(|e| matches!(e, StoreEvent::Superseded { by, .. } if *by == new)),
+        received
+            .iter()
+            .any(|e| matches!(e, StoreEvent::Superseded { by, .. } if *by == new)),
         "{received:?}"
     );
-    assert!(received.iter().any(|e| matches!(e, StoreEvent::Range(r) if r.range == range && r.closed)));
+    assert!(
+        received
+            .iter()
+            .any(|e| matches!(e, StoreEvent::Range(r) if r.range == range && r.closed))
+    );
     assert!(!w.is_closed(id(1)), "its late updates are still accepted");
     let update = w.promise(3);
     w.batch(id(1), old, 2, |b| b.updates.push(update));
@@ -140,7 +164,11 @@ fn r6_superseded_session_is_notified_on_reconnect() {
     w.hello(id(3), "fe-a", Some((old, position)));
     assert!(w.welcome(id(3)).resumed);
     let received = events(&w.take(id(3)));
-    assert!(received.iter().any(|e| matches!(e, StoreEvent::Superseded { by, .. } if *by == new)));
+    assert!(
+        received
+            .iter()
+            .any(|e| matches!(e, StoreEvent::Superseded { by, .. } if *by == new))
+    );
     // The event is also sent when the history is too short to resume.
     w.hub.on_restored(&w.machine);
     w.lead();
@@ -148,7 +176,11 @@ fn r6_superseded_session_is_notified_on_reconnect() {
     let welcome = w.welcome(id(4));
     let entries = entries(&w.take(id(4)));
     assert!(!welcome.resumed && entries[0].index > welcome.index);
-    let at = w.machine.session(old).expect("the session record exists").superseded_index;
+    let at = w
+        .machine
+        .session(old)
+        .expect("the session record exists")
+        .superseded_index;
     assert_eq!(entries[0].events, [StoreEvent::Superseded { by: new, at }]);
 }
 
@@ -186,7 +218,11 @@ fn protocol_violations_are_refused() {
     assert!(w.is_closed(id(4)));
     w.hello(id(5), "fe-a", None);
     w.heartbeat(id(5), a);
-    assert_eq!(refusal(&w.take(id(5))), Some(RefusalReason::Protocol), "before Welcome");
+    assert_eq!(
+        refusal(&w.take(id(5))),
+        Some(RefusalReason::Protocol),
+        "before Welcome"
+    );
 }
 
 #[test]
@@ -238,7 +274,11 @@ fn joining_a_relationship_with_leases_forces_reload() {
     w.tick_until_idle();
     assert!(!w.welcome(id(3)).resumed);
     let loaded = w.take(id(3));
-    assert!(loaded.iter().any(|m| matches!(m, FromStore::Load(l) if l.leases.len() == 1)));
+    assert!(
+        loaded
+            .iter()
+            .any(|m| matches!(m, FromStore::Load(l) if l.leases.len() == 1))
+    );
     w.disconnect(id(3));
     w.hello(id(4), "fe-c", Some((c, w.machine.applied())));
     assert!(w.welcome(id(4)).resumed, "resumes normally after loading");
@@ -284,14 +324,24 @@ fn r6_evicted_session_receives_no_further_acknowledgements() {
         }
         w.commit();
         let received = w.take(old_conn);
-        if events(&received).iter().any(|event| matches!(event, StoreEvent::Lease(_))) {
+        if events(&received)
+            .iter()
+            .any(|event| matches!(event, StoreEvent::Lease(_)))
+        {
             last_read = hour;
         } else {
-            let reason = if hour <= 60 { RefusalReason::Superseded } else { RefusalReason::UnknownSession };
+            let reason = if hour <= 60 {
+                RefusalReason::Superseded
+            } else {
+                RefusalReason::UnknownSession
+            };
             assert_eq!(refusal(&received), Some(reason), "hour {hour}");
         }
     }
-    assert!((24..27).contains(&last_read), "autonomy and MCLT are 25 hours: {last_read}");
+    assert!(
+        (24..27).contains(&last_read),
+        "autonomy and MCLT are 25 hours: {last_read}"
+    );
 }
 
 #[test]
@@ -303,11 +353,17 @@ fn r6_immediately_deleted_session_still_receives_last_entry() {
     w.batch(id(1), old, 1, |batch| batch.closing = true);
     w.commit();
     assert!(w.machine.session(old).is_none());
-    assert!(matches!(&events(&w.take(id(1)))[..], [StoreEvent::Batch(_)]), "its clean stop is confirmed");
+    assert!(
+        matches!(&events(&w.take(id(1)))[..], [StoreEvent::Batch(_)]),
+        "its clean stop is confirmed"
+    );
 
     let mut w = World::unconfigured();
     w.open(id(1), "fe-a");
     w.take(id(1));
     w.open(id(2), "fe-a");
-    assert!(matches!(&events(&w.take(id(1)))[..], [StoreEvent::Superseded { .. }]));
+    assert!(matches!(
+        &events(&w.take(id(1)))[..],
+        [StoreEvent::Superseded { .. }]
+    ));
 }

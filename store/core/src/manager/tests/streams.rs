@@ -114,12 +114,19 @@ fn pausing_stops_load_but_not_entries() {
     assert_eq!(entries(&w.take(id(2))).len(), 1);
     w.hub.pause(id(2), false);
     w.tick_until_idle();
-    assert!(w.take(id(2)).iter().any(|m| matches!(m, FromStore::Load(c) if c.done.is_some())));
+    assert!(
+        w.take(id(2))
+            .iter()
+            .any(|m| matches!(m, FromStore::Load(c) if c.done.is_some()))
+    );
 }
 
 #[test]
 fn a_load_with_many_ranges_waits_for_its_reader() {
-    let settings = ManagerSettings { load_chunk_len: 1, ..ManagerSettings::default() };
+    let settings = ManagerSettings {
+        load_chunk_len: 1,
+        ..ManagerSettings::default()
+    };
     let mut w = World::with(settings);
     let a = w.open(id(1), "fe-a");
     for sequence in 1..=12 {
@@ -142,7 +149,10 @@ fn a_load_with_many_ranges_waits_for_its_reader() {
     w.tick_until_idle();
     let rest = w.take(id(2));
     assert_eq!(ranges(&rest), 4);
-    assert!(rest.iter().any(|m| matches!(m, FromStore::Load(c) if c.done.is_some())));
+    assert!(
+        rest.iter()
+            .any(|m| matches!(m, FromStore::Load(c) if c.done.is_some()))
+    );
 }
 
 #[test]
@@ -154,7 +164,9 @@ fn fo_909_a_session_resumes_from_the_history_chunk_by_chunk() {
     w.disconnect(id(2));
     for n in 0..11 {
         let update = w.promise(n);
-        w.batch(id(1), a, 4 + u64::from(n), |batch| batch.updates.push(update));
+        w.batch(id(1), a, 4 + u64::from(n), |batch| {
+            batch.updates.push(update)
+        });
         w.commit();
     }
     w.hello(id(3), "fe-b", Some((b, position)));
@@ -178,12 +190,21 @@ fn fo_909_a_session_resumes_from_the_history_chunk_by_chunk() {
     assert!(rest.windows(2).all(|w| w[0].index < w[1].index));
     assert_eq!(rest.last().unwrap().index, last);
     w.heartbeat(id(3), b);
-    assert_eq!(w.take(id(3)), [FromStore::HeartbeatAck { log_index: last, successor_ended: false }]);
+    assert_eq!(
+        w.take(id(3)),
+        [FromStore::HeartbeatAck {
+            log_index: last,
+            successor_ended: false
+        }]
+    );
 }
 
 #[test]
 fn session_behind_the_history_reloads() {
-    let settings = ManagerSettings { history_entries_max: 5, ..ManagerSettings::default() };
+    let settings = ManagerSettings {
+        history_entries_max: 5,
+        ..ManagerSettings::default()
+    };
     let mut w = World::with(settings);
     let a = with_leases(&mut w, 1);
     let b = w.open(id(2), "fe-b");
@@ -191,12 +212,17 @@ fn session_behind_the_history_reloads() {
     w.disconnect(id(2));
     for n in 0..6 {
         let update = w.promise(n);
-        w.batch(id(1), a, 4 + u64::from(n), |batch| batch.updates.push(update));
+        w.batch(id(1), a, 4 + u64::from(n), |batch| {
+            batch.updates.push(update)
+        });
         w.commit();
     }
     w.hello(id(3), "fe-b", Some((b, position)));
     let welcome = w.welcome(id(3));
-    assert!(!welcome.resumed && welcome.epoch == b, "the session stays, the load is new");
+    assert!(
+        !welcome.resumed && welcome.epoch == b,
+        "the session stays, the load is new"
+    );
 }
 
 #[test]
@@ -237,9 +263,17 @@ fn a_lookup_is_answered_from_the_machine() {
     with_leases(&mut w, 3);
     let b = w.open(id(2), "fe-b");
     let binding = w.promise(2).binding;
-    w.send(id(2), ToStore::Lookup { link: binding.link, duid: binding.duid.clone() });
+    w.send(
+        id(2),
+        ToStore::Lookup {
+            link: binding.link,
+            duid: binding.duid.clone(),
+        },
+    );
     let messages = w.take(id(2));
-    let [FromStore::Lookup { leases, index, .. }] = &messages[..] else { panic!("{messages:?}") };
+    let [FromStore::Lookup { leases, index, .. }] = &messages[..] else {
+        panic!("{messages:?}")
+    };
     assert!(leases.len() == 1 && leases[0].prefix == World::address(2));
     assert_eq!(*index, w.machine.applied());
     assert!(!b.is_none());

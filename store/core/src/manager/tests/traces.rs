@@ -21,7 +21,11 @@ fn sent_traces(w: &mut World, connection: u64) -> Vec<Vec<u64>> {
 }
 
 fn event(traces: &[u64]) -> v1::TraceEvent {
-    v1::TraceEvent { traces: traces.to_vec(), frontend: "somebody-else".into(), ..Default::default() }
+    v1::TraceEvent {
+        traces: traces.to_vec(),
+        frontend: "somebody-else".into(),
+        ..Default::default()
+    }
 }
 
 fn report(w: &mut World, connection: u64, report: TraceReport) -> Vec<TraceOutput> {
@@ -44,7 +48,10 @@ fn trace_start_and_end_reach_current_and_later_frontends() {
     let two = w.hub.start_trace(client(2)).unwrap();
     w.collect();
     assert_eq!(sent_traces(&mut w, 1), [[one.0, two.0]]);
-    assert_eq!(w.hub.connected().into_iter().collect::<Vec<_>>(), [name("fe-a"), name("fe-b")]);
+    assert_eq!(
+        w.hub.connected().into_iter().collect::<Vec<_>>(),
+        [name("fe-a"), name("fe-b")]
+    );
     w.hub.end_trace(one);
     w.hub.end_trace(one);
     w.collect();
@@ -67,17 +74,34 @@ fn trace_start_and_end_reach_current_and_later_frontends() {
 fn events_are_filtered_by_trace_and_labelled_by_connection() {
     let mut w = World::new();
     w.open(id(1), "fe-a");
-    let (one, two) = (w.hub.start_trace(client(1)).unwrap(), w.hub.start_trace(client(2)).unwrap());
+    let (one, two) = (
+        w.hub.start_trace(client(1)).unwrap(),
+        w.hub.start_trace(client(2)).unwrap(),
+    );
     let active = vec![one.0, two.0, 99];
-    let first = TraceReport { in_force: active.clone(), ..TraceReport::default() };
+    let first = TraceReport {
+        in_force: active.clone(),
+        ..TraceReport::default()
+    };
     let fe_a = || name("fe-a");
     assert_eq!(
         report(&mut w, 1, first.clone()),
-        [TraceOutput::Listening(one, fe_a()), TraceOutput::Listening(two, fe_a())]
+        [
+            TraceOutput::Listening(one, fe_a()),
+            TraceOutput::Listening(two, fe_a())
+        ]
     );
     assert_eq!(report(&mut w, 1, first.clone()), [], "reported once");
     let events = vec![event(&[one.0, 99]), event(&[99]), event(&[])];
-    let output = report(&mut w, 1, TraceReport { in_force: active.clone(), dropped: 5, events });
+    let output = report(
+        &mut w,
+        1,
+        TraceReport {
+            in_force: active.clone(),
+            dropped: 5,
+            events,
+        },
+    );
     let mut expected = event(&[one.0]);
     expected.frontend = "fe-a".into();
     assert_eq!(
@@ -88,12 +112,28 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
             TraceOutput::Dropped(two, fe_a(), 5)
         ]
     );
-    let deduplicated =
-        report(&mut w, 1, TraceReport { events: vec![event(&[one.0; 500])], ..TraceReport::default() });
-    let [TraceOutput::Event(once)] = &deduplicated[..] else { panic!("{deduplicated:?}") };
+    let deduplicated = report(
+        &mut w,
+        1,
+        TraceReport {
+            events: vec![event(&[one.0; 500])],
+            ..TraceReport::default()
+        },
+    );
+    let [TraceOutput::Event(once)] = &deduplicated[..] else {
+        panic!("{deduplicated:?}")
+    };
     assert_eq!(once.traces, [one.0], "trace ids are deduplicated");
     let many = vec![event(&[one.0]); 300];
-    let output = report(&mut w, 1, TraceReport { in_force: vec![one.0], dropped: 0, events: many });
+    let output = report(
+        &mut w,
+        1,
+        TraceReport {
+            in_force: vec![one.0],
+            dropped: 0,
+            events: many,
+        },
+    );
     assert_eq!(output.len(), 257);
     assert_eq!(output.last(), Some(&TraceOutput::Dropped(one, fe_a(), 44)));
     // After reconnecting, the frontend is reported as listening again.
@@ -106,7 +146,9 @@ fn events_are_filtered_by_trace_and_labelled_by_connection() {
 fn sec_traces_are_limited_leader_only_and_end_with_the_term() {
     let mut w = World::new();
     w.open(id(1), "fe-a");
-    let ids: Vec<TraceId> = (0..TRACES_MAX as u128).map(|n| w.hub.start_trace(client(n)).unwrap()).collect();
+    let ids: Vec<TraceId> = (0..TRACES_MAX as u128)
+        .map(|n| w.hub.start_trace(client(n)).unwrap())
+        .collect();
     assert_eq!(w.hub.start_trace(client(99)), Err(TraceRefusal::TooMany));
     w.hub.end_trace(ids[0]);
     assert!(w.hub.start_trace(client(99)).is_ok(), "one trace has ended");
@@ -118,5 +160,9 @@ fn sec_traces_are_limited_leader_only_and_end_with_the_term() {
     assert!(!ids.contains(&again), "a number is never used twice");
     w.hello(id(5), "fe-b", None);
     w.commit();
-    assert_eq!(sent_traces(&mut w, 5), [[again.0]], "the previous term's traces have ended");
+    assert_eq!(
+        sent_traces(&mut w, 5),
+        [[again.0]],
+        "the previous term's traces have ended"
+    );
 }

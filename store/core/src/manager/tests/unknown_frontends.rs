@@ -23,7 +23,10 @@ fn fo_301_unknown_frontend_is_refused_until_configured() {
     w.hello(id(1), "fe-x", None);
     w.commit();
     let detail = refusal(&w.take(id(1))).unwrap();
-    assert!(detail.contains("`fe-x` is not in the network configuration") && w.is_closed(id(1)), "{detail}");
+    assert!(
+        detail.contains("`fe-x` is not in the network configuration") && w.is_closed(id(1)),
+        "{detail}"
+    );
     w.apply_network(network("fe-a", "fe-x"));
     w.open(id(2), "fe-x");
 }

@@ -1,16 +1,19 @@
 //! Test harness: a store node without Raft, whose proposals commit on demand.
 
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine};
-use crate::manager::{ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token};
+use crate::manager::{
+    ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token,
+};
 use leasehold_model::session::{
-    FromStore, Heartbeat, Hello, RangeRequest, SessionBatch, StoreEvent, StreamEntry, ToStore, Welcome,
+    FromStore, Heartbeat, Hello, RangeRequest, SessionBatch, StoreEvent, StreamEntry, ToStore,
+    Welcome,
 };
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
-    UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+    RangeId, UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,7 +49,10 @@ pub(super) fn network(primary: &str, secondary: &str) -> v1::Network {
     v1::Network {
         links: vec![v1::Link {
             name: "lan".into(),
-            prefixes: vec![v1::Prefix { address: bytes("2001:db8::"), length_bits: 64 }],
+            prefixes: vec![v1::Prefix {
+                address: bytes("2001:db8::"),
+                length_bits: 64,
+            }],
             ..Default::default()
         }],
         pools: vec![v1::Pool {
@@ -72,14 +78,22 @@ pub(super) fn network(primary: &str, secondary: &str) -> v1::Network {
 
 /// Adds a relationship without pools, so that `frontend` is configured.
 pub(super) fn with_standalone(mut network: v1::Network, frontend: &str) -> v1::Network {
-    let single = v1::Relationship { name: "single".into(), primary: frontend.into(), ..Default::default() };
+    let single = v1::Relationship {
+        name: "single".into(),
+        primary: frontend.into(),
+        ..Default::default()
+    };
     network.relationships.push(single);
     network
 }
 
 impl World {
     pub(super) fn new() -> Self {
-        Self::with(ManagerSettings { load_chunk_len: 4, replay_chunk_len: 4, ..ManagerSettings::default() })
+        Self::with(ManagerSettings {
+            load_chunk_len: 4,
+            replay_chunk_len: 4,
+            ..ManagerSettings::default()
+        })
     }
 
     pub(super) fn with(settings: ManagerSettings) -> Self {
@@ -100,7 +114,10 @@ impl World {
         let now = LocalTime::from_millis(1_000_000);
         let mut world = Self {
             machine: Machine::default(),
-            hub: SessionManager::new(ManagerSettings { survivor_wait: Duration::ZERO, ..settings }),
+            hub: SessionManager::new(ManagerSettings {
+                survivor_wait: Duration::ZERO,
+                ..settings
+            }),
             now,
             clock: LeaderClock::start(ClusterTime::ZERO, now),
             index: 0,
@@ -151,9 +168,14 @@ impl World {
         let batch = CommandBatch::new(self.clock.stamp(self.now), commands);
         let applied = self.machine.apply(index, &batch);
         crate::machine::invariants::check(&self.machine).unwrap();
-        self.hub.on_applied(self.now, index, &applied, &self.machine);
-        for ((token, _), outcome) in pending.into_iter().zip(applied.outcomes.into_iter().skip(others)) {
-            self.hub.on_proposal_outcome(self.now, token, Ok(outcome), &self.machine);
+        self.hub
+            .on_applied(self.now, index, &applied, &self.machine);
+        for ((token, _), outcome) in pending
+            .into_iter()
+            .zip(applied.outcomes.into_iter().skip(others))
+        {
+            self.hub
+                .on_proposal_outcome(self.now, token, Ok(outcome), &self.machine);
         }
         self.collect();
         index
@@ -162,7 +184,8 @@ impl World {
     /// Fails the pending proposals, as on loss of leadership.
     pub(super) fn lose_proposals(&mut self) {
         for (token, _) in std::mem::take(&mut self.pending) {
-            self.hub.on_proposal_outcome(self.now, token, Err(()), &self.machine);
+            self.hub
+                .on_proposal_outcome(self.now, token, Err(()), &self.machine);
         }
         self.collect();
     }
@@ -173,7 +196,10 @@ impl World {
         for output in out {
             match output {
                 ManagerOutput::Send(id, message) => {
-                    assert!(!self.closed.contains(&id), "{id:?} is sent {message:?} after it was closed");
+                    assert!(
+                        !self.closed.contains(&id),
+                        "{id:?} is sent {message:?} after it was closed"
+                    );
                     self.inbox.entry(id).or_default().push(message);
                 }
                 ManagerOutput::Close(id) => {
@@ -189,7 +215,12 @@ impl World {
         self.collect();
     }
 
-    pub(super) fn hello(&mut self, id: ConnectionId, frontend: &str, resume: Option<(Epoch, LogIndex)>) {
+    pub(super) fn hello(
+        &mut self,
+        id: ConnectionId,
+        frontend: &str,
+        resume: Option<(Epoch, LogIndex)>,
+    ) {
         let (resume_epoch, resume_index) = resume.unwrap_or_default();
         let frontend = name(frontend);
         self.send(
@@ -353,9 +384,16 @@ impl World {
     }
 
     /// Requests a range and returns it. The first request gets the pool's first range.
-    pub(super) fn request_range(&mut self, id: ConnectionId, epoch: Epoch, sequence: u64) -> RangeId {
+    pub(super) fn request_range(
+        &mut self,
+        id: ConnectionId,
+        epoch: Epoch,
+        sequence: u64,
+    ) -> RangeId {
         let pool = self.pool();
-        self.batch(id, epoch, sequence, |b| b.requests.push(RangeRequest::new(pool, 1)));
+        self.batch(id, epoch, sequence, |b| {
+            b.requests.push(RangeRequest::new(pool, 1))
+        });
         self.commit();
         let events = events(&self.take(id));
         let granted = events.iter().find_map(|e| match e {
@@ -375,7 +413,10 @@ pub(super) fn entries(messages: &[FromStore]) -> Vec<StreamEntry> {
 }
 
 pub(super) fn events(messages: &[FromStore]) -> Vec<StoreEvent> {
-    entries(messages).into_iter().flat_map(|e| e.events).collect()
+    entries(messages)
+        .into_iter()
+        .flat_map(|e| e.events)
+        .collect()
 }
 
 /// The sequence numbers of the batch outcomes in `messages`.

@@ -21,7 +21,9 @@ impl World {
     /// Checks a Welcome from the current store.
     pub(in crate::sim) fn check_not_witness(&mut self, slot: usize) {
         if self.is_witness(slot) {
-            self.fail(format!("R11: frontend {slot} is welcomed by a store that has lost its updates"));
+            self.fail(format!(
+                "R11: frontend {slot} is welcomed by a store that has lost its updates"
+            ));
         }
     }
 
@@ -31,7 +33,9 @@ impl World {
         for prefix in self.last_clients.keys() {
             match machine.lease(*prefix) {
                 Some(lease) if lease.state == LeaseState::Expired => {
-                    unreported.expired.insert(*prefix, lease.binding.duid.clone());
+                    unreported
+                        .expired
+                        .insert(*prefix, lease.binding.duid.clone());
                 }
                 // An earlier handover has ended it.
                 Some(lease) if lease.state == LeaseState::Reset => {}
@@ -39,7 +43,9 @@ impl World {
             }
         }
         for (slot, front) in self.fronts.iter().enumerate() {
-            if machine.sessions().any(|session| session.frontend == front.id && session.epoch > front.session)
+            if machine
+                .sessions()
+                .any(|session| session.frontend == front.id && session.epoch > front.session)
             {
                 unreported.superseded.insert((slot, front.generation));
             }
@@ -48,9 +54,17 @@ impl World {
 
     /// Whether a handover ended a client's lease that the lost cluster had expired, because only a crashed or
     /// superseded process knew of its extension (docs/reference/limitations.md#after-a-restore).
-    pub(in crate::sim) fn was_never_handed_over(&self, client: usize, by: Promiser, prefix: Prefix) -> bool {
+    pub(in crate::sim) fn was_never_handed_over(
+        &self,
+        client: usize,
+        by: Promiser,
+        prefix: Prefix,
+    ) -> bool {
         let unreported = &self.disasters.unreported;
-        let has_crashed = self.fronts.get(by.0).is_none_or(|front| front.generation != by.1);
+        let has_crashed = self
+            .fronts
+            .get(by.0)
+            .is_none_or(|front| front.generation != by.1);
         self.disasters.reset.contains(&prefix)
             && unreported
                 .expired
@@ -69,12 +83,25 @@ impl World {
             return;
         }
         let machine = &self.store.reference;
-        for client in self.clients.iter().filter(|client| client.plan.churn_percent == 0) {
-            let mut hosts = machine.reservations_above(None).filter_map(|r| r.host.as_ref());
+        for client in self
+            .clients
+            .iter()
+            .filter(|client| client.plan.churn_percent == 0)
+        {
+            let mut hosts = machine
+                .reservations_above(None)
+                .filter_map(|r| r.host.as_ref());
             if !hosts.any(|key| self.matches_host(client.number, key)) {
-                let held = client.associations.iter().flat_map(|ia| &ia.leases).map(|lease| lease.0);
-                let unreserved = held.filter(|prefix| machine.reservations_at(*prefix).next().is_none());
-                self.disasters.must_keep.extend(unreserved.map(|prefix| (client.number, prefix)));
+                let held = client
+                    .associations
+                    .iter()
+                    .flat_map(|ia| &ia.leases)
+                    .map(|lease| lease.0);
+                let unreserved =
+                    held.filter(|prefix| machine.reservations_at(*prefix).next().is_none());
+                self.disasters
+                    .must_keep
+                    .extend(unreserved.map(|prefix| (client.number, prefix)));
             }
         }
     }
@@ -82,22 +109,35 @@ impl World {
     pub(in crate::sim) fn check_leases_kept(&mut self) {
         for (client, prefix) in std::mem::take(&mut self.disasters.must_keep) {
             self.counts.leases_kept_through_disaster += 1;
-            let mut held = self.clients[client].associations.iter().flat_map(|ia| &ia.leases);
+            let mut held = self.clients[client]
+                .associations
+                .iter()
+                .flat_map(|ia| &ia.leases);
             if !held.any(|lease| lease.0 == prefix) {
-                self.fail_as(Kind::Stability, format!("client {client} lost {prefix} in a disaster"));
+                self.fail_as(
+                    Kind::Stability,
+                    format!("client {client} lost {prefix} in a disaster"),
+                );
             }
         }
     }
 
     /// The client that first appears after the latest restore.
     fn newcomer(&self) -> Option<usize> {
-        let restores = usize::try_from(self.counts.clusters_restored).expect("a run has a few restores");
+        let restores =
+            usize::try_from(self.counts.clusters_restored).expect("a run has a few restores");
         (restores <= self.plan.disasters.newcomers).then(|| self.clients.len() - restores)
     }
 
     pub(super) fn admit_newcomer(&mut self) {
         if let Some(client) = self.newcomer() {
-            self.after(0, Event::ClientWake { client, generation: 0 });
+            self.after(
+                0,
+                Event::ClientWake {
+                    client,
+                    generation: 0,
+                },
+            );
         }
     }
 
@@ -109,14 +149,19 @@ impl World {
         if self.store.reference.network().is_none() {
             self.submit_network();
         }
-        let Some(client) = self.newcomer() else { return };
+        let Some(client) = self.newcomer() else {
+            return;
+        };
         self.counts.newcomers_served += 1;
         // After a second disaster, only the frontends' own ranges may be open.
         let is_held = self.store.reference.grants_held_until() != ClusterTime::ZERO;
         if is_held && self.counts.clusters_restored == 1 {
             self.fail("all frontends survived, but the store is still waiting".to_owned());
         } else if !self.clients[client].has_all_leases() {
-            self.fail_as(Kind::Stability, format!("client {client} has no lease a minute after the restore"));
+            self.fail_as(
+                Kind::Stability,
+                format!("client {client} has no lease a minute after the restore"),
+            );
         }
     }
 }

@@ -30,8 +30,13 @@ impl Plan {
     #[must_use]
     pub fn node_reverted(seed: u64) -> Self {
         let mut plan = Self::reassigned(seed, 100, secs(100));
-        plan.stale_quorum(BACKUP_AT, DISASTER_AT, DISASTER_AT + secs(20)..DISASTER_AT + secs(100));
-        plan.with_restart(0, DISASTER_AT + secs(15)).with_restart(1, DISASTER_AT + secs(15))
+        plan.stale_quorum(
+            BACKUP_AT,
+            DISASTER_AT,
+            DISASTER_AT + secs(20)..DISASTER_AT + secs(100),
+        );
+        plan.with_restart(0, DISASTER_AT + secs(15))
+            .with_restart(1, DISASTER_AT + secs(15))
     }
 
     /// Only a backup survives, and its clients solicit again.
@@ -44,8 +49,12 @@ impl Plan {
     #[must_use]
     pub fn expired_backup(seed: u64) -> Self {
         let mut plan = Self::reassigned(seed, 100, secs(5)).with_only_backup(DISASTER_AT);
-        plan.script.push((BACKUP_AT, Step::Clients(ClientAction::Save)));
-        plan.script.push((DISASTER_AT + secs(10), Step::Clients(ClientAction::RollBack)));
+        plan.script
+            .push((BACKUP_AT, Step::Clients(ClientAction::Save)));
+        plan.script.push((
+            DISASTER_AT + secs(10),
+            Step::Clients(ClientAction::RollBack),
+        ));
         plan
     }
 
@@ -53,7 +62,8 @@ impl Plan {
     #[must_use]
     pub fn stale_reservation(seed: u64) -> Self {
         let mut plan = Self::reservation_moved(seed);
-        plan.script.retain(|(_, step)| matches!(step, Step::Host(_)));
+        plan.script
+            .retain(|(_, step)| matches!(step, Step::Host(_)));
         plan.script.push((BACKUP_AT, Step::Backup));
         plan.expect_disasters(secs(5));
         plan.faults_for = secs(600);
@@ -63,7 +73,13 @@ impl Plan {
     /// The only survivor has been disconnected for so long that its ranges have passed to its partner.
     #[must_use]
     pub fn expired_survivor(seed: u64) -> Self {
-        let setup = Setup { clients: 40, addresses: 24, valid_secs: 100, mclt_secs: 20, autonomy_secs: 60 };
+        let setup = Setup {
+            clients: 40,
+            addresses: 24,
+            valid_secs: 100,
+            mclt_secs: 20,
+            autonomy_secs: 60,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(5));
         for client in &mut plan.clients {
@@ -83,7 +99,13 @@ impl Plan {
     /// position that is drawn twice is a duplicate.
     #[must_use]
     pub fn random_ranges_restored(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 1, valid_secs: 300, mclt_secs: 300, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 1,
+            valid_secs: 300,
+            mclt_secs: 300,
+            autonomy_secs: 120,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         let pool = &mut plan.network.pools[0];
         pool.last = (bound(&pool.first) + (1 << 60) - 1).to_be_bytes().to_vec();
@@ -91,24 +113,47 @@ impl Plan {
         for client in plan.clients.iter_mut().step_by(2) {
             client.churn_percent = 60;
         }
-        plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
-        plan.with_restart(0, DISASTER_AT).with_restart(1, DISASTER_AT)
+        plan.during(
+            DISASTER_AT,
+            Nanos::MAX,
+            Fault::Disaster(Disaster::BackupLostToo),
+        );
+        plan.with_restart(0, DISASTER_AT)
+            .with_restart(1, DISASTER_AT)
     }
 
     /// The whole site is reverted, so no frontend can report the loss. The operator recovers before any client is
     /// served, and the frontends then hand over an outdated state.
     #[must_use]
     pub fn site_reverted(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 8, valid_secs: 300, mclt_secs: 300, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs: 300,
+            mclt_secs: 300,
+            autonomy_secs: 120,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(40));
         plan.script.push((secs(20), Step::Backup));
-        plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(Disaster::StoreReverted));
+        plan.during(
+            DISASTER_AT,
+            Nanos::MAX,
+            Fault::Disaster(Disaster::StoreReverted),
+        );
         for frontend in 0..2 {
             plan.during(0, secs(21), client_cut(2 * frontend));
-            plan.during(DISASTER_AT, DISASTER_AT + secs(50), client_cut(2 * frontend));
+            plan.during(
+                DISASTER_AT,
+                DISASTER_AT + secs(50),
+                client_cut(2 * frontend),
+            );
             // A frontend that has yet to be killed would report the loss.
-            plan.during(DISASTER_AT - secs(1), DISASTER_AT + secs(1), Fault::FrontCrash { frontend });
+            plan.during(
+                DISASTER_AT - secs(1),
+                DISASTER_AT + secs(1),
+                Fault::FrontCrash { frontend },
+            );
         }
         plan
     }
@@ -118,18 +163,25 @@ impl Plan {
     fn noticed_late(seed: u64, disaster: Disaster) -> Self {
         let mut plan = Self::reassigned(seed, 100, secs(100));
         plan.during(DISASTER_AT, Nanos::MAX, Fault::Disaster(disaster));
-        plan.with_restart(0, DISASTER_AT).with_restart(1, DISASTER_AT + secs(20))
+        plan.with_restart(0, DISASTER_AT)
+            .with_restart(1, DISASTER_AT + secs(20))
     }
 
     /// All clients release their leases just after the backup.
     fn reassigned(seed: u64, valid_secs: u32, recovery_delay: Nanos) -> Self {
-        let setup =
-            Setup { clients: 20, addresses: 8, valid_secs, mclt_secs: valid_secs, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs,
+            mclt_secs: valid_secs,
+            autonomy_secs: 120,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.send_stall_probability = 0.0;
         plan.expect_disasters(recovery_delay);
         plan.script.push((BACKUP_AT, Step::Backup));
-        plan.script.push((BACKUP_AT + secs(1), Step::Clients(ClientAction::Release)));
+        plan.script
+            .push((BACKUP_AT + secs(1), Step::Clients(ClientAction::Release)));
         plan
     }
 

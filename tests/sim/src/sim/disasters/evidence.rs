@@ -12,14 +12,22 @@ use leasehold_store_core::machine::Command;
 impl Plan {
     /// If a client renews a lease that it released after the backup, nothing shows that the claim is false.
     pub(super) fn remove_false_claims(&mut self) {
-        for client in self.clients.iter_mut().filter(|client| client.quirk != Quirk::NoElapsedTime) {
+        for client in self
+            .clients
+            .iter_mut()
+            .filter(|client| client.quirk != Quirk::NoElapsedTime)
+        {
             client.quirk = Quirk::None;
         }
     }
 
     /// The wait after a restore cannot cover a lifetime that is longer than any in the surviving data.
     pub(in crate::sim) fn lifetime_max_secs(&self) -> u32 {
-        if self.may_lose_settings() { self.network.pools[0].valid_lifetime_secs } else { u32::MAX }
+        if self.may_lose_settings() {
+            self.network.pools[0].valid_lifetime_secs
+        } else {
+            u32::MAX
+        }
     }
 
     /// The same applies to the other durations of a pool.
@@ -28,11 +36,18 @@ impl Plan {
             return;
         }
         for pool in &mut network.pools {
-            let Some(first) = self.network.pools.iter().find(|first| first.kind == pool.kind) else {
+            let Some(first) = self
+                .network
+                .pools
+                .iter()
+                .find(|first| first.kind == pool.kind)
+            else {
                 continue;
             };
             pool.valid_lifetime_secs = pool.valid_lifetime_secs.min(first.valid_lifetime_secs);
-            pool.preferred_lifetime_secs = pool.preferred_lifetime_secs.min(first.preferred_lifetime_secs);
+            pool.preferred_lifetime_secs = pool
+                .preferred_lifetime_secs
+                .min(first.preferred_lifetime_secs);
             pool.mclt_secs = pool.mclt_secs.min(first.mclt_secs);
             pool.autonomy_ms = pool.autonomy_ms.min(first.autonomy_ms);
         }
@@ -48,7 +63,11 @@ impl World {
     /// Whether a process has had a batch applied that the store has lost.
     pub(super) fn is_witness(&self, slot: usize) -> bool {
         let front = &self.fronts[slot];
-        let is_ahead = self.disasters.loss.as_ref().is_some_and(|loss| front.answered > loss.kept);
+        let is_ahead = self
+            .disasters
+            .loss
+            .as_ref()
+            .is_some_and(|loss| front.answered > loss.kept);
         is_ahead
             && front.answered.index.0 > 0
             && !self.shares_history(slot)
@@ -60,14 +79,23 @@ impl World {
     pub(in crate::sim) fn has_unnoticed_session(&self) -> bool {
         let machine = &self.store.reference;
         let status = |front: &Front| front.engine.status(front.clock.local(self.now)).leases;
-        let running = || self.fronts.iter().filter(|front| front.up && !front.session.is_none());
+        let running = || {
+            self.fronts
+                .iter()
+                .filter(|front| front.up && !front.session.is_none())
+        };
         let is_informed = |id: &FrontendId| {
             let mut processes = running().filter(|front| front.id == *id).map(status);
             processes.all(|status| status.is_loaded && status.log_index == machine.applied())
         };
         running().any(|front| {
-            let is_superseded = machine.sessions().any(|s| s.frontend == front.id && s.epoch > front.session);
-            let relationships = machine.network().into_iter().flat_map(|network| &network.relationships);
+            let is_superseded = machine
+                .sessions()
+                .any(|s| s.frontend == front.id && s.epoch > front.session);
+            let relationships = machine
+                .network()
+                .into_iter()
+                .flat_map(|network| &network.relationships);
             let mut own = relationships.filter(|r| r.has_partner(&front.id));
             is_superseded
                 && !status(front).is_superseded

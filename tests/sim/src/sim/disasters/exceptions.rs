@@ -37,11 +37,16 @@ pub(super) struct Exceptions {
 
 impl World {
     pub(in crate::sim) fn record_election(&mut self) {
-        self.disasters.contact.first_elected_at.get_or_insert(self.now);
+        self.disasters
+            .contact
+            .first_elected_at
+            .get_or_insert(self.now);
     }
 
     pub(in crate::sim) fn record_hello(&mut self, node: usize, slot: usize, hello: &Hello) {
-        self.disasters.hellos.insert(hello.frontend.clone(), hello.evidence());
+        self.disasters
+            .hellos
+            .insert(hello.frontend.clone(), hello.evidence());
         if self.store.leader == Some(node) && self.is_witness(slot) {
             self.record_witness();
         }
@@ -70,13 +75,25 @@ impl World {
             && !disasters.exceptions.reported_at.contains_key(&before)
             && !disasters.exceptions.known_reverted.contains(&before)
         {
-            disasters.exceptions.successors.insert(self.store.history, self.now + self.plan.settling_for);
+            disasters
+                .exceptions
+                .successors
+                .insert(self.store.history, self.now + self.plan.settling_for);
         }
-        let has_waited = disasters.contact.first_elected_at.is_some_and(|at| self.now >= at + HEAD_START)
-            || self.fronts.iter().all(|front| disasters.hellos.contains_key(&front.id));
+        let has_waited = disasters
+            .contact
+            .first_elected_at
+            .is_some_and(|at| self.now >= at + HEAD_START)
+            || self
+                .fronts
+                .iter()
+                .all(|front| disasters.hellos.contains_key(&front.id));
         let is_unnoticed = disasters.loss.is_some() && self.store.reference.data_loss().is_empty();
         if is_unnoticed && has_waited && !disasters.contact.has_witness {
-            disasters.exceptions.misled.insert((slot, self.fronts[slot].generation), self.store.history);
+            disasters
+                .exceptions
+                .misled
+                .insert((slot, self.fronts[slot].generation), self.store.history);
             self.counts.admitted_before_witness += 1;
             trace!(self, "frontend {slot} is admitted before any witness");
         }
@@ -86,15 +103,24 @@ impl World {
     pub(in crate::sim) fn is_misled(&self, slot: usize) -> bool {
         let (front, exceptions) = (&self.fronts[slot], &self.disasters.exceptions);
         let history = front.answered.history;
-        let is_in_successor = exceptions.successors.get(&history).is_some_and(|until| self.now < *until);
+        let is_in_successor = exceptions
+            .successors
+            .get(&history)
+            .is_some_and(|until| self.now < *until);
         (is_in_successor || exceptions.misled.get(&(slot, front.generation)) == Some(&history))
-            && exceptions.reported_at.get(&history).is_none_or(|index| front.claims.read < *index)
+            && exceptions
+                .reported_at
+                .get(&history)
+                .is_none_or(|index| front.claims.read < *index)
     }
 
     /// A Reply assigns, extends or withdraws a lease.
     pub(in crate::sim) fn record_answer_for(&mut self, slot: usize, prefix: Prefix) {
         if self.is_misled(slot) {
-            self.disasters.exceptions.affected.insert(prefix, self.now + self.plan.settling_for);
+            self.disasters
+                .exceptions
+                .affected
+                .insert(prefix, self.now + self.plan.settling_for);
         }
     }
 

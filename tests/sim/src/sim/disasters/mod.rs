@@ -73,7 +73,11 @@ impl World {
     /// Takes a backup, and a snapshot of every node's disk.
     pub(super) fn take_backup(&mut self) {
         if self.disasters.loss.is_none() {
-            trace!(self, "a backup is taken at index {}", self.store.reference.applied());
+            trace!(
+                self,
+                "a backup is taken at index {}",
+                self.store.reference.applied()
+            );
             self.disasters.backup = Some(self.image_of(&self.store.reference));
         }
     }
@@ -83,7 +87,10 @@ impl World {
             return self.after(secs(2), Event::InjectFault(Fault::Disaster(disaster)));
         }
         self.record_leases_to_keep();
-        let mut loss = Loss { kept: Position::default(), survivor: None };
+        let mut loss = Loss {
+            kept: Position::default(),
+            survivor: None,
+        };
         match (disaster, self.disasters.backup.clone()) {
             (Disaster::MajorityLost { survivor }, _) => {
                 self.counts.disasters_majority_lost += 1;
@@ -121,7 +128,10 @@ impl World {
     /// The store keeps running with older data.
     pub(super) fn revert_store(&mut self, image: &Image) {
         trace!(self, "the store is reverted to {:?}", image.position);
-        self.begin_loss(Loss { kept: image.position, survivor: None });
+        self.begin_loss(Loss {
+            kept: image.position,
+            survivor: None,
+        });
         self.replace_store(image);
     }
 
@@ -135,13 +145,21 @@ impl World {
             return;
         }
         let machine = &self.store.reference;
-        if !self.plan.disasters.loses_data || machine.data_loss()[0].session.cluster == machine.cluster_id() {
+        if !self.plan.disasters.loses_data
+            || machine.data_loss()[0].session.cluster == machine.cluster_id()
+        {
             self.fail(format!("false alarm: {:?}", machine.data_loss()));
         } else {
             // The frontend was unreachable when the operator last recovered.
             self.counts.late_witnesses += 1;
-            let kept = Position { history: self.store.history, index: machine.applied() };
-            self.begin_loss(Loss { kept, survivor: None });
+            let kept = Position {
+                history: self.store.history,
+                index: machine.applied(),
+            };
+            self.begin_loss(Loss {
+                kept,
+                survivor: None,
+            });
         }
     }
 

@@ -57,14 +57,23 @@ impl Plan {
         use Flavour::{Alone, Auto, Balanced, Scarce, Single, Three};
         let mut rng = SmallRng::seed_from_u64(!seed ^ STREAM);
         let flavours = [Alone, Auto, Balanced, Scarce, Scarce, Single, Three];
-        let mut plan = Self::new(seed, flavours[rng.random_range(0..flavours.len())], Sabotage::None);
+        let mut plan = Self::new(
+            seed,
+            flavours[rng.random_range(0..flavours.len())],
+            Sabotage::None,
+        );
         for client in &mut plan.clients {
             client.churn_percent = 40;
         }
-        (plan.operator, plan.fault_gap) = (Operator::Careful, rng.random_range(secs(60)..secs(300)));
+        (plan.operator, plan.fault_gap) =
+            (Operator::Careful, rng.random_range(secs(60)..secs(300)));
         for _ in 0..rng.random_range(0..30) {
             let at = rng.random_range(0..plan.faults_for);
-            plan.during(at, at + rng.random_range(0..secs(400)), Fault::Configure { seed: rng.random() });
+            plan.during(
+                at,
+                at + rng.random_range(0..secs(400)),
+                Fault::Configure { seed: rng.random() },
+            );
         }
         plan.with_disasters().with_hosts()
     }
@@ -75,12 +84,17 @@ impl Plan {
     pub fn frontends_survive(seed: u64) -> Self {
         use Flavour::{Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three};
         let mut rng = SmallRng::seed_from_u64(seed ^ STREAM);
-        let flavours = [Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three];
+        let flavours = [
+            Alone, Auto, Balanced, CommitWait, Large, Pairs, Roomy, Shared, Three,
+        ];
         let mut plan = Self::quiet(seed, flavours[rng.random_range(0..flavours.len())]);
         for client in plan.clients.iter_mut().step_by(2) {
             client.churn_percent = 40;
         }
-        let newcomer = ClientPlan { churn_percent: 0, ..plan.clients[0].clone() };
+        let newcomer = ClientPlan {
+            churn_percent: 0,
+            ..plan.clients[0].clone()
+        };
         plan.clients.extend([newcomer.clone(), newcomer]);
         // Hosts are edited until this time.
         plan.faults_for = secs(200);
@@ -107,7 +121,15 @@ impl Plan {
         plan.expect_disasters(secs(5));
         plan.faults_for = secs(120);
         plan.during(secs(70), secs(71), Fault::FrontCrash { frontend: 0 });
-        plan.during(secs(100), secs(110), Fault::StoreCut { slot: 0, up: true, down: true });
+        plan.during(
+            secs(100),
+            secs(110),
+            Fault::StoreCut {
+                slot: 0,
+                up: true,
+                down: true,
+            },
+        );
         for at in [secs(70), secs(100)] {
             plan.during(at, Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
         }
@@ -118,14 +140,33 @@ impl Plan {
     /// one, which assigns addresses that have passed to other clients since the snapshot.
     #[must_use]
     pub fn witness_arrives_late(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 8, valid_secs: 100, mclt_secs: 100, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs: 100,
+            mclt_secs: 100,
+            autonomy_secs: 120,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(100));
         plan.script.push((secs(70), Step::Backup));
-        plan.script.push((secs(71), Step::Clients(ClientAction::Release)));
+        plan.script
+            .push((secs(71), Step::Clients(ClientAction::Release)));
         plan.during(secs(200), secs(201), Fault::FrontCrash { frontend: 0 });
-        plan.during(secs(200), secs(260), Fault::StoreCut { slot: 2, up: true, down: true });
-        plan.during(secs(200), Nanos::MAX, Fault::Disaster(Disaster::StoreReverted));
+        plan.during(
+            secs(200),
+            secs(260),
+            Fault::StoreCut {
+                slot: 2,
+                up: true,
+                down: true,
+            },
+        );
+        plan.during(
+            secs(200),
+            Nanos::MAX,
+            Fault::Disaster(Disaster::StoreReverted),
+        );
         plan
     }
 
@@ -133,14 +174,36 @@ impl Plan {
     /// partner, the only witness, is unreachable.
     #[must_use]
     pub fn session_without_network(seed: u64) -> Self {
-        let setup = Setup { clients: 20, addresses: 8, valid_secs: 100, mclt_secs: 100, autonomy_secs: 120 };
+        let setup = Setup {
+            clients: 20,
+            addresses: 8,
+            valid_secs: 100,
+            mclt_secs: 100,
+            autonomy_secs: 120,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(20));
         plan.network.relationships[0].buckets = BucketMode::LoadBalancing.into();
         plan.during(secs(100), secs(101), Fault::FrontCrash { frontend: 0 });
-        plan.during(secs(100), secs(145), Fault::StoreCut { slot: 2, up: true, down: true });
-        plan.during(secs(100), Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
-        plan.during(secs(130), Nanos::MAX, Fault::Disaster(Disaster::EmptyCluster));
+        plan.during(
+            secs(100),
+            secs(145),
+            Fault::StoreCut {
+                slot: 2,
+                up: true,
+                down: true,
+            },
+        );
+        plan.during(
+            secs(100),
+            Nanos::MAX,
+            Fault::Disaster(Disaster::BackupLostToo),
+        );
+        plan.during(
+            secs(130),
+            Nanos::MAX,
+            Fault::Disaster(Disaster::EmptyCluster),
+        );
         plan
     }
 
@@ -148,18 +211,40 @@ impl Plan {
     /// and the store is lost before they have renewed again.
     #[must_use]
     pub fn extensions_never_reported(seed: u64) -> Self {
-        let setup = Setup { clients: 8, addresses: 16, valid_secs: 100, mclt_secs: 100, autonomy_secs: 300 };
+        let setup = Setup {
+            clients: 8,
+            addresses: 16,
+            valid_secs: 100,
+            mclt_secs: 100,
+            autonomy_secs: 300,
+        };
         let (mut plan, _) = Self::from_setup(seed, &setup);
         plan.expect_disasters(secs(3));
         plan.during(0, secs(200), client_cut(2));
-        plan.during(secs(70), secs(200), Fault::StoreCut { slot: 0, up: true, down: true });
+        plan.during(
+            secs(70),
+            secs(200),
+            Fault::StoreCut {
+                slot: 0,
+                up: true,
+                down: true,
+            },
+        );
         plan.during(secs(199), secs(200), Fault::FrontCrash { frontend: 0 });
-        plan.during(secs(203), Nanos::MAX, Fault::Disaster(Disaster::BackupLostToo));
+        plan.during(
+            secs(203),
+            Nanos::MAX,
+            Fault::Disaster(Disaster::BackupLostToo),
+        );
         plan
     }
 
     pub(in crate::sim) fn expect_disasters(&mut self, recovery_delay: Nanos) {
-        self.disasters = DisasterPlan { loses_data: true, recovery_delay, ..DisasterPlan::default() };
+        self.disasters = DisasterPlan {
+            loses_data: true,
+            recovery_delay,
+            ..DisasterPlan::default()
+        };
         self.remove_false_claims();
     }
 
@@ -177,9 +262,16 @@ impl Plan {
             4 => Disaster::BackupLostToo,
             5 => Disaster::EmptyCluster,
             6 => Disaster::StoreReverted,
-            _ => return self.stale_quorum(since, at, at + ms(1)..at + self.disasters.recovery_delay),
+            _ => {
+                return self.stale_quorum(
+                    since,
+                    at,
+                    at + ms(1)..at + self.disasters.recovery_delay,
+                );
+            }
         };
-        self.script.push((at, Step::Inject(Fault::Disaster(disaster))));
+        self.script
+            .push((at, Step::Inject(Fault::Disaster(disaster))));
     }
 
     /// A minority is partitioned from `since`, and another node is reverted at `at`. During `alone`, these nodes form
@@ -192,7 +284,10 @@ impl Plan {
         for node in reverted + 1..self.nodes {
             self.during(at, alone.end, Fault::NodeCrash { node });
         }
-        self.script.push((at, Step::Inject(Fault::Disaster(Disaster::NodeReverted { node: reverted }))));
+        self.script.push((
+            at,
+            Step::Inject(Fault::Disaster(Disaster::NodeReverted { node: reverted })),
+        ));
     }
 
     /// Partitions, restarts, loses or spares a frontend around the time of a disaster.
@@ -201,9 +296,18 @@ impl Plan {
         let late = soon + rng.random_range(0..secs(600));
         match rng.random_range(0..6) {
             0 | 1 => {
-                let from = at.saturating_sub(rng.random_range(0..secs(600)) >> rng.random_range(0..4));
+                let from =
+                    at.saturating_sub(rng.random_range(0..secs(600)) >> rng.random_range(0..4));
                 let until = if rng.random() { soon } else { late };
-                self.during(from, until, Fault::StoreCut { slot: frontend * 2, up: true, down: true });
+                self.during(
+                    from,
+                    until,
+                    Fault::StoreCut {
+                        slot: frontend * 2,
+                        up: true,
+                        down: true,
+                    },
+                );
             }
             2 => self.during(soon, soon + secs(1), Fault::FrontCrash { frontend }),
             3 => self.during(at, late, Fault::FrontCrash { frontend }),

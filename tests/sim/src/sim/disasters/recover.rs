@@ -21,13 +21,18 @@ impl World {
     pub(in crate::sim) fn restore_from_export(&mut self) {
         let image = self.image_of(&self.store.reference);
         self.disasters.incarnation_max = self.store.reference.newest_epoch().incarnation() + 1;
-        let options = RestoreOptions { same_network: true, ..Default::default() };
+        let options = RestoreOptions {
+            same_network: true,
+            ..Default::default()
+        };
         self.restore_cluster(&image, self.disasters.incarnation_max, options);
     }
 
     /// Restores the cluster as the planner decides.
     pub(in crate::sim) fn recover(&mut self) {
-        let Some(loss) = self.disasters.loss.take() else { return };
+        let Some(loss) = self.disasters.loss.take() else {
+            return;
+        };
         self.count_frontends();
         let (plan, image) = match self.plan_recovery(&loss) {
             Ok(planned) => planned,
@@ -35,7 +40,10 @@ impl World {
         };
         trace!(self, "the operator carries out {plan:?}");
         if self.is_loss_unreported() {
-            self.disasters.exceptions.known_reverted.insert(self.store.history);
+            self.disasters
+                .exceptions
+                .known_reverted
+                .insert(self.store.history);
         }
         let source = image.machine();
         let mut incarnation = u16::try_from(plan.incarnation).expect("a run has a few restores");
@@ -45,9 +53,11 @@ impl World {
         }
         // A reverted store has written new entries on top of old leases.
         let is_reverted = image.position.history == self.store.history;
-        let same_network = !is_reverted && self.disasters.changed_at < image.saved_at() && self.rng.random();
+        let same_network =
+            !is_reverted && self.disasters.changed_at < image.saved_at() && self.rng.random();
 
-        let is_repeated = self.disasters.restored_from.replace(image.position) == Some(image.position);
+        let is_repeated =
+            self.disasters.restored_from.replace(image.position) == Some(image.position);
         self.counts.restores_of_same_backup += u64::from(is_repeated && source.cluster().is_some());
         self.counts.restores_with_same_network += u64::from(same_network);
         self.disasters.incarnation_max = self.disasters.incarnation_max.max(incarnation);
@@ -57,14 +67,24 @@ impl World {
         self.restore_cluster(
             &image,
             incarnation,
-            RestoreOptions { same_network, predecessors, age, ..Default::default() },
+            RestoreOptions {
+                same_network,
+                predecessors,
+                age,
+                ..Default::default()
+            },
         );
         // Commands that are still queued would always arrive before the handover.
         if self.rng.random_bool(0.8) {
             self.operator.pending.clear();
         }
         self.admit_newcomer();
-        self.after(secs(60), Event::RestoreCheck { history: self.store.history });
+        self.after(
+            secs(60),
+            Event::RestoreCheck {
+                history: self.store.history,
+            },
+        );
     }
 
     /// Whether only the operator knows of the loss.
@@ -76,22 +96,38 @@ impl World {
     fn plan_recovery(&self, loss: &Loss) -> Result<(Restore, Image), String> {
         let running = &self.store.reference;
         let is_running = running.cluster().is_some();
-        let mut data = if is_running { Some(self.image_of(running)) } else { loss.survivor.clone() };
+        let mut data = if is_running {
+            Some(self.image_of(running))
+        } else {
+            loss.survivor.clone()
+        };
         let mut backup = self.disasters.backup.clone();
-        let options = Options { reverted: self.is_loss_unreported(), ..Options::default() };
+        let options = Options {
+            reverted: self.is_loss_unreported(),
+            ..Options::default()
+        };
         loop {
             let survey = self.survey(data.as_ref(), is_running);
-            let mut sources: Vec<Source> = backup.iter().map(|image| self.source(image, true)).collect();
-            let plan = diagnose(&survey, &sources, &options).transpose().unwrap_or_else(|| {
-                sources.extend(data.iter().map(|image| self.source(image, false)));
-                plan_restore(&survey, &sources, &options)
-            });
+            let mut sources: Vec<Source> = backup
+                .iter()
+                .map(|image| self.source(image, true))
+                .collect();
+            let plan = diagnose(&survey, &sources, &options)
+                .transpose()
+                .unwrap_or_else(|| {
+                    sources.extend(data.iter().map(|image| self.source(image, false)));
+                    plan_restore(&survey, &sources, &options)
+                });
             match plan {
                 Ok(Plan::Restore(plan)) => {
-                    let image = plan.source.and_then(|index| backup.into_iter().chain(data).nth(index));
+                    let image = plan
+                        .source
+                        .and_then(|index| backup.into_iter().chain(data).nth(index));
                     return Ok((plan, image.unwrap_or_default()));
                 }
-                Err(Refusal::UnrelatedBackup(_) | Refusal::OtherSite(_)) if backup.is_some() => backup = None,
+                Err(Refusal::UnrelatedBackup(_) | Refusal::OtherSite(_)) if backup.is_some() => {
+                    backup = None
+                }
                 Err(Refusal::OtherSite(_)) if data.is_some() => data = None,
                 other => return Err(format!("{other:?}")),
             }
@@ -100,13 +136,23 @@ impl World {
 
     /// What the nodes report. Unless their cluster is running, at most the first has `data`.
     fn survey(&self, data: Option<&Image>, is_running: bool) -> Survey {
-        let member =
-            |raft_id| v1::StoreNodeInfo { name: format!("node-{raft_id}"), raft_id, ..Default::default() };
+        let member = |raft_id| v1::StoreNodeInfo {
+            name: format!("node-{raft_id}"),
+            raft_id,
+            ..Default::default()
+        };
         let members: Vec<_> = (1..=self.store.nodes.len() as u64).map(member).collect();
         let hellos = self.disasters.hellos.iter().map(|(frontend, session)| {
             let previous = session.as_ref().map(Into::into);
-            let hello = v1::Hello { frontend: frontend.to_string(), previous, ..Default::default() };
-            v1::SeenHello { hello: Some(hello), age_ms: 0 }
+            let hello = v1::Hello {
+                frontend: frontend.to_string(),
+                previous,
+                ..Default::default()
+            };
+            v1::SeenHello {
+                hello: Some(hello),
+                age_ms: 0,
+            }
         });
         let machine = data.map(Image::machine);
         let mut survey = Survey::default();
@@ -147,7 +193,9 @@ impl World {
     fn count_frontends(&mut self) {
         for processes in self.fronts.chunks(2) {
             match self.disasters.hellos.get(&processes[0].id) {
-                _ if processes.iter().all(|front| !front.up) => self.counts.restores_frontend_lost += 1,
+                _ if processes.iter().all(|front| !front.up) => {
+                    self.counts.restores_frontend_lost += 1
+                }
                 Some(Some(_)) => self.counts.restores_frontend_alive += 1,
                 Some(None) => self.counts.restores_frontend_restarted += 1,
                 None => self.counts.restores_frontend_unreachable += 1,
@@ -157,7 +205,9 @@ impl World {
 }
 
 fn incarnation_of(machine: &Machine) -> u32 {
-    machine.cluster().map_or(0, |(_, incarnation)| incarnation.into())
+    machine
+        .cluster()
+        .map_or(0, |(_, incarnation)| incarnation.into())
 }
 
 /// Fills in what a node with this state reports to `recover`.
@@ -180,7 +230,10 @@ fn describe(node: &mut Node, machine: &Machine, raft_id: u64, is_leader: bool) {
         network_version: machine.network().map_or(0, |network| network.version),
         lost_leases_until_ms: machine.old_promises_until().as_millis(),
         data_loss: machine.data_loss().iter().map(Into::into).collect(),
-        frontends_handed_over: machine.frontends_handed_over().map(ToString::to_string).collect(),
+        frontends_handed_over: machine
+            .frontends_handed_over()
+            .map(ToString::to_string)
+            .collect(),
         ..Default::default()
     };
 }

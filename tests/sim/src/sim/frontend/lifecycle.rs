@@ -20,12 +20,17 @@ impl World {
         }
         front.up = true;
         front.generation += 1;
-        let limits =
-            Limits { updates_per_batch_max: self.plan.updates_per_batch_max, ..Limits::production() };
+        let limits = Limits {
+            updates_per_batch_max: self.plan.updates_per_batch_max,
+            ..Limits::production()
+        };
         front.engine = engine(&front.id, front.generation, limits);
         if self.plan.journals {
             let machine = u8::try_from(slot).expect("a run has a handful of frontends");
-            front.disk.get_or_insert_with(|| Disk::new(machine)).open(&mut front.engine);
+            front
+                .disk
+                .get_or_insert_with(|| Disk::new(machine))
+                .open(&mut front.engine);
         }
         front.paused = false;
         front.clock_stopped_at = None;
@@ -89,7 +94,15 @@ impl World {
         front.paused_until = self.now.saturating_add(duration);
         front.clock_stopped_at = stops_clock.then_some(self.now);
         let generation = front.generation;
-        trace!(self, "frontend {slot} is paused{}", if stops_clock { ", including its clock" } else { "" });
+        trace!(
+            self,
+            "frontend {slot} is paused{}",
+            if stops_clock {
+                ", including its clock"
+            } else {
+                ""
+            }
+        );
         self.after(duration, Event::FrontResume { slot, generation });
     }
 
@@ -105,7 +118,9 @@ impl World {
             let local = front.clock.local(now);
             // The shell detects the pause only if its clocks have diverged by more than a second.
             if now - since > secs(1) {
-                front.engine.clock_jumped(local, Duration::from_nanos(now - since));
+                front
+                    .engine
+                    .clock_jumped(local, Duration::from_nanos(now - since));
             } else {
                 front.clock_lag += Duration::from_nanos(now - since);
             }

@@ -45,7 +45,11 @@ impl Plan {
                 _ => MachineFault::Reverted(rng.random_range(1..12)),
             };
             let frontend = rng.random_range(0..self.frontends.len());
-            self.during(at, at + rng.random_range(ms(100)..secs(120)), Fault::Machine { frontend, fault });
+            self.during(
+                at,
+                at + rng.random_range(ms(100)..secs(120)),
+                Fault::Machine { frontend, fault },
+            );
             at += rng.random_range(self.fault_gap..self.fault_gap * 10);
         }
         self
@@ -79,7 +83,11 @@ impl World {
             MachineFault::DamagedFile => {
                 self.counts.frontend_files_damaged += 1;
                 let is_journal = self.rng.random_bool(0.8);
-                let file = if is_journal { &mut disk.cached.journal } else { &mut disk.cached.working_set };
+                let file = if is_journal {
+                    &mut disk.cached.journal
+                } else {
+                    &mut disk.cached.working_set
+                };
                 let at = self.rng.random_range(0..=file.len());
                 match (self.rng.random_range(0..3), &mut file[at..]) {
                     (0, [byte, ..]) => *byte ^= 1 << self.rng.random_range(0..8),
@@ -95,8 +103,11 @@ impl World {
     /// that it will have forgotten.
     fn revert(&mut self, slot: usize, batches: u64) {
         let front = &self.fronts[slot];
-        let Some(session) = self.store.reference.session(front.session) else { return };
-        if front.paused || front.stopping || !front.batches.is_empty() || !self.shares_history(slot) {
+        let Some(session) = self.store.reference.session(front.session) else {
+            return;
+        };
+        if front.paused || front.stopping || !front.batches.is_empty() || !self.shares_history(slot)
+        {
             return;
         }
         let forgotten = (1..=batches).map(|n| {

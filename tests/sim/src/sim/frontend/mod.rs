@@ -21,7 +21,9 @@ use crate::disk::Disk;
 use leasehold_frontend_core::codec::Discard;
 use leasehold_frontend_core::codec::wire::SERVER_PORT;
 use leasehold_frontend_core::engine::leases::Notification;
-use leasehold_frontend_core::engine::{Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings};
+use leasehold_frontend_core::engine::{
+    Engine, Interface, Limits, Packet, ReplySink, ReplyTo, Settings,
+};
 use leasehold_model::network::Network;
 use leasehold_model::session::{
     FromStore, HostProof, InterfaceHealth, RefusalReason, SessionBatch, StoreEvent, ToStore,
@@ -182,7 +184,11 @@ impl Front {
 fn engine(id: &FrontendId, generation: u64, limits: Limits) -> Engine {
     let mut hash_key = [3; 16];
     hash_key[..8].copy_from_slice(&generation.to_be_bytes());
-    let mut engine = Engine::new(Settings { frontend: id.clone(), hash_key, limits });
+    let mut engine = Engine::new(Settings {
+        frontend: id.clone(),
+        hash_key,
+        limits,
+    });
     let interface = |index, name: &str, link: Option<&str>| Interface {
         index,
         name: name.to_owned(),
@@ -201,7 +207,9 @@ impl World {
     pub(super) fn datagram(&mut self, slot: usize, datagram: Datagram) {
         let direct = datagram.interface_index == LINK_INTERFACE;
         let front = &mut self.fronts[slot];
-        if front.rx_blocked[if direct { DIRECT } else { RELAYED }] > 0 || (direct && front.link_down > 0) {
+        if front.rx_blocked[if direct { DIRECT } else { RELAYED }] > 0
+            || (direct && front.link_down > 0)
+        {
             self.counts.datagrams_lost += 1;
             return;
         }
@@ -262,7 +270,9 @@ impl World {
         self.fronts[slot].engine.on_wake(now);
         self.fronts[slot].engine.begin_batch(now);
         for _ in 0..ROUND_MAX {
-            let Some(input) = self.fronts[slot].inbox.pop_front() else { break };
+            let Some(input) = self.fronts[slot].inbox.pop_front() else {
+                break;
+            };
             self.front_input(slot, now, input);
             if !self.fronts[slot].up {
                 return;
@@ -275,8 +285,12 @@ impl World {
         front.engine.tick(now, &mut front.sink);
         self.drain_front(slot, now);
         // Check before sending: even if a Reply is dropped, the frontend has recorded its promise.
-        let computed: Vec<Vec<u8>> =
-            self.fronts[slot].sink.replies.iter().map(|(_, bytes)| bytes.clone()).collect();
+        let computed: Vec<Vec<u8>> = self.fronts[slot]
+            .sink
+            .replies
+            .iter()
+            .map(|(_, bytes)| bytes.clone())
+            .collect();
         for bytes in &computed {
             self.check_reply(slot, bytes);
         }
@@ -289,7 +303,12 @@ impl World {
             self.counts.frontend_pauses += 1;
             self.front_pause(slot, duration, false);
             if self.plan.drop_while_stalled {
-                let fault = Fault::ClientCut { slot, path: Path::All, deaf: true, mute: false };
+                let fault = Fault::ClientCut {
+                    slot,
+                    path: Path::All,
+                    deaf: true,
+                    mute: false,
+                };
                 self.inject_fault(fault);
                 self.after(duration, Event::ClearFault(fault));
             }
@@ -305,7 +324,9 @@ impl World {
             return;
         }
         front.health_at = now + Duration::from_secs(1);
-        front.relays.retain(|_, at| now.saturating_since(*at) < Duration::from_secs(60));
+        front
+            .relays
+            .retain(|_, at| now.saturating_since(*at) < Duration::from_secs(60));
         let health = InterfaceHealth {
             name: "lan".to_owned(),
             link: "direct".to_owned(),
@@ -314,7 +335,9 @@ impl World {
             packets_seen: front.packets_seen,
             ..InterfaceHealth::default()
         };
-        front.engine.report_health(vec![health], front.relays.keys().copied().collect());
+        front
+            .engine
+            .report_health(vec![health], front.relays.keys().copied().collect());
     }
 
     fn front_input(&mut self, slot: usize, now: LocalTime, input: Input) {
@@ -349,10 +372,13 @@ impl World {
 
     fn front_receive(&mut self, slot: usize, now: LocalTime, bytes: &[u8]) {
         let message = v1::StoreMessage::decode(bytes).map_err(|e| e.to_string());
-        let message = match message.and_then(|m| FromStore::try_from(&m).map_err(|e| e.to_string())) {
+        let message = match message.and_then(|m| FromStore::try_from(&m).map_err(|e| e.to_string()))
+        {
             Ok(message) => message,
             Err(error) => {
-                self.fail(format!("frontend {slot} cannot read what the store sent: {error}"));
+                self.fail(format!(
+                    "frontend {slot} cannot read what the store sent: {error}"
+                ));
                 return;
             }
         };
@@ -372,9 +398,15 @@ impl World {
         for item in notifications {
             match item {
                 Notification::ConnectionRefused(refused) => {
-                    trace!(self, "frontend {slot} is refused: {:?}, {}", refused.reason, refused.detail);
+                    trace!(
+                        self,
+                        "frontend {slot} is refused: {:?}, {}", refused.reason, refused.detail
+                    );
                     if refused.reason == RefusalReason::Protocol {
-                        self.fail(format!("the store refused frontend {slot}: {}", refused.detail));
+                        self.fail(format!(
+                            "the store refused frontend {slot}: {}",
+                            refused.detail
+                        ));
                     }
                     self.fronts[slot].leader_hint = refused.leader_address;
                     self.hang_up(slot, now);
@@ -404,7 +436,9 @@ impl World {
     }
 
     fn hang_up(&mut self, slot: usize, now: LocalTime) {
-        let Some(id) = self.fronts[slot].connection else { return };
+        let Some(id) = self.fronts[slot].connection else {
+            return;
+        };
         self.fronts[slot].engine.disconnected(now);
         self.close_from_front(id);
     }
@@ -419,7 +453,10 @@ impl World {
                 }
                 let front = &mut self.fronts[slot];
                 if history != front.answered.history || welcome.epoch != front.session {
-                    front.answered = Position { history, ..Position::default() };
+                    front.answered = Position {
+                        history,
+                        ..Position::default()
+                    };
                     front.batches.clear();
                 }
                 self.counts.sessions_resumed += u64::from(welcome.resumed);
@@ -466,14 +503,22 @@ impl World {
                 });
             }
             if let ToStore::Batch(batch) = &message {
-                let known =
-                    self.fronts[slot].batches.insert((batch.epoch, batch.sequence), Arc::clone(batch));
+                let known = self.fronts[slot]
+                    .batches
+                    .insert((batch.epoch, batch.sequence), Arc::clone(batch));
                 if known.is_none() {
                     self.record_returned(slot, batch.sequence, &batch.returned);
-                    self.counts.ranges_returned += if stopping { 0 } else { batch.returned.len() as u64 };
+                    self.counts.ranges_returned += if stopping {
+                        0
+                    } else {
+                        batch.returned.len() as u64
+                    };
                 }
                 if known.is_some_and(|known| known != *batch) {
-                    self.fail(format!("frontend {slot} changed the content of batch {}", batch.sequence));
+                    self.fail(format!(
+                        "frontend {slot} changed the content of batch {}",
+                        batch.sequence
+                    ));
                 }
             }
             if let ToStore::Batch(batch) = &message {
@@ -518,8 +563,15 @@ impl World {
         // Without a deadline, the shell still polls its connection periodically.
         let next_poll = now + ms(500);
         let synced_at = front.disk.as_ref().and_then(Disk::synced_at);
-        let deadline = front.engine.next_deadline().into_iter().chain(synced_at).min();
-        let due = deadline.map_or(next_poll, |d| front.clock.when(d)).min(next_poll);
+        let deadline = front
+            .engine
+            .next_deadline()
+            .into_iter()
+            .chain(synced_at)
+            .min();
+        let due = deadline
+            .map_or(next_poll, |d| front.clock.when(d))
+            .min(next_poll);
         let at = due.max(now + WAKE_MIN);
         if at < front.wake_at {
             front.wake_at = at;
@@ -534,7 +586,11 @@ impl World {
         for reason in Discard::ALL {
             let count = counters.discarded(*reason);
             if count > 0 {
-                *self.counts.discards.entry(reason.name().to_owned()).or_default() += count;
+                *self
+                    .counts
+                    .discards
+                    .entry(reason.name().to_owned())
+                    .or_default() += count;
             }
         }
     }

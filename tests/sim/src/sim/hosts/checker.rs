@@ -15,10 +15,20 @@ const READ_WITHIN: Nanos = secs(10);
 
 impl World {
     /// Whether a reservation known to the frontend allows this promise. Otherwise it is checked as a pool lease.
-    pub(in crate::sim) fn is_fixed(&self, slot: usize, duid: &[u8], prefix: Prefix, valid: Duration) -> bool {
-        self.known_to(slot).filter(|r| r.prefix == prefix && valid <= r.bounds.valid.as_duration()).any(|r| {
-            self.clients.iter().any(|client| client.duid == duid && self.is_open_to(client.number, r))
-        })
+    pub(in crate::sim) fn is_fixed(
+        &self,
+        slot: usize,
+        duid: &[u8],
+        prefix: Prefix,
+        valid: Duration,
+    ) -> bool {
+        self.known_to(slot)
+            .filter(|r| r.prefix == prefix && valid <= r.bounds.valid.as_duration())
+            .any(|r| {
+                self.clients
+                    .iter()
+                    .any(|client| client.duid == duid && self.is_open_to(client.number, r))
+            })
     }
 
     /// Whether a reservation justifies withdrawing a lease: either the prefix is reserved and closed to the client,
@@ -32,12 +42,18 @@ impl World {
         let is_own = |r: &Reservation| {
             r.prefix == prefix
                 && self.is_open_to(client, r)
-                && !self.known_to(slot).any(|other| self.matches_better(client, other, r))
+                && !self
+                    .known_to(slot)
+                    .any(|other| self.matches_better(client, other, r))
         };
         let is_unknown = self.was_unknown_to(slot, prefix);
-        let is_foreign = self.known_to(slot).any(|r| r.prefix.overlaps(prefix) && !is_own(r));
+        let is_foreign = self
+            .known_to(slot)
+            .any(|r| r.prefix.overlaps(prefix) && !is_own(r));
         let is_replaced = is_unknown
-            && self.known_to(slot).any(|r| r.prefix.kind() == prefix.kind() && self.is_open_to(client, r));
+            && self
+                .known_to(slot)
+                .any(|r| r.prefix.kind() == prefix.kind() && self.is_open_to(client, r));
         // docs/design/safety.md#r10-reservations
         let committed = self.store.reference.reservation(prefix);
         if (is_unknown || is_foreign) && committed.is_some_and(is_own) {
@@ -45,9 +61,15 @@ impl World {
             return true;
         }
         // A disaster can lose a reservation together with every frontend that had received it.
-        let was_defined = self.hosts.defined.iter().any(|host| host.fixed.contains(&prefix.into()));
-        let is_lost = is_unknown && was_defined && self.store.history > 0 && self.plan.may_lose_settings();
-        let is_explained = is_foreign || is_lost || is_replaced || is_unknown && committed.is_some();
+        let was_defined = self
+            .hosts
+            .defined
+            .iter()
+            .any(|host| host.fixed.contains(&prefix.into()));
+        let is_lost =
+            is_unknown && was_defined && self.store.history > 0 && self.plan.may_lose_settings();
+        let is_explained =
+            is_foreign || is_lost || is_replaced || is_unknown && committed.is_some();
         self.counts.withdrawn_for_reservations += u64::from(is_explained);
         is_explained
     }
@@ -70,7 +92,10 @@ impl World {
     }
 
     fn count_reservation(&mut self, new: &Arc<Reservation>) {
-        let lease = new.lease.as_ref().map(|lease| (&lease.binding.duid, lease.state));
+        let lease = new
+            .lease
+            .as_ref()
+            .map(|lease| (&lease.binding.duid, lease.state));
         trace!(
             self,
             "  {} is reserved: {:?}, {:?}, {lease:?}, {:?}",
@@ -87,7 +112,10 @@ impl World {
         match old.map(|old| (&old.access, &new.access)) {
             None => {
                 counts.reservations += 1;
-                match machine.network().and_then(|network| network.pools_at(new.prefix).next()) {
+                match machine
+                    .network()
+                    .and_then(|network| network.pools_at(new.prefix).next())
+                {
                     None => counts.reserved_outside_pools += 1,
                     Some(pool) if pool.range_of(new.prefix).is_none() => {
                         counts.reserved_with_other_length += 1
@@ -95,19 +123,28 @@ impl World {
                     Some(_) => {}
                 }
                 if let Access::Only(duid) = &new.access {
-                    let owner = self.clients.iter().position(|client| client.duid == duid.as_bytes());
+                    let owner = self
+                        .clients
+                        .iter()
+                        .position(|client| client.duid == duid.as_bytes());
                     let is_host = owner.is_some_and(|client| self.is_open_to(client, new));
                     self.counts.reserved_while_held_by_host += u64::from(is_host);
                     self.counts.reserved_while_held_by_other += u64::from(!is_host);
                 }
             }
-            Some(_) if old.is_some_and(|old| old.host.is_none()) => counts.reservations_reassigned += 1,
+            Some(_) if old.is_some_and(|old| old.host.is_none()) => {
+                counts.reservations_reassigned += 1
+            }
             Some((Access::Open, Access::Only(_))) => counts.ports_claimed += 1,
-            Some((Access::Paused(last), Access::Only(next))) if last == next => counts.ports_reclaimed += 1,
+            Some((Access::Paused(last), Access::Only(next))) if last == next => {
+                counts.ports_reclaimed += 1
+            }
             Some((Access::Paused(_), Access::Only(_))) => counts.ports_handed_over += 1,
             Some(_) => {}
         }
-        self.hosts.committed.insert(new.prefix, (Arc::clone(new), self.now));
+        self.hosts
+            .committed
+            .insert(new.prefix, (Arc::clone(new), self.now));
     }
 
     /// Returns the reservation violations that remain long after the faults have ended.
@@ -121,18 +158,28 @@ impl World {
                 self.counts.reservations_blocked_at_end += 1;
                 let is_legitimate = |(obstacle, until)| {
                     machine.time() <= until
-                        && !matches!(obstacle, Obstacle::Session { is_terminated: false, .. })
+                        && !matches!(
+                            obstacle,
+                            Obstacle::Session {
+                                is_terminated: false,
+                                ..
+                            }
+                        )
                 };
                 if age > READ_WITHIN && !machine.obstacles_of(prefix).any(is_legitimate) {
                     let obstacles: Vec<_> = machine.obstacles_of(prefix).collect();
-                    violations.push(format!("the reservation of {prefix} waits for {obstacles:?}"));
+                    violations.push(format!(
+                        "the reservation of {prefix} waits for {obstacles:?}"
+                    ));
                 }
             } else if age > RENEWED_WITHIN
                 && let Some(key) = &reservation.host
             {
                 match self.is_served(reservation, key) {
                     Some(true) => self.counts.fixed_held_at_end += 1,
-                    Some(false) => violations.push(format!("the host of {prefix} does not have it")),
+                    Some(false) => {
+                        violations.push(format!("the host of {prefix} does not have it"))
+                    }
                     None => {}
                 }
             }
@@ -145,16 +192,30 @@ impl World {
         let (machine, prefix) = (&self.store.reference, reservation.prefix);
         // R11: an unconfirmed reservation is not offered during the wait after a restore. That wait outlasts the run if
         // a reservation had the default autonomy of four hours or a day, because its link had no pool.
-        let outlasts_run = machine.old_promises_until() > machine.time() + Duration::from_secs(3 * 3600);
+        let outlasts_run =
+            machine.old_promises_until() > machine.time() + Duration::from_secs(3 * 3600);
         if !reservation.confirmation.is_confirmed() && outlasts_run {
             return None;
         }
-        let is_other_host =
-            |c| machine.reservations_above(None).any(|r| self.matches_better(c, r, reservation));
-        let matching =
-            || self.clients.iter().filter(|c| self.matches_host(c.number, key) && !is_other_host(c.number));
-        let ias = || matching().flat_map(|c| &c.associations).filter(|ia| ia.kind == prefix.kind());
-        if ias().flat_map(|ia| &ia.leases).any(|lease| lease.0 == prefix) {
+        let is_other_host = |c| {
+            machine
+                .reservations_above(None)
+                .any(|r| self.matches_better(c, r, reservation))
+        };
+        let matching = || {
+            self.clients
+                .iter()
+                .filter(|c| self.matches_host(c.number, key) && !is_other_host(c.number))
+        };
+        let ias = || {
+            matching()
+                .flat_map(|c| &c.associations)
+                .filter(|ia| ia.kind == prefix.kind())
+        };
+        if ias()
+            .flat_map(|ia| &ia.leases)
+            .any(|lease| lease.0 == prefix)
+        {
             return Some(true);
         }
         // The port's previous client may now match another host and hold a lease that is still valid or only recently

@@ -16,7 +16,9 @@ impl Plan {
     /// The reservation moves to another host while one partner is disconnected.
     #[must_use]
     pub fn reservation_moved(seed: u64) -> Self {
-        Self::one_address(seed).with_reservation(0, 0, false).with_reservation(100, 1, false)
+        Self::one_address(seed)
+            .with_reservation(0, 0, false)
+            .with_reservation(100, 1, false)
     }
 
     /// The address is reserved for the port.
@@ -28,18 +30,37 @@ impl Plan {
     fn one_address(seed: u64) -> Self {
         let mut plan = Self::quiet(seed, Flavour::Single);
         let attachment = Attachment::Relayed(1);
-        plan.clients =
-            vec![ClientPlan { attachment, addresses: 1, prefixes: 0, ..plan.clients[0].clone() }; 4];
-        plan.network.pools.retain(|pool| pool.link == attachment.link() && pool.length_bits == 128);
+        plan.clients = vec![
+            ClientPlan {
+                attachment,
+                addresses: 1,
+                prefixes: 0,
+                ..plan.clients[0].clone()
+            };
+            4
+        ];
+        plan.network
+            .pools
+            .retain(|pool| pool.link == attachment.link() && pool.length_bits == 128);
         plan.network.relationships[0].pools = vec![plan.network.pools[0].name.clone()];
         plan.faults_for = secs(300);
         let slot = if seed.is_multiple_of(2) { 0 } else { 2 };
-        plan.script.push((secs(90), Step::Inject(Fault::StoreCut { slot, up: true, down: true })));
+        plan.script.push((
+            secs(90),
+            Step::Inject(Fault::StoreCut {
+                slot,
+                up: true,
+                down: true,
+            }),
+        ));
         plan
     }
 
     fn with_reservation(mut self, at_secs: u64, client: usize, by_port: bool) -> Self {
-        self.script.push((secs(at_secs), Step::Host(HostEdit::FirstAddress { client, by_port })));
+        self.script.push((
+            secs(at_secs),
+            Step::Host(HostEdit::FirstAddress { client, by_port }),
+        ));
         self
     }
 }

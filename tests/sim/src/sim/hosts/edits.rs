@@ -27,7 +27,10 @@ fn validate(host: &v1::Host) -> Host {
 }
 
 fn conflicts(one: &Host, other: &Host) -> bool {
-    let overlap = one.fixed.iter().any(|p| other.fixed.iter().any(|q| p.overlaps(*q)));
+    let overlap = one
+        .fixed
+        .iter()
+        .any(|p| other.fixed.iter().any(|q| p.overlaps(*q)));
     one.name == other.name || one.key == other.key || overlap
 }
 
@@ -40,9 +43,17 @@ impl World {
         match edit {
             HostEdit::Random { seed } => self.draw_edit(&mut SmallRng::seed_from_u64(seed)),
             HostEdit::FirstAddress { client, by_port } => {
-                let fixed = vec![Prefix::address(first_address(&self.plan.network.pools[0])).into()];
-                let host = v1::Host { name: "printer".into(), fixed, ..self.key_of(client, by_port) };
-                self.submit(Command::PutHosts { hosts: vec![host], replace: true });
+                let fixed =
+                    vec![Prefix::address(first_address(&self.plan.network.pools[0])).into()];
+                let host = v1::Host {
+                    name: "printer".into(),
+                    fixed,
+                    ..self.key_of(client, by_port)
+                };
+                self.submit(Command::PutHosts {
+                    hosts: vec![host],
+                    replace: true,
+                });
             }
         }
     }
@@ -51,7 +62,12 @@ impl World {
     pub(in crate::sim) fn draw_first_hosts(&mut self, rng: &mut SmallRng) -> Vec<v1::Host> {
         for _ in 0..rng.random_range(0..NAMES) {
             let host = self.draw_host(rng);
-            if !self.hosts.defined.iter().any(|other| conflicts(&validate(other), &validate(&host))) {
+            if !self
+                .hosts
+                .defined
+                .iter()
+                .any(|other| conflicts(&validate(other), &validate(&host)))
+            {
                 self.hosts.defined.push(host);
             }
         }
@@ -60,7 +76,10 @@ impl World {
 
     fn draw_edit(&mut self, rng: &mut SmallRng) {
         let recent = self.hosts.defined.len().saturating_sub(usize::from(NAMES));
-        let host = match (rng.random_range(0..10), self.hosts.defined[recent..].choose(rng).cloned()) {
+        let host = match (
+            rng.random_range(0..10),
+            self.hosts.defined[recent..].choose(rng).cloned(),
+        ) {
             (0 | 1, Some(old)) => return self.replace_hosts(&validate(&old), None, false),
             // Re-add the host, or move it between store and file.
             (2, Some(old)) => old,
@@ -69,10 +88,15 @@ impl World {
                 let key = validate(&old).key;
                 let is_on_link = |c: &usize| self.clients[*c].plan.attachment.link() == old.link;
                 let on_link = (0..self.clients.len()).filter(is_on_link);
-                let clients: Vec<usize> =
-                    on_link.filter(|c| choice < 5 || self.matches_host(*c, &key)).collect();
+                let clients: Vec<usize> = on_link
+                    .filter(|c| choice < 5 || self.matches_host(*c, &key))
+                    .collect();
                 let client = *clients.choose(rng).expect("the host was made for a client");
-                v1::Host { name: old.name, fixed: old.fixed, ..self.draw_key(client, rng) }
+                v1::Host {
+                    name: old.name,
+                    fixed: old.fixed,
+                    ..self.draw_key(client, rng)
+                }
             }
             _ => self.draw_host(rng),
         };
@@ -91,16 +115,31 @@ impl World {
             new.is_some()
         );
         let file_host = if in_file { new.take() } else { None };
-        let store_hosts = self.store.reference.hosts_after("").filter(|host| conflicts(host, target));
+        let store_hosts = self
+            .store
+            .reference
+            .hosts_after("")
+            .filter(|host| conflicts(host, target));
         let removed = store_hosts.filter(|host| new.is_none() || host.name != target.name);
-        self.submit(Command::RemoveHosts(removed.map(|host| host.name.to_string()).collect()));
-        let kept = self.plan.network.hosts.iter().filter(|host| !conflicts(&validate(host), target));
+        self.submit(Command::RemoveHosts(
+            removed.map(|host| host.name.to_string()).collect(),
+        ));
+        let kept = self
+            .plan
+            .network
+            .hosts
+            .iter()
+            .filter(|host| !conflicts(&validate(host), target));
         let file: Vec<v1::Host> = kept.cloned().chain(file_host).collect();
         if file != self.plan.network.hosts {
             self.counts.host_files += 1;
             self.set_file_hosts(file);
             let network = Box::new(self.operator.network.clone());
-            self.submit(Command::ApplyNetwork { expected_version: 0, network, about: Default::default() });
+            self.submit(Command::ApplyNetwork {
+                expected_version: 0,
+                network,
+                about: Default::default(),
+            });
         }
         if let Some(mut host) = new {
             // Reserve every other address by its suffix.
@@ -110,7 +149,10 @@ impl World {
             for suffix in &mut host.suffixes {
                 suffix.address[..8].fill(0);
             }
-            self.submit(Command::PutHosts { hosts: vec![host], replace: true });
+            self.submit(Command::PutHosts {
+                hosts: vec![host],
+                replace: true,
+            });
         }
     }
 
@@ -122,11 +164,20 @@ impl World {
 
     fn key_of(&self, client: usize, by_port: bool) -> v1::Host {
         let attachment = self.clients[client].plan.attachment;
-        let host = v1::Host { link: attachment.link().to_owned(), ..Default::default() };
+        let host = v1::Host {
+            link: attachment.link().to_owned(),
+            ..Default::default()
+        };
         if by_port && attachment != Attachment::Direct {
-            v1::Host { interface_id: self.port_of(client), ..host }
+            v1::Host {
+                interface_id: self.port_of(client),
+                ..host
+            }
         } else {
-            v1::Host { duid: self.clients[client].duid.clone(), ..host }
+            v1::Host {
+                duid: self.clients[client].duid.clone(),
+                ..host
+            }
         }
     }
 
@@ -147,7 +198,11 @@ impl World {
         let client = rng.random_range(0..self.clients.len());
         let mut fixed: Vec<Prefix> = Vec::new();
         for _ in 0..rng.random_range(1..=2) {
-            let kind = self.clients[client].associations.choose(rng).expect("every client has an IA").kind;
+            let kind = self.clients[client]
+                .associations
+                .choose(rng)
+                .expect("every client has an IA")
+                .kind;
             let prefix = self.draw_fixed(client, kind, rng);
             if !fixed.iter().any(|other| other.overlaps(prefix)) {
                 fixed.push(prefix);
@@ -171,17 +226,36 @@ impl World {
         let len = if kind == IaKind::Na { 128 } else { 60 };
         let subnet = if link == "direct" { 1 } else { 2 };
         let choice = rng.random_range(0..4);
-        let on_link = self.clients.iter().filter(|c| c.plan.attachment.link() == link);
-        let ias = on_link.filter(|c| (c.number == client) == (choice == 0)).flat_map(|c| &c.associations);
-        let held: Vec<_> = ias.filter(|ia| ia.kind == kind).flat_map(|ia| &ia.leases).collect();
-        let pools: Vec<_> =
-            self.plan.network.pools.iter().filter(|p| p.link == link && p.length_bits == len).collect();
+        let on_link = self
+            .clients
+            .iter()
+            .filter(|c| c.plan.attachment.link() == link);
+        let ias = on_link
+            .filter(|c| (c.number == client) == (choice == 0))
+            .flat_map(|c| &c.associations);
+        let held: Vec<_> = ias
+            .filter(|ia| ia.kind == kind)
+            .flat_map(|ia| &ia.leases)
+            .collect();
+        let pools: Vec<_> = self
+            .plan
+            .network
+            .pools
+            .iter()
+            .filter(|p| p.link == link && p.length_bits == len)
+            .collect();
         let (first, slots) = match (choice, held.choose(rng), pools.choose(rng)) {
             (0 | 1, Some((prefix, _)), _) => (prefix.bits(), 1),
             // Some of these fall in the region where a small pool grows and shrinks.
             (0..=2, _, Some(pool)) => (first_address(pool), [4, 20][rng.random_range(0..2)]),
-            _ if kind == IaKind::Na => (Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, 0, 0, 0x100).to_bits(), 4),
-            _ => (Ipv6Addr::new(0x2001, 0xdba, subnet, 0, 0, 0, 0, 0).to_bits(), 4),
+            _ if kind == IaKind::Na => (
+                Ipv6Addr::new(0x2001, 0xdb8, subnet, 0, 0, 0, 0, 0x100).to_bits(),
+                4,
+            ),
+            _ => (
+                Ipv6Addr::new(0x2001, 0xdba, subnet, 0, 0, 0, 0, 0).to_bits(),
+                4,
+            ),
         };
         let bits = first + (rng.random_range(0u128..slots) << (128 - len));
         let (bits, len) = match (kind, rng.random_range(0..4)) {

@@ -21,7 +21,9 @@ pub(super) struct KnownReservations {
 impl KnownReservations {
     fn apply(&mut self, now: Nanos, event: &HostEvent) {
         let (prefix, old) = match event {
-            HostEvent::Reservation(new) => (new.prefix, self.current.insert(new.prefix, Arc::clone(new))),
+            HostEvent::Reservation(new) => {
+                (new.prefix, self.current.insert(new.prefix, Arc::clone(new)))
+            }
             HostEvent::ReservationEnded(prefix) => (*prefix, self.current.remove(prefix)),
             HostEvent::Host(_) | HostEvent::HostRemoved(_) => return,
         };
@@ -71,7 +73,10 @@ impl World {
     pub(super) fn known_to(&self, slot: usize) -> impl Iterator<Item = &Arc<Reservation>> {
         self.hosts.known.get(&slot).into_iter().flat_map(|known| {
             let past = known.past.iter().filter(|(until, ..)| self.now < *until);
-            known.current.values().chain(past.filter_map(|(.., old)| old.as_ref()))
+            known
+                .current
+                .values()
+                .chain(past.filter_map(|(.., old)| old.as_ref()))
         })
     }
 

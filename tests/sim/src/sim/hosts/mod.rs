@@ -45,7 +45,8 @@ impl Plan {
         let gap = secs(rng.random_range(10..90));
         let mut at = secs(5);
         while at < self.faults_for {
-            self.script.push((at, Step::Host(HostEdit::Random { seed: rng.random() })));
+            self.script
+                .push((at, Step::Host(HostEdit::Random { seed: rng.random() })));
             // Some edits come back to back, even within one log entry.
             at += rng.random_range(0..gap * 2) >> [0, 0, 0, 5, 30][rng.random_range(0..5)];
         }
@@ -72,7 +73,10 @@ impl World {
 
     /// Whether a reservation allows a fixed lease for this client.
     fn is_open_to(&self, client: usize, reservation: &Reservation) -> bool {
-        let key = reservation.host.as_ref().filter(|key| self.matches_host(client, key));
+        let key = reservation
+            .host
+            .as_ref()
+            .filter(|key| self.matches_host(client, key));
         key.is_some_and(|key| match &reservation.access {
             Access::Open => !key.is_port(),
             Access::Only(duid) => duid.as_bytes() == self.clients[client].duid,
@@ -81,7 +85,12 @@ impl World {
     }
 
     /// Whether the host of `other` matches a client more specifically than the host of `reservation`.
-    fn matches_better(&self, client: usize, other: &Reservation, reservation: &Reservation) -> bool {
+    fn matches_better(
+        &self,
+        client: usize,
+        other: &Reservation,
+        reservation: &Reservation,
+    ) -> bool {
         let keys = other.host.as_ref().zip(reservation.host.as_ref());
         let precedence = |key: &HostKey| HostKey::precedence(key.shape());
         keys.is_some_and(|(other, key)| {

@@ -35,9 +35,14 @@ impl World {
             return;
         }
         let nodes = self.store.nodes.len();
-        let candidates: Vec<usize> =
-            (0..nodes).filter(|n| self.store.nodes[*n].up && self.store.nodes[*n].cut == 0).collect();
-        let longest = candidates.iter().map(|n| self.store.nodes[*n].log_len).max().unwrap_or(0);
+        let candidates: Vec<usize> = (0..nodes)
+            .filter(|n| self.store.nodes[*n].up && self.store.nodes[*n].cut == 0)
+            .collect();
+        let longest = candidates
+            .iter()
+            .map(|n| self.store.nodes[*n].log_len)
+            .max()
+            .unwrap_or(0);
         if longest < self.store.log.len() {
             return self.elect_without_entries(&candidates, longest);
         }
@@ -55,7 +60,10 @@ impl World {
         let last = LogIndex(self.store.log.len() as u64);
         self.apply_up_to(leader, last);
         self.store.leader = Some(leader);
-        trace!(self, "store node {leader} leads in term {} from index {last}", self.store.term);
+        trace!(
+            self,
+            "store node {leader} leads in term {} from index {last}", self.store.term
+        );
         for node in 0..nodes {
             let now = self.store.nodes[node].clock.local(self.now);
             let state = &mut self.store.nodes[node];
@@ -76,13 +84,20 @@ impl World {
     /// lost.
     fn elect_without_entries(&mut self, connected: &[usize], longest: usize) {
         let nodes = || connected.iter().map(|node| &self.store.nodes[*node]);
-        let best_log = LogEnd { term: self.store.term, index: longest as u64 };
+        let best_log = LogEnd {
+            term: self.store.term,
+            index: longest as u64,
+        };
         let is_listening = nodes().any(|node| self.now < node.started_at + LISTENING);
         let evidence = Evidence {
             committed: nodes().map(|node| node.reported).max().unwrap_or(0),
             best_log,
             all_present: connected.len() == self.store.nodes.len(),
-            phase: if is_listening { Phase::Listening } else { Phase::Running },
+            phase: if is_listening {
+                Phase::Listening
+            } else {
+                Phase::Running
+            },
         };
         if may_lead(best_log, &evidence) && !self.has_unnoticed_session() {
             self.counts.elections_losing_entries += 1;
@@ -98,7 +113,9 @@ impl World {
 
     /// Deposes a crashed or partitioned leader. Unless `aware`, it steps down only after a delay.
     pub(in crate::sim) fn depose(&mut self, aware: bool) {
-        let Some(leader) = self.store.leader.take() else { return };
+        let Some(leader) = self.store.leader.take() else {
+            return;
+        };
         trace!(self, "store node {leader} is deposed");
         // Advance the term now, so that none of the old leader's entries commit.
         self.store.term += 1;
@@ -107,7 +124,13 @@ impl World {
             self.step_down(leader, generation);
         } else {
             let delay = self.rng.random_range(0..secs(10));
-            self.after(delay, Event::StepDown { node: leader, generation });
+            self.after(
+                delay,
+                Event::StepDown {
+                    node: leader,
+                    generation,
+                },
+            );
         }
         let delay = self.rng.random_range(ms(150)..ms(1500));
         self.request_election(delay);
@@ -124,7 +147,9 @@ impl World {
         state.leader_clock = None;
         for (token, _) in std::mem::take(&mut state.proposed) {
             if let Some(token) = token {
-                state.manager.on_proposal_outcome(now, token, Err(()), &state.machine);
+                state
+                    .manager
+                    .on_proposal_outcome(now, token, Err(()), &state.machine);
             }
         }
         state.manager.become_follower(leader);

@@ -25,7 +25,9 @@ impl World {
             return;
         }
         state.flush_due = false;
-        let Some(clock) = state.leader_clock else { return };
+        let Some(clock) = state.leader_clock else {
+            return;
+        };
         if state.proposed.is_empty() || self.store.leader != Some(node) {
             // The proposals of a deposed leader are lost.
             return;
@@ -33,10 +35,19 @@ impl World {
         let stamp = clock.stamp(state.clock.local(self.now));
         let (tokens, commands) = std::mem::take(&mut state.proposed).into_iter().unzip();
         let entropy = Some(self.entropy());
-        let payload = CommandBatch { entropy, ..CommandBatch::new(stamp, commands) }.encode().into();
+        let payload = CommandBatch {
+            entropy,
+            ..CommandBatch::new(stamp, commands)
+        }
+        .encode()
+        .into();
         let number = self.store.next_number;
         self.store.next_number += 1;
-        self.store.tail.push_back(Pending { number, payload, tokens });
+        self.store.tail.push_back(Pending {
+            number,
+            payload,
+            tokens,
+        });
         let delay = self.rng.random_range(ms(1)..ms(8));
         let term = self.store.term;
         self.after(delay, Event::Commit { term, upto: number });
@@ -47,19 +58,28 @@ impl World {
         if term != self.store.term || !self.store.has_quorum() {
             return;
         }
-        let Some(leader) = self.store.leader else { return };
+        let Some(leader) = self.store.leader else {
+            return;
+        };
         while self.store.tail.front().is_some_and(|p| p.number <= upto) {
-            let Some(pending) = self.store.tail.pop_front() else { break };
+            let Some(pending) = self.store.tail.pop_front() else {
+                break;
+            };
             self.append_committed(pending.payload, Some((leader, pending.tokens)));
         }
     }
 
     /// Commits an entry that no connection proposed. Returns false if the leader is absent or busy.
     pub(in crate::sim) fn commit_now(&mut self, commands: Vec<Command>) -> bool {
-        let is_idle =
-            |leader: &usize| self.store.tail.is_empty() && self.store.nodes[*leader].proposed.is_empty();
-        let Some(leader) = self.store.leader.filter(is_idle) else { return false };
-        let payload = CommandBatch::new(self.store.reference.time(), commands).encode().into();
+        let is_idle = |leader: &usize| {
+            self.store.tail.is_empty() && self.store.nodes[*leader].proposed.is_empty()
+        };
+        let Some(leader) = self.store.leader.filter(is_idle) else {
+            return false;
+        };
+        let payload = CommandBatch::new(self.store.reference.time(), commands)
+            .encode()
+            .into();
         self.append_committed(payload, Some((leader, Vec::new())));
         true
     }
@@ -78,7 +98,12 @@ impl World {
         proposer: Option<(usize, Vec<Option<Token>>)>,
     ) {
         self.store.log.push((self.now, Arc::clone(&payload)));
-        for node in self.store.nodes.iter_mut().filter(|node| node.up && node.cut == 0) {
+        for node in self
+            .store
+            .nodes
+            .iter_mut()
+            .filter(|node| node.up && node.cut == 0)
+        {
             node.log_len = self.store.log.len();
         }
         self.counts.entries += 1;
@@ -92,7 +117,9 @@ impl World {
             }
         };
         if batch.encode() != payload[..] {
-            self.fail(format!("entry {index} does not re-encode to the same bytes"));
+            self.fail(format!(
+                "entry {index} does not re-encode to the same bytes"
+            ));
         }
         let before = self.store.reference.time();
         let outside = self.ungranted_updates(&batch);
@@ -118,7 +145,8 @@ impl World {
             let node = &mut self.store.nodes[leader];
             for (token, outcome) in tokens.into_iter().zip(outcomes) {
                 if let Some(token) = token {
-                    node.manager.on_proposal_outcome(now, token, Ok(outcome), &node.machine);
+                    node.manager
+                        .on_proposal_outcome(now, token, Ok(outcome), &node.machine);
                 }
             }
             self.pump_manager(leader);
@@ -149,14 +177,17 @@ impl World {
         let now = self.store.nodes[node].clock.local(self.now);
         while self.store.nodes[node].machine.applied() < upto {
             let index = LogIndex(self.store.nodes[node].machine.applied().0 + 1);
-            let at = usize::try_from(index.0 - 1).expect("a log that was built in memory has such an index");
+            let at = usize::try_from(index.0 - 1)
+                .expect("a log that was built in memory has such an index");
             let Ok(batch) = CommandBatch::decode(&self.store.log[at].1) else {
                 self.fail(format!("entry {index} cannot be read again"));
                 return outcomes;
             };
             let state = &mut self.store.nodes[node];
             let applied = state.machine.apply(index, &batch);
-            state.manager.on_applied(now, index, &applied, &state.machine);
+            state
+                .manager
+                .on_applied(now, index, &applied, &state.machine);
             state.unflushed.push_back(applied.rows);
             if state.unflushed.len() > UNFLUSHED_MAX {
                 let keep = self.rng.random_range(0..UNFLUSHED_MAX);
@@ -170,7 +201,9 @@ impl World {
     pub(super) fn flush_disk(&mut self, node: usize, keep: usize) {
         let state = &mut self.store.nodes[node];
         while state.unflushed.len() > keep {
-            let Some(rows) = state.unflushed.pop_front() else { break };
+            let Some(rows) = state.unflushed.pop_front() else {
+                break;
+            };
             for (key, value) in rows.iter() {
                 match value {
                     Some(value) => state.disk.insert(key.to_vec(), value.to_vec()),
@@ -201,9 +234,21 @@ fn summarize(batch: &CommandBatch) -> String {
                 b.epoch.0 & 0xffff,
                 b.sequence,
                 b.acked_index,
-                if b.requests.is_empty() { "" } else { " requests" },
-                if b.returned.is_empty() { "" } else { " returns" },
-                if b.handover.is_some() { " hands over" } else { "" },
+                if b.requests.is_empty() {
+                    ""
+                } else {
+                    " requests"
+                },
+                if b.returned.is_empty() {
+                    ""
+                } else {
+                    " returns"
+                },
+                if b.handover.is_some() {
+                    " hands over"
+                } else {
+                    ""
+                },
                 if b.closing { " closes" } else { "" },
                 updates.join(", ")
             )

@@ -161,7 +161,9 @@ impl World {
                 ..Default::default()
             }));
         }
-        let payload = CommandBatch::new(ClusterTime::ZERO, commands).encode().into();
+        let payload = CommandBatch::new(ClusterTime::ZERO, commands)
+            .encode()
+            .into();
         self.append_committed(payload, None);
         for node in &mut self.store.nodes {
             node.log_len = 1;

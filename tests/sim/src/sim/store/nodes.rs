@@ -33,20 +33,33 @@ impl World {
             return;
         }
         state.tick_pending = false;
-        let Some(clock) = state.leader_clock else { return };
+        let Some(clock) = state.leader_clock else {
+            return;
+        };
         let now = state.clock.local(self.now);
         state.manager.tick(now, &state.machine);
         self.propose_pending(node);
         let state = &mut self.store.nodes[node];
-        let is_due = state.machine.next_due().is_some_and(|due| due <= clock.stamp(now));
-        if is_due && !state.flush_due && self.store.leader == Some(node) && self.store.tail.is_empty() {
+        let is_due = state
+            .machine
+            .next_due()
+            .is_some_and(|due| due <= clock.stamp(now));
+        if is_due
+            && !state.flush_due
+            && self.store.leader == Some(node)
+            && self.store.tail.is_empty()
+        {
             // Without commands, an empty entry is needed to advance cluster time.
             let stamp = clock.stamp(now);
             if state.proposed.is_empty() {
                 let payload = CommandBatch::new(stamp, Vec::new()).encode().into();
                 let number = self.store.next_number;
                 self.store.next_number += 1;
-                self.store.tail.push_back(Pending { number, payload, tokens: Vec::new() });
+                self.store.tail.push_back(Pending {
+                    number,
+                    payload,
+                    tokens: Vec::new(),
+                });
                 let term = self.store.term;
                 self.after(ms(3), Event::Commit { term, upto: number });
             }
@@ -65,14 +78,17 @@ impl World {
     ) {
         if let ToStore::Hello(hello) = &message {
             self.record_hello(node, slot, hello);
-            let session =
-                hello.evidence().filter(|session| session.cluster == self.store.reference.cluster_id());
+            let session = hello
+                .evidence()
+                .filter(|session| session.cluster == self.store.reference.cluster_id());
             let reported = &mut self.store.nodes[node].reported;
             *reported = session.map_or(0, |session| session.index.0).max(*reported);
         }
         let state = &mut self.store.nodes[node];
         let now = state.clock.local(self.now);
-        state.manager.receive(now, ConnectionId(connection), message, &state.machine);
+        state
+            .manager
+            .receive(now, ConnectionId(connection), message, &state.machine);
         self.pump_manager(node);
     }
 
@@ -92,7 +108,9 @@ impl World {
             match output {
                 ManagerOutput::Send(connection, message) => self.send_down(connection.0, &message),
                 ManagerOutput::Close(connection) => self.close_from_store(connection.0),
-                ManagerOutput::Propose { token, command } => self.propose(node, Some(token), command),
+                ManagerOutput::Propose { token, command } => {
+                    self.propose(node, Some(token), command)
+                }
             }
         }
     }
@@ -144,7 +162,9 @@ impl World {
     pub(in crate::sim) fn lose_disk(&mut self, node: usize) {
         self.crash_node(node);
         let nodes = &self.store.nodes;
-        let keep = (0..nodes.len()).filter(|n| *n != node && !nodes[*n].disk_lost).count();
+        let keep = (0..nodes.len())
+            .filter(|n| *n != node && !nodes[*n].disk_lost)
+            .count();
         if keep * 2 <= nodes.len() {
             return;
         }
@@ -176,7 +196,11 @@ impl World {
             };
             self.store.nodes[donor].machine.rows().collect()
         } else {
-            self.store.nodes[node].disk.iter().map(|(k, v)| (k.clone(), v.clone())).collect()
+            self.store.nodes[node]
+                .disk
+                .iter()
+                .map(|(k, v)| (k.clone(), v.clone()))
+                .collect()
         };
         if !self.install_rows(node, &rows) {
             return;
@@ -187,7 +211,11 @@ impl World {
         state.started_at = self.now;
         state.generation += 1;
         self.counts.rebuilt_from_disk += 1;
-        trace!(self, "store node {node} starts at index {}", self.store.nodes[node].machine.applied());
+        trace!(
+            self,
+            "store node {node} starts at index {}",
+            self.store.nodes[node].machine.applied()
+        );
         self.install_if_behind(node);
         self.rejoin_node(node);
     }
@@ -195,7 +223,8 @@ impl World {
     /// The most up-to-date connected peer.
     fn donor_for(&self, node: usize) -> Option<usize> {
         let nodes = &self.store.nodes;
-        let candidates = (0..nodes.len()).filter(|n| *n != node && nodes[*n].up && nodes[*n].cut == 0);
+        let candidates =
+            (0..nodes.len()).filter(|n| *n != node && nodes[*n].up && nodes[*n].cut == 0);
         candidates.max_by_key(|n| nodes[*n].machine.applied())
     }
 
@@ -211,7 +240,9 @@ impl World {
                 true
             }
             Err(error) => {
-                self.fail(format!("store node {node} cannot start from these rows: {error}"));
+                self.fail(format!(
+                    "store node {node} cannot start from these rows: {error}"
+                ));
                 false
             }
         }
@@ -223,12 +254,17 @@ impl World {
         if behind < SNAPSHOT_BEHIND || self.store.nodes[node].cut > 0 {
             return;
         }
-        let Some(donor) = self.donor_for(node) else { return };
+        let Some(donor) = self.donor_for(node) else {
+            return;
+        };
         if self.store.nodes[donor].machine.applied() > self.store.nodes[node].machine.applied() {
             let rows: Vec<(Vec<u8>, Vec<u8>)> = self.store.nodes[donor].machine.rows().collect();
             self.install_rows(node, &rows);
             self.counts.snapshots_installed += 1;
-            trace!(self, "store node {node} installs the snapshot of node {donor}");
+            trace!(
+                self,
+                "store node {node} installs the snapshot of node {donor}"
+            );
         }
     }
 

@@ -4,7 +4,9 @@ use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::world::{World, trace};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, LogIndex};
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine, OldRows, RestoreOptions};
+use leasehold_store_core::machine::{
+    Bootstrap, Command, CommandBatch, Machine, OldRows, RestoreOptions,
+};
 use rand::Rng;
 use std::sync::Arc;
 
@@ -42,9 +44,18 @@ impl World {
     pub(in crate::sim) fn image_of(&self, machine: &Machine) -> Image {
         let index = machine.applied();
         Image {
-            position: Position { history: self.store.history, index },
+            position: Position {
+                history: self.store.history,
+                index,
+            },
             rows: machine.rows().collect(),
-            log: self.store.log.iter().zip(0..index.0).map(|(entry, _)| entry.clone()).collect(),
+            log: self
+                .store
+                .log
+                .iter()
+                .zip(0..index.0)
+                .map(|(entry, _)| entry.clone())
+                .collect(),
         }
     }
 
@@ -77,12 +88,18 @@ impl World {
     ) {
         let old = image.machine();
         let id = ClusterId::from_random(self.rng.random());
-        trace!(self, "cluster {id} ({incarnation}) is restored from {:?} with {options:?}", image.position);
+        trace!(
+            self,
+            "cluster {id} ({incarnation}) is restored from {:?} with {options:?}", image.position
+        );
         self.counts.clusters_restored += 1;
         self.counts.reservations_restored += old.reservations_above(None).count() as u64;
         self.replace_store(&Image::default());
         for (i, rows) in image.rows.chunks(ROWS_PER_ENTRY).enumerate() {
-            self.append_without_leader(Command::RestoreRows { first: i == 0, rows: OldRows(rows.to_vec()) });
+            self.append_without_leader(Command::RestoreRows {
+                first: i == 0,
+                rows: OldRows(rows.to_vec()),
+            });
         }
         let server_duid_seed = old.server_duid_seed().unwrap_or_else(|| self.rng.random());
         self.append_without_leader(Command::Bootstrap(Bootstrap {
@@ -108,7 +125,9 @@ impl World {
 
     /// Commits an entry before there is a leader.
     pub(in crate::sim) fn append_without_leader(&mut self, command: Command) {
-        let payload = CommandBatch::new(ClusterTime::ZERO, vec![command]).encode().into();
+        let payload = CommandBatch::new(ClusterTime::ZERO, vec![command])
+            .encode()
+            .into();
         self.append_committed(payload, None);
         for node in &mut self.store.nodes {
             node.log_len = self.store.log.len();

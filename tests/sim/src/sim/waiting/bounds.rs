@@ -85,13 +85,23 @@ impl Settings {
 
     fn clean_restart(&self) -> Bounds {
         let wait = self.unless_partner(self.outage);
-        Bounds { waits: Waits { unused: wait, ended: 0, unserved: wait }, closed: 0 }
+        Bounds {
+            waits: Waits {
+                unused: wait,
+                ended: 0,
+                unserved: wait,
+            },
+            closed: 0,
+        }
     }
 
     /// R12: addresses wait only until the next process starts. No range is in use when these runs have their fault.
     fn crash(&self) -> Bounds {
-        let waits =
-            Waits { unused: self.outage, ended: self.outage, unserved: self.unless_partner(self.outage) };
+        let waits = Waits {
+            unused: self.outage,
+            ended: self.outage,
+            unserved: self.unless_partner(self.outage),
+        };
         Bounds { waits, closed: 0 }
     }
 
@@ -102,7 +112,10 @@ impl Settings {
             ended: self.scarce.held_for(self.outage),
             unserved: self.unless_partner(self.outage),
         };
-        Bounds { waits, closed: ANY_NUMBER }
+        Bounds {
+            waits,
+            closed: ANY_NUMBER,
+        }
     }
 
     /// R4: nothing proves that the process has ended.
@@ -112,7 +125,10 @@ impl Settings {
             ended: self.scarce.held_for(self.scarce.autonomy),
             unserved: self.unless_partner(self.outage),
         };
-        Bounds { waits, closed: ANY_NUMBER }
+        Bounds {
+            waits,
+            closed: ANY_NUMBER,
+        }
     }
 
     fn power_cut(&self) -> Bounds {
@@ -123,7 +139,10 @@ impl Settings {
 
     /// R4: past its shortest autonomy, a session is treated as if its machine were lost.
     fn partition(&self) -> Bounds {
-        let Bounds { mut waits, mut closed } = self.store_outage();
+        let Bounds {
+            mut waits,
+            mut closed,
+        } = self.store_outage();
         if self.has_partner {
             // R2: if both partners extended a lease, the later report undoes its Release.
             waits.ended = waits.ended.max(with_margin(self.scarce.valid));
@@ -147,7 +166,14 @@ impl Settings {
         } else {
             (self.outage, 0)
         };
-        Bounds { waits: Waits { unused, ended: self.outage, unserved }, closed }
+        Bounds {
+            waits: Waits {
+                unused,
+                ended: self.outage,
+                unserved,
+            },
+            closed,
+        }
     }
 
     /// R11: only the old leases are subject to the wait.
@@ -159,13 +185,31 @@ impl Settings {
 
     /// R11: each pool has its own wait.
     fn restore(&self, roomy_wait: Nanos) -> Bounds {
-        let (wait, unserved) = (self.outage + self.scarce.restore_wait(), self.outage + roomy_wait);
+        let (wait, unserved) = (
+            self.outage + self.scarce.restore_wait(),
+            self.outage + roomy_wait,
+        );
         // R9: both partners answer for a pool that was empty, and the unused lease is released at T1.
-        let wait = wait + if self.has_partner { self.scarce.mclt / 2 } else { 0 };
-        Bounds { waits: Waits { unused: wait, ended: wait, unserved }, closed: ANY_NUMBER }
+        let wait = wait
+            + if self.has_partner {
+                self.scarce.mclt / 2
+            } else {
+                0
+            };
+        Bounds {
+            waits: Waits {
+                unused: wait,
+                ended: wait,
+                unserved,
+            },
+            closed: ANY_NUMBER,
+        }
     }
 }
 
 fn unnoticed() -> Bounds {
-    Bounds { waits: Waits::default(), closed: 0 }
+    Bounds {
+        waits: Waits::default(),
+        closed: 0,
+    }
 }

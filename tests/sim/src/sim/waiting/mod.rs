@@ -78,7 +78,8 @@ impl World {
     }
 
     pub(super) fn record_asking(&mut self, client: usize) {
-        if self.plan.waiting.is_some() && self.clients[client].plan.attachment != Attachment::Direct {
+        if self.plan.waiting.is_some() && self.clients[client].plan.attachment != Attachment::Direct
+        {
             self.waiting.asking_since.entry(client).or_insert(self.now);
         }
     }
@@ -102,10 +103,18 @@ impl World {
     }
 
     fn measure_address(&mut self, prefix: Prefix) {
-        let Some(plan) = &self.plan.waiting else { return };
+        let Some(plan) = &self.plan.waiting else {
+            return;
+        };
         let waiting = &mut self.waiting;
-        match waiting.held_until.get(&prefix).filter(|until| **until > plan.fault_at) {
-            Some(until) => waiting.longest.ended = waiting.longest.ended.max(self.now.saturating_sub(*until)),
+        match waiting
+            .held_until
+            .get(&prefix)
+            .filter(|until| **until > plan.fault_at)
+        {
+            Some(until) => {
+                waiting.longest.ended = waiting.longest.ended.max(self.now.saturating_sub(*until))
+            }
             None => {
                 let wait = self.now.saturating_sub(plan.fault_at);
                 waiting.longest.unused = waiting.longest.unused.max(wait);
@@ -122,29 +131,43 @@ impl World {
 
     /// Compares the longest waits, including those that have not ended, with their bounds.
     pub(super) fn check_waits(&mut self) {
-        let Some(plan) = self.plan.waiting.clone() else { return };
+        let Some(plan) = self.plan.waiting.clone() else {
+            return;
+        };
         for prefix in &plan.scarce_addresses {
             self.measure_address(*prefix);
         }
         for client in 0..self.clients.len() {
             self.measure_client(client);
         }
-        let Waiting { longest, closed, .. } = self.waiting;
+        let Waiting {
+            longest, closed, ..
+        } = self.waiting;
         let limits = plan.bounds.waits.all().map(|bound| bound + PROMPTLY);
         let mut exceeded = Vec::new();
         for ((name, wait), limit) in Waits::NAMES.into_iter().zip(longest.all()).zip(limits) {
             if wait > limit {
-                exceeded.push(format!("{name}: {} s instead of {} s", wait / secs(1), limit / secs(1)));
+                exceeded.push(format!(
+                    "{name}: {} s instead of {} s",
+                    wait / secs(1),
+                    limit / secs(1)
+                ));
             }
         }
         if closed > plan.bounds.closed {
-            exceeded.push(format!("closed addresses: {closed} instead of {}", plan.bounds.closed));
+            exceeded.push(format!(
+                "closed addresses: {closed} instead of {}",
+                plan.bounds.closed
+            ));
         }
         if !exceeded.is_empty() {
             let (kind, settings) = (plan.kind, plan.settings);
             self.fail_as(
                 Kind::Stability,
-                format!("{kind:?} cost too much ({}) with {settings:?}", exceeded.join("; ")),
+                format!(
+                    "{kind:?} cost too much ({}) with {settings:?}",
+                    exceeded.join("; ")
+                ),
             );
         }
         self.waits = WaitTable::of_run(plan.kind, longest.all(), limits, closed);

@@ -98,8 +98,8 @@ impl Plan {
     /// Three consecutive seeds have the same kind of fault.
     #[must_use]
     pub fn one_fault(seed: u64) -> Self {
-        let at =
-            usize::try_from(seed / 3 % FaultKind::ALL.len() as u64).expect("a remainder of a small number");
+        let at = usize::try_from(seed / 3 % FaultKind::ALL.len() as u64)
+            .expect("a remainder of a small number");
         Self::with_one_fault(seed, FaultKind::ALL[at])
     }
 
@@ -107,7 +107,11 @@ impl Plan {
     #[must_use]
     pub fn with_one_fault(seed: u64, kind: FaultKind) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed ^ 0x7761_6974);
-        let flavour = if seed % 3 == 1 { Flavour::Balanced } else { Flavour::Roomy };
+        let flavour = if seed % 3 == 1 {
+            Flavour::Balanced
+        } else {
+            Flavour::Roomy
+        };
         let mut plan = Self::quiet(seed, flavour).without_delays();
         let settings = Settings {
             scarce: draw_pool_settings(&mut rng),
@@ -122,15 +126,28 @@ impl Plan {
 
         // A Release is sent only once, so all frontends must be running and have noticed the fault.
         let keeps_running = matches!(kind, FaultKind::Partition | FaultKind::StoreOutage);
-        let leave_at = fault_at + if keeps_running { secs(8) } else { settings.outage + PROMPTLY };
-        plan.script.extend((0..RESIDENTS / 2).map(|client| (leave_at, Step::Leave { client })));
+        let leave_at = fault_at
+            + if keeps_running {
+                secs(8)
+            } else {
+                settings.outage + PROMPTLY
+            };
+        plan.script
+            .extend((0..RESIDENTS / 2).map(|client| (leave_at, Step::Leave { client })));
 
         let bounds = settings.bounds(kind);
         plan.faults_for = fault_at + settings.outage + 2 * PROMPTLY;
         plan.settling_for = bounds.waits.all().into_iter().fold(secs(30), Ord::max) + PROMPTLY;
         plan.healing_for = plan.settling_for;
         plan.all_can_be_served = false;
-        plan.waiting = Some(WaitPlan { kind, fault_at, settings, bounds, scarce_addresses, arrivals });
+        plan.waiting = Some(WaitPlan {
+            kind,
+            fault_at,
+            settings,
+            bounds,
+            scarce_addresses,
+            arrivals,
+        });
         plan
     }
 
@@ -147,18 +164,27 @@ impl Plan {
     fn set_pools(&mut self, kind: FaultKind, settings: &Settings, delegates: bool) -> Vec<Prefix> {
         let network = &mut self.network;
         let is_prefix_pool = |pool: &v1::Pool| pool.kind() == v1::IaKind::Pd;
-        network.pools.retain(|pool| is_prefix_pool(pool) == (delegates && pool.link == "direct"));
-        network.relationships[0].pools = network.pools.iter().map(|pool| pool.name.clone()).collect();
+        network
+            .pools
+            .retain(|pool| is_prefix_pool(pool) == (delegates && pool.link == "direct"));
+        network.relationships[0].pools =
+            network.pools.iter().map(|pool| pool.name.clone()).collect();
         if !settings.has_partner {
             network.relationships[0].secondary.clear();
             self.frontends.truncate(1);
         }
-        let [scarce, roomy] = &mut network.pools[..] else { unreachable!("there are two links") };
+        let [scarce, roomy] = &mut network.pools[..] else {
+            unreachable!("there are two links")
+        };
         set_durations(scarce, settings.scarce);
         set_durations(roomy, settings.roomy);
 
         let first = bound(&roomy.first) >> 64 << 64;
-        let host_bits = if kind == FaultKind::RestoreOfSlash64 { 64 } else { 40 };
+        let host_bits = if kind == FaultKind::RestoreOfSlash64 {
+            64
+        } else {
+            40
+        };
         roomy.first = first.to_be_bytes().to_vec();
         roomy.last = (first + (1 << host_bits) - 1).to_be_bytes().to_vec();
         // One range is enough for all clients, so no reserve runs out.
@@ -167,19 +193,46 @@ impl Plan {
         let (first, length) = (bound(&scarce.first), scarce.length_bits);
         let start_of = |slot: u32| first + (u128::from(slot) << (128 - length));
         scarce.last = start_of(ADDRESSES - 1).to_be_bytes().to_vec();
-        (0..ADDRESSES).map(|slot| Prefix::new(start_of(slot), length).expect("the pool is aligned")).collect()
+        (0..ADDRESSES)
+            .map(|slot| Prefix::new(start_of(slot), length).expect("the pool is aligned"))
+            .collect()
     }
 
     /// Returns the arrivals. The residents of the direct link come first.
-    fn set_clients(&mut self, fault_at: Nanos, outage: Nanos, rng: &mut SmallRng) -> Vec<(usize, Nanos)> {
+    fn set_clients(
+        &mut self,
+        fault_at: Nanos,
+        outage: Nanos,
+        rng: &mut SmallRng,
+    ) -> Vec<(usize, Nanos)> {
         let prefixes = u8::from(self.network.pools[0].kind() == v1::IaKind::Pd);
-        let base = ClientPlan { rapid_commit: false, ..self.clients[0].clone() };
-        let direct = ClientPlan { attachment: Attachment::Direct, addresses: 1 - prefixes, prefixes, ..base };
-        let relayed = ClientPlan { attachment: Attachment::Relayed(1), addresses: 1, prefixes: 0, ..base };
-        self.clients = [vec![direct.clone(); RESIDENTS], vec![relayed.clone(); RESIDENTS]].concat();
+        let base = ClientPlan {
+            rapid_commit: false,
+            ..self.clients[0].clone()
+        };
+        let direct = ClientPlan {
+            attachment: Attachment::Direct,
+            addresses: 1 - prefixes,
+            prefixes,
+            ..base
+        };
+        let relayed = ClientPlan {
+            attachment: Attachment::Relayed(1),
+            addresses: 1,
+            prefixes: 0,
+            ..base
+        };
+        self.clients = [
+            vec![direct.clone(); RESIDENTS],
+            vec![relayed.clone(); RESIDENTS],
+        ]
+        .concat();
         let mut arrivals = Vec::new();
         for _ in 0..ADDRESSES {
-            arrivals.push((self.clients.len(), fault_at + rng.random_range(ms(100)..secs(1))));
+            arrivals.push((
+                self.clients.len(),
+                fault_at + rng.random_range(ms(100)..secs(1)),
+            ));
             self.clients.push(direct.clone());
         }
         for number in 0..LATECOMERS as u64 {
@@ -194,9 +247,16 @@ impl Plan {
 
     fn add_fault(&mut self, kind: FaultKind, from: Nanos, to: Nanos) {
         self.host_proofs = kind != FaultKind::MachineLost;
-        self.journals = !matches!(kind, FaultKind::CrashWithoutJournal | FaultKind::MachineLost);
-        let power_cut = |frontend| Fault::Machine { frontend, fault: MachineFault::PowerCut };
-        let frontends_down = (0..self.frontends.len()).map(|frontend| Fault::FrontCrash { frontend });
+        self.journals = !matches!(
+            kind,
+            FaultKind::CrashWithoutJournal | FaultKind::MachineLost
+        );
+        let power_cut = |frontend| Fault::Machine {
+            frontend,
+            fault: MachineFault::PowerCut,
+        };
+        let frontends_down =
+            (0..self.frontends.len()).map(|frontend| Fault::FrontCrash { frontend });
         let nodes_down = (0..self.nodes).map(|node| Fault::NodeCrash { node });
         let disks_lost = Fault::Disaster(Disaster::DisksLost);
         let faults: Vec<Fault> = match kind {
@@ -206,12 +266,17 @@ impl Plan {
                 vec![Fault::FrontCrash { frontend: 0 }]
             }
             FaultKind::Reboot => vec![power_cut(0)],
-            FaultKind::PowerCut => (0..self.frontends.len()).map(power_cut).chain(nodes_down).collect(),
+            FaultKind::PowerCut => (0..self.frontends.len())
+                .map(power_cut)
+                .chain(nodes_down)
+                .collect(),
             FaultKind::Partition => vec![cut(0, true, true)],
             FaultKind::LeaderCrash => vec![Fault::Depose],
             FaultKind::StoreOutage => nodes_down.collect(),
             FaultKind::Handover => vec![disks_lost],
-            FaultKind::Restore | FaultKind::RestoreOfSlash64 => frontends_down.chain([disks_lost]).collect(),
+            FaultKind::Restore | FaultKind::RestoreOfSlash64 => {
+                frontends_down.chain([disks_lost]).collect()
+            }
         };
         if faults.contains(&disks_lost) {
             self.expect_disasters(to - from);

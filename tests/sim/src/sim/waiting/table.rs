@@ -17,8 +17,22 @@ struct Row {
 pub struct WaitTable(BTreeMap<FaultKind, Row>);
 
 impl WaitTable {
-    pub(super) fn of_run(kind: FaultKind, waits: [Nanos; 3], limits: [Nanos; 3], closed: usize) -> Self {
-        Self([(kind, Row { longest: std::array::from_fn(|i| (waits[i], limits[i])), closed })].into())
+    pub(super) fn of_run(
+        kind: FaultKind,
+        waits: [Nanos; 3],
+        limits: [Nanos; 3],
+        closed: usize,
+    ) -> Self {
+        Self(
+            [(
+                kind,
+                Row {
+                    longest: std::array::from_fn(|i| (waits[i], limits[i])),
+                    closed,
+                },
+            )]
+            .into(),
+        )
     }
 
     /// Adds other runs.
@@ -43,9 +57,15 @@ impl fmt::Display for WaitTable {
             "longest wait (limit)", "closed addresses"
         )?;
         for (kind, row) in &self.0 {
-            let cell = |(wait, limit): (Nanos, Nanos)| format!("{} s ({})", wait / secs(1), limit / secs(1));
+            let cell = |(wait, limit): (Nanos, Nanos)| {
+                format!("{} s ({})", wait / secs(1), limit / secs(1))
+            };
             let (name, [unused, ended, unserved]) = (format!("{kind:?}"), row.longest.map(cell));
-            writeln!(f, "  {name:<24}{unused:>17}{ended:>17}{unserved:>17}{:>18}", row.closed)?;
+            writeln!(
+                f,
+                "  {name:<24}{unused:>17}{ended:>17}{unserved:>17}{:>18}",
+                row.closed
+            )?;
         }
         Ok(())
     }

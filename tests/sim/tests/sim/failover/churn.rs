@@ -19,7 +19,10 @@ const CLIENTS_PER_STEP: u32 = 10;
 fn new_client_solicit(number: u32) -> Vec<u8> {
     let mut out = Vec::new();
     let [_, a, b, c] = number.to_be_bytes();
-    let duid: Vec<u8> = [0, 3, 0, 1, 2, 0].into_iter().chain(number.to_be_bytes()).collect();
+    let duid: Vec<u8> = [0, 3, 0, 1, 2, 0]
+        .into_iter()
+        .chain(number.to_be_bytes())
+        .collect();
     let mut write = || {
         let mut w = Writer::new(&mut out, 1400);
         w.message(msg::SOLICIT, TransactionId([a, b, c]))?;
@@ -37,14 +40,19 @@ fn new_client_solicit(number: u32) -> Vec<u8> {
 /// Resident memory of this process, in MiB.
 fn resident_mib() -> u64 {
     let statm = std::fs::read_to_string("/proc/self/statm").expect("procfs is mounted");
-    let pages: u64 = statm.split(' ').nth(1).and_then(|n| n.parse().ok()).expect("a number of pages");
+    let pages: u64 = statm
+        .split(' ')
+        .nth(1)
+        .and_then(|n| n.parse().ok())
+        .expect("a number of pages");
     (pages * 4096) >> 20
 }
 
 #[test]
 fn sec_02_record_counts_stay_bounded_under_client_churn() {
-    let requested: Option<u32> =
-        std::env::var("LEASEHOLD_PASSING").ok().map(|n| n.parse().expect("a number"));
+    let requested: Option<u32> = std::env::var("LEASEHOLD_PASSING")
+        .ok()
+        .map(|n| n.parse().expect("a number"));
     let clients = requested.unwrap_or(120_000);
     let mut wire = network(1, 0);
     wire.pools[0].last[8..].fill(0xff);
@@ -68,13 +76,23 @@ fn sec_02_record_counts_stay_bounded_under_client_churn() {
         if (number + 1) % (clients / 10) == 0 {
             let records = pair.machine.leases_from(std::ops::Bound::Unbounded).count();
             let known = BOTH.map(|name| pair.engine(name).status(pair.now()).leases.known_leases);
-            println!("{} | {answered} | {records} | {known:?} | {}", number + 1, resident_mib());
+            println!(
+                "{} | {answered} | {records} | {known:?} | {}",
+                number + 1,
+                resident_mib()
+            );
             samples.push([records as u64, known[0], known[1]]);
         }
     }
-    assert!(answered as u64 * 100 >= u64::from(clients) * 99, "{answered} of {clients} were served");
+    assert!(
+        answered as u64 * 100 >= u64::from(clients) * 99,
+        "{answered} of {clients} were served"
+    );
     for (half, end) in samples[5].into_iter().zip(samples[9]) {
-        assert!(end <= half + half / 20, "record counts grew during the second half: {samples:?}");
+        assert!(
+            end <= half + half / 20,
+            "record counts grew during the second half: {samples:?}"
+        );
     }
 }
 
@@ -89,22 +107,37 @@ fn r7_unreported_lease_is_adopted_after_free_leases_were_deleted() {
         let mut client = Client::new(number);
         client.obtain(&mut pair, TIMEOUT).expect("a lease");
         released.extend(client.lease());
-        client.exchange(&mut pair, msg::RELEASE, TIMEOUT).expect("a Reply");
+        client
+            .exchange(&mut pair, msg::RELEASE, TIMEOUT)
+            .expect("a Reply");
         pair.advance(Duration::from_secs(1));
     }
     let states: Vec<_> = released.iter().map(|lease| pair.state(*lease)).collect();
-    assert_eq!(states, [None, Some(LeaseState::Free), Some(LeaseState::Free)], "the oldest is forgotten");
+    assert_eq!(
+        states,
+        [None, Some(LeaseState::Free), Some(LeaseState::Free)],
+        "the oldest is forgotten"
+    );
     let mut returning = Client::new(3);
     returning.obtain(&mut pair, TIMEOUT).expect("a lease");
-    assert_eq!(returning.lease(), Some(released[2]), "the marked range serves clients that come back");
+    assert_eq!(
+        returning.lease(),
+        Some(released[2]),
+        "the marked range serves clients that come back"
+    );
 
     pair.cut("fe-a");
     let mut last = Client::new(4);
-    last.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("a lease");
+    last.obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .expect("a lease");
     let promised = last.lease().expect("it has one");
     pair.crash("fe-a");
     pair.advance(Duration::from_secs(5));
     assert_eq!(pair.state(promised), None);
-    last.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("a Reply");
-    assert_eq!((last.lease(), pair.state(promised)), (Some(promised), Some(LeaseState::Active)));
+    last.exchange(&mut pair, msg::RENEW, TIMEOUT)
+        .expect("a Reply");
+    assert_eq!(
+        (last.lease(), pair.state(promised)),
+        (Some(promised), Some(LeaseState::Active))
+    );
 }

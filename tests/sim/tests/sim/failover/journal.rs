@@ -50,7 +50,10 @@ fn cut_power(pair: &mut Pair, name: &str) {
 }
 
 fn closed_ranges(pair: &Pair) -> usize {
-    pair.machine.ranges().filter(|range| range.status == RangeStatus::Closed).count()
+    pair.machine
+        .ranges()
+        .filter(|range| range.status == RangeStatus::Closed)
+        .count()
 }
 
 fn current_session(pair: &Pair) -> SessionView {
@@ -78,9 +81,15 @@ fn assert_prevents_duplicates(safeguard: Mechanism, scenario: impl Fn() -> (Pair
     for off in [&[][..], &[safeguard]] {
         switch_off(off);
         let (mut pair, holders) = scenario();
-        let duplicates = leases(&serve(&mut pair, 1000, 300)).intersection(&leases(&holders)).count();
+        let duplicates = leases(&serve(&mut pair, 1000, 300))
+            .intersection(&leases(&holders))
+            .count();
         switch_off(&[]);
-        assert_eq!(duplicates > 0, !off.is_empty(), "{duplicates} duplicates with {off:?} disabled");
+        assert_eq!(
+            duplicates > 0,
+            !off.is_empty(),
+            "{duplicates} duplicates with {off:?} disabled"
+        );
     }
 }
 
@@ -95,7 +104,11 @@ fn r12_crash_during_an_outage_loses_and_closes_nothing() {
         }
         clients.extend(serve(&mut pair, 6, 20));
         let released = clients[24].lease().unwrap();
-        clients.pop().unwrap().exchange(&mut pair, msg::RELEASE, TIMEOUT).unwrap();
+        clients
+            .pop()
+            .unwrap()
+            .exchange(&mut pair, msg::RELEASE, TIMEOUT)
+            .unwrap();
         // A process that never reaches the store leaves the journal to the next.
         for _ in 0..3 {
             pair.crash(A);
@@ -104,8 +117,15 @@ fn r12_crash_during_an_outage_loses_and_closes_nothing() {
         }
         pair.set_store_up(true);
         pair.advance(secs(2));
-        assert_eq!((closed_ranges(&pair), pair.state(released)), (0, Some(LeaseState::Free)));
-        assert!(leases(&clients).iter().all(|lease| pair.state(*lease) == Some(LeaseState::Active)));
+        assert_eq!(
+            (closed_ranges(&pair), pair.state(released)),
+            (0, Some(LeaseState::Free))
+        );
+        assert!(
+            leases(&clients)
+                .iter()
+                .all(|lease| pair.state(*lease) == Some(LeaseState::Active))
+        );
         assert_renews(&mut pair, &mut clients[20]);
     }
 }
@@ -120,7 +140,11 @@ fn r12_long_journal_is_reported_in_several_batches() {
     pair.crash(A);
     restart(&mut pair, A);
     assert_eq!(closed_ranges(&pair), 0);
-    assert!(leases(&clients).iter().all(|lease| pair.state(*lease) == Some(LeaseState::Active)));
+    assert!(
+        leases(&clients)
+            .iter()
+            .all(|lease| pair.state(*lease) == Some(LeaseState::Active))
+    );
 }
 
 #[test]
@@ -150,7 +174,11 @@ fn r12_sealed_journal_outlasts_a_reboot() {
         disk(&mut pair, A).lose_power();
         restart(&mut pair, A);
         assert_eq!(closed_ranges(&pair), 0);
-        assert!(leases(&clients).iter().all(|lease| pair.state(*lease) == Some(LeaseState::Active)));
+        assert!(
+            leases(&clients)
+                .iter()
+                .all(|lease| pair.state(*lease) == Some(LeaseState::Active))
+        );
     }
 }
 
@@ -168,9 +196,17 @@ fn r12_power_cut_closes_only_the_working_set() {
         for name in frontends {
             restart(&mut pair, name);
         }
-        assert!((5..=10).contains(&closed_ranges(&pair)), "{}", closed_ranges(&pair));
+        assert!(
+            (5..=10).contains(&closed_ranges(&pair)),
+            "{}",
+            closed_ranges(&pair)
+        );
         let new = leases(&serve(&mut pair, 1000, 300));
-        assert!(new.len() >= 206 && new.is_disjoint(&leases(&clients)), "{}", new.len());
+        assert!(
+            new.len() >= 206 && new.is_disjoint(&leases(&clients)),
+            "{}",
+            new.len()
+        );
     }
 }
 
@@ -351,7 +387,11 @@ fn r12_working_set_from_a_reverted_disk_is_refused() {
 #[test]
 fn r12_working_set_is_refused_while_its_session_is_heard() {
     let mut pair = site(256, &[A]);
-    let owned = pair.machine.ranges().filter(|range| range.status == RangeStatus::Granted).count();
+    let owned = pair
+        .machine
+        .ranges()
+        .filter(|range| range.status == RangeStatus::Granted)
+        .count();
     // The original's last heartbeat is recent, and its connection stays open.
     disk(&mut pair, A).lose_power();
     restart(&mut pair, A);
@@ -365,11 +405,18 @@ fn r12_release_after_a_power_cut_frees_the_lease() {
     pair.advance(secs(5));
     cut_power(&mut pair, A);
     restart(&mut pair, A);
-    for (client, expected) in clients.iter_mut().zip([LeaseState::Released, LeaseState::Free]) {
+    for (client, expected) in clients
+        .iter_mut()
+        .zip([LeaseState::Released, LeaseState::Free])
+    {
         let lease = client.lease().unwrap();
         client.exchange(&mut pair, msg::RELEASE, TIMEOUT).unwrap();
         pair.advance(secs(15));
-        assert_eq!(pair.state(lease), Some(expected), "only the first Release is within the safety margin");
+        assert_eq!(
+            pair.state(lease),
+            Some(expected),
+            "only the first Release is within the safety margin"
+        );
     }
 }
 
@@ -381,7 +428,9 @@ fn r12_release_from_before_a_termination_waits_for_that_session() {
         pair.advance(secs(5));
         // One partner receives the Release. The client then gets the lease back from the other, which loses power.
         pair.set_store_up(false);
-        clients[0].exchange_at(&mut pair, Some(B), msg::RELEASE, TIMEOUT).unwrap();
+        clients[0]
+            .exchange_at(&mut pair, Some(B), msg::RELEASE, TIMEOUT)
+            .unwrap();
         clients[0].forget();
         clients[0].obtain_at(&mut pair, Some(A), TIMEOUT).unwrap();
         cut_power(&mut pair, A);
@@ -396,10 +445,23 @@ fn r12_release_from_before_a_termination_waits_for_that_session() {
 
 /// Commits batches that the frontend will not remember. The first has `updates`.
 fn commit_forgotten(pair: &mut Pair, batches: u64, mut updates: Vec<LeaseUpdate>) {
-    let SessionView { epoch, applied_sequence, .. } = current_session(pair);
+    let SessionView {
+        epoch,
+        applied_sequence,
+        ..
+    } = current_session(pair);
     for n in 1..=batches {
-        let (sequence, updates) = (UpdateSeq(applied_sequence.0 + n), std::mem::take(&mut updates));
-        let batch = SessionBatch { epoch, sequence, updates, nonce: n, ..SessionBatch::default() };
+        let (sequence, updates) = (
+            UpdateSeq(applied_sequence.0 + n),
+            std::mem::take(&mut updates),
+        );
+        let batch = SessionBatch {
+            epoch,
+            sequence,
+            updates,
+            nonce: n,
+            ..SessionBatch::default()
+        };
         pair.command(Command::Session(Arc::new(batch)));
     }
 }
@@ -417,7 +479,11 @@ fn reverted_frontend_reports_its_leases_and_opens_a_new_session() {
         assert!(current_session(&pair).epoch > old && closed_ranges(&pair) > 3);
         clients.extend(serve(&mut pair, 4, 1));
         assert_eq!(clients.len(), 4);
-        assert!(leases(&clients).iter().all(|lease| pair.state(*lease) == Some(LeaseState::Active)));
+        assert!(
+            leases(&clients)
+                .iter()
+                .all(|lease| pair.state(*lease) == Some(LeaseState::Active))
+        );
     }
 }
 

@@ -18,7 +18,10 @@ fn fo_401_fo_404_fo_405_mclt_limits_only_the_first_lease_even_without_a_partner(
         assert_eq!(first.leases[0].1, 60, "MCLT: nothing is acknowledged yet");
         pair.advance(secs(30));
         let second = assert_renews(&mut pair, &mut client);
-        assert_eq!(second.leases[0].1, 600, "the store acknowledged it, partner or no partner");
+        assert_eq!(
+            second.leases[0].1, 600,
+            "the store acknowledged it, partner or no partner"
+        );
     }
 }
 
@@ -50,13 +53,24 @@ fn fo_409_fo_904_disconnected_frontend_keeps_serving_with_shrinking_lifetimes() 
     let mut last = u32::MAX;
     for _ in 0..5 {
         pair.advance(secs(50));
-        let reply = client.exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT).unwrap();
-        assert!(reply.leases[0].1 <= last, "it never grows while nothing is acknowledged");
+        let reply = client
+            .exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT)
+            .unwrap();
+        assert!(
+            reply.leases[0].1 <= last,
+            "it never grows while nothing is acknowledged"
+        );
         last = reply.leases[0].1;
     }
     // New clients are served, too, with MCLT as lifetime.
     let mut new = Client::new(2);
-    assert_eq!(new.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().leases[0].1, 60);
+    assert_eq!(
+        new.obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+            .unwrap()
+            .leases[0]
+            .1,
+        60
+    );
 }
 
 #[test]
@@ -69,7 +83,14 @@ fn fo_410_infinite_lifetime_is_assigned_once_acknowledged() {
     assert_eq!(client.obtain(&mut pair, TIMEOUT).unwrap().leases[0].1, 60);
     pair.advance(secs(20));
     let reply = assert_renews(&mut pair, &mut client);
-    assert_eq!((reply.leases[0].1, reply.times), (u32::MAX, (u32::MAX, u32::MAX, u32::MAX)));
+    assert_eq!(
+        (reply.leases[0].1, reply.times),
+        (u32::MAX, (u32::MAX, u32::MAX, u32::MAX))
+    );
     pair.advance(LONG);
-    assert_eq!(pair.state(client.lease().unwrap()), Some(LeaseState::Active), "it never expires");
+    assert_eq!(
+        pair.state(client.lease().unwrap()),
+        Some(LeaseState::Active),
+        "it never expires"
+    );
 }

@@ -23,7 +23,10 @@ fn site() -> Pair {
 
 fn assert_recorded_for(pair: &Pair, prefix: Prefix, client: &Client) {
     let lease = pair.lease(prefix).expect("a record");
-    assert_eq!((lease.binding.duid.as_bytes(), lease.state), (&client.duid[..], LeaseState::Active));
+    assert_eq!(
+        (lease.binding.duid.as_bytes(), lease.state),
+        (&client.duid[..], LeaseState::Active)
+    );
     assert_eq!(pair.machine.conflicts().count(), 0);
 }
 
@@ -33,8 +36,15 @@ fn a_replacement_router_gets_the_prefix_of_its_line_in_every_state() {
         for (is_drained, only) in [(false, None), (false, Some("fe-a")), (true, None)] {
             let mut pair = site();
             let mut old = router(1, "p1");
-            let prefix = old.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
-            pair.command(Command::Drain { frontend: frontend("fe-b"), on: is_drained });
+            let prefix = old
+                .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+                .unwrap()
+                .lease()
+                .unwrap();
+            pair.command(Command::Drain {
+                frontend: frontend("fe-b"),
+                on: is_drained,
+            });
             pair.advance(secs(10));
             if let Some(steps) = released_for {
                 release(&mut pair, &mut old);
@@ -43,7 +53,11 @@ fn a_replacement_router_gets_the_prefix_of_its_line_in_every_state() {
             let mut new = router(2, "p1");
             (new.iaid, new.rapid_commit) = (77, only.is_some());
             let reply = new.obtain_at(&mut pair, only, TIMEOUT).unwrap();
-            assert_eq!(reply.lease(), Some(prefix), "{released_for:?} {is_drained} {only:?}");
+            assert_eq!(
+                reply.lease(),
+                Some(prefix),
+                "{released_for:?} {is_drained} {only:?}"
+            );
             pair.advance(secs(3));
             assert_recorded_for(&pair, prefix, &new);
             assert_renews(&mut pair, &mut new);
@@ -59,11 +73,18 @@ fn routers_are_replaced_during_an_outage_while_the_partner_renews_the_first() {
         let mut old = router(1, "p1");
         let prefix = boot(&mut pair, &mut old);
         pair.set_store_up(false);
-        old.exchange_at(&mut pair, Some("fe-b"), msg::RENEW, TIMEOUT).unwrap();
+        old.exchange_at(&mut pair, Some("fe-b"), msg::RENEW, TIMEOUT)
+            .unwrap();
         pair.advance(secs(10));
         let mut new = router(3, "p1");
         for client in [&mut router(2, "p1"), &mut new] {
-            assert_eq!(client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().lease(), Some(prefix));
+            assert_eq!(
+                client
+                    .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+                    .unwrap()
+                    .lease(),
+                Some(prefix)
+            );
         }
         pair.cut(last);
         pair.set_store_up(true);
@@ -72,7 +93,10 @@ fn routers_are_replaced_during_an_outage_while_the_partner_renews_the_first() {
 
         pair.advance(secs(2));
         assert_recorded_for(&pair, prefix, &new);
-        assert!(BOTH.iter().all(|name| pair.engine(name).status(pair.now()).leases.conflicts == 0));
+        assert!(
+            BOTH.iter()
+                .all(|name| pair.engine(name).status(pair.now()).leases.conflicts == 0)
+        );
     }
 }
 
@@ -81,7 +105,12 @@ fn an_advertise_or_a_late_release_changes_nothing() {
     let mut pair = site();
     let (mut old, mut new) = (router(1, "p1"), router(2, "p1"));
     let prefix = boot(&mut pair, &mut old);
-    assert_eq!(new.exchange(&mut pair, msg::SOLICIT, TIMEOUT).unwrap().lease(), Some(prefix));
+    assert_eq!(
+        new.exchange(&mut pair, msg::SOLICIT, TIMEOUT)
+            .unwrap()
+            .lease(),
+        Some(prefix)
+    );
     pair.advance(secs(1));
     assert_recorded_for(&pair, prefix, &old);
     boot(&mut pair, &mut new);
@@ -112,11 +141,16 @@ fn r2_a_released_prefix_stays_with_its_line_while_an_earlier_router_may_use_it()
 #[test]
 fn routers_with_one_duid_have_the_prefixes_of_their_own_lines() {
     let mut pair = site();
-    let mut clones: Vec<_> = (1..=20).map(|number| router(number, &format!("p{number}"))).collect();
+    let mut clones: Vec<_> = (1..=20)
+        .map(|number| router(number, &format!("p{number}")))
+        .collect();
     for clone in &mut clones {
         clone.duid = vec![0, 3, 0, 1, 2, 2, 2, 2, 2, 2];
     }
-    let prefixes: Vec<_> = clones.iter_mut().map(|clone| boot(&mut pair, clone)).collect();
+    let prefixes: Vec<_> = clones
+        .iter_mut()
+        .map(|clone| boot(&mut pair, clone))
+        .collect();
     assert_eq!(BTreeSet::from_iter(&prefixes).len(), 20);
     pair.advance(secs(15));
     for clone in &mut clones {
@@ -132,10 +166,16 @@ fn routers_with_one_duid_have_the_prefixes_of_their_own_lines() {
 fn a_router_that_moves_leaves_the_prefix_with_its_line() {
     let mut pair = site();
     let mut moving = router(1, "p1");
-    let (first, second) = (boot(&mut pair, &mut moving), boot(&mut pair, &mut router(2, "p2")));
+    let (first, second) = (
+        boot(&mut pair, &mut moving),
+        boot(&mut pair, &mut router(2, "p2")),
+    );
     moving.relays[0].interface_id = "p2".into();
     let reply = moving.exchange(&mut pair, msg::REBIND, TIMEOUT).unwrap();
-    assert!(reply.lease() == Some(second) && reply.leases.contains(&(first, 0)), "{reply:?}");
+    assert!(
+        reply.lease() == Some(second) && reply.leases.contains(&(first, 0)),
+        "{reply:?}"
+    );
     assert_eq!(boot(&mut pair, &mut router(3, "p1")), first);
 }
 
@@ -143,14 +183,20 @@ fn a_router_that_moves_leaves_the_prefix_with_its_line() {
 fn an_interface_id_is_two_lines_behind_two_relays_but_one_behind_redundant_ones() {
     let behind = |number, relays: &[u16]| {
         let mut client = Client::with_prefix(number);
-        client.relays = relays.iter().map(|relay| Relay::new(*relay, "p1")).collect();
+        client.relays = relays
+            .iter()
+            .map(|relay| Relay::new(*relay, "p1"))
+            .collect();
         client
     };
     let mut pair = site();
     let (mut one, mut other) = (behind(1, &[1]), behind(2, &[2]));
     let prefixes = [boot(&mut pair, &mut one), boot(&mut pair, &mut other)];
     assert_ne!(prefixes[0], prefixes[1]);
-    assert_eq!([3, 4].map(|number| boot(&mut pair, &mut behind(number, &[number - 2]))), prefixes);
+    assert_eq!(
+        [3, 4].map(|number| boot(&mut pair, &mut behind(number, &[number - 2]))),
+        prefixes
+    );
 
     let mut pair = site();
     let prefix = boot(&mut pair, &mut behind(1, &[1, 2]));
@@ -164,7 +210,10 @@ fn an_interface_id_is_two_lines_behind_two_relays_but_one_behind_redundant_ones(
             assert_renews(&mut pair, &mut failed_over);
         }
     }
-    assert_eq!(pair.machine.leases_from(std::ops::Bound::Unbounded).count(), 1);
+    assert_eq!(
+        pair.machine.leases_from(std::ops::Bound::Unbounded).count(),
+        1
+    );
 }
 
 #[test]
@@ -182,11 +231,17 @@ fn a_router_that_has_released_its_prefix_gets_it_back_through_another_relay() {
 #[test]
 fn a_replacement_router_does_not_wait_for_a_crashed_partner() {
     let mut pair = site();
-    let prefix = router(1, "p1").obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().lease();
+    let prefix = router(1, "p1")
+        .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .unwrap()
+        .lease();
     pair.advance(secs(1));
     pair.crash("fe-a");
     pair.advance(secs(10));
-    assert_eq!(router(2, "p1").obtain(&mut pair, secs(1)).unwrap().lease(), prefix);
+    assert_eq!(
+        router(2, "p1").obtain(&mut pair, secs(1)).unwrap().lease(),
+        prefix
+    );
 }
 
 #[test]
@@ -198,19 +253,29 @@ fn a_message_without_the_identifier_goes_by_its_duid() {
     assert_renews(&mut pair, &mut old);
     let unnamed = [2, 3].map(|number| boot(&mut pair, &mut router(number, "")));
     assert!(unnamed[0] != unnamed[1] && !unnamed.contains(&prefix));
-    assert_eq!(boot(&mut pair, &mut router(4, "p1")), prefix, "the lease still records its line");
+    assert_eq!(
+        boot(&mut pair, &mut router(4, "p1")),
+        prefix,
+        "the lease still records its line"
+    );
 }
 
 #[test]
 fn switching_the_setting_renumbers_nobody() {
     let mut pair = Pair::serving(network(0, 4096), &BOTH);
     let (mut kept, mut new) = (router(1, "p1"), router(3, "p2"));
-    let prefixes = [boot(&mut pair, &mut kept), boot(&mut pair, &mut router(2, "p2"))];
+    let prefixes = [
+        boot(&mut pair, &mut kept),
+        boot(&mut pair, &mut router(2, "p2")),
+    ];
     for network in [by_line(4096), network(0, 4096)] {
         pair.configure(network);
         pair.advance(secs(1));
         assert_renews(&mut pair, &mut kept);
-        assert_eq!([boot(&mut pair, &mut kept), boot(&mut pair, &mut new)], prefixes);
+        assert_eq!(
+            [boot(&mut pair, &mut kept), boot(&mut pair, &mut new)],
+            prefixes
+        );
     }
 }
 
@@ -234,10 +299,20 @@ fn with_load_balancing_one_partner_answers_all_routers_of_a_line() {
     let mut network = by_line(4096);
     network.relationships[0].buckets = v1::BucketMode::LoadBalancing.into();
     let mut pair = Pair::serving(network, &BOTH);
-    let mut offer =
-        |number, port: &str| router(number, port).exchange(&mut pair, msg::SOLICIT, TIMEOUT).unwrap().by;
-    assert_eq!(BTreeSet::from_iter((1..20).map(|number| offer(number, "p1"))).len(), 1);
-    assert_eq!(BTreeSet::from_iter((1..20).map(|number| offer(number, &format!("p{number}")))).len(), 2);
+    let mut offer = |number, port: &str| {
+        router(number, port)
+            .exchange(&mut pair, msg::SOLICIT, TIMEOUT)
+            .unwrap()
+            .by
+    };
+    assert_eq!(
+        BTreeSet::from_iter((1..20).map(|number| offer(number, "p1"))).len(),
+        1
+    );
+    assert_eq!(
+        BTreeSet::from_iter((1..20).map(|number| offer(number, &format!("p{number}")))).len(),
+        2
+    );
 }
 
 #[test]
@@ -252,12 +327,23 @@ fn a_lease_with_a_pseudo_duid_passes_to_the_router_on_its_line() {
         left_secs: 500,
         ..Default::default()
     };
-    pair.command(Command::ImportLeases(v1::ImportLeases { leases: vec![lease], ..Default::default() }));
+    pair.command(Command::ImportLeases(v1::ImportLeases {
+        leases: vec![lease],
+        ..Default::default()
+    }));
     pair.advance(secs(1));
     let mut real = router(1, "p1");
     real.leases.push((prefix.kind(), prefix));
-    assert_eq!(real.exchange(&mut pair, msg::REBIND, TIMEOUT).unwrap().lease(), Some(prefix));
+    assert_eq!(
+        real.exchange(&mut pair, msg::REBIND, TIMEOUT)
+            .unwrap()
+            .lease(),
+        Some(prefix)
+    );
     pair.advance(secs(1));
     assert_recorded_for(&pair, prefix, &real);
-    assert_eq!(pair.engine("fe-a").status(pair.now()).leases.shared_by_line, []);
+    assert_eq!(
+        pair.engine("fe-a").status(pair.now()).leases.shared_by_line,
+        []
+    );
 }

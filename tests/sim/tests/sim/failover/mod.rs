@@ -36,7 +36,9 @@ fn bound_clients(pair: &mut Pair, count: u16) -> Vec<Client> {
     (1..=count)
         .map(|number| {
             let mut client = Client::new(number);
-            client.obtain(pair, TIMEOUT).expect("the pool has free addresses");
+            client
+                .obtain(pair, TIMEOUT)
+                .expect("the pool has free addresses");
             client
         })
         .collect()
@@ -52,19 +54,30 @@ fn router(number: u16, port: &str) -> Client {
 /// Boots a client, which solicits without a hint. Returns its lease once that is committed.
 fn boot(pair: &mut Pair, client: &mut Client) -> Prefix {
     client.forget();
-    let lease = client.obtain(pair, TIMEOUT).and_then(|reply| reply.lease()).expect("the pool has room");
+    let lease = client
+        .obtain(pair, TIMEOUT)
+        .and_then(|reply| reply.lease())
+        .expect("the pool has room");
     pair.advance(secs(1));
     lease
 }
 
 fn release(pair: &mut Pair, client: &mut Client) {
-    client.exchange(pair, msg::RELEASE, TIMEOUT).expect("a Release is answered");
+    client
+        .exchange(pair, msg::RELEASE, TIMEOUT)
+        .expect("a Release is answered");
 }
 
 /// Checks that the client's Renew is answered, and that it keeps its lease.
 fn assert_renews(pair: &mut Pair, client: &mut Client) -> leasehold_sim::pair::Response {
     let before = client.lease();
-    let reply = client.exchange(pair, msg::RENEW, TIMEOUT).expect("a Renew is answered");
-    assert_eq!(reply.lease(), before, "the client keeps its lease: {reply:?}");
+    let reply = client
+        .exchange(pair, msg::RENEW, TIMEOUT)
+        .expect("a Renew is answered");
+    assert_eq!(
+        reply.lease(),
+        before,
+        "the client keeps its lease: {reply:?}"
+    );
     reply
 }

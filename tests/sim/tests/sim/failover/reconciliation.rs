@@ -31,22 +31,43 @@ fn fo_807_r9_next_renewal_resolves_two_addresses_for_one_binding() {
     pair.cut("fe-a");
     pair.cut("fe-b");
     let mut client = Client::new(1);
-    let at_a = client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().lease().unwrap();
+    let at_a = client
+        .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .unwrap()
+        .lease()
+        .unwrap();
     let mut rebooted = Client::new(1);
-    let at_b = rebooted.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
+    let at_b = rebooted
+        .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+        .unwrap()
+        .lease()
+        .unwrap();
     assert_ne!(at_a, at_b);
     pair.heal("fe-a");
     pair.heal("fe-b");
     pair.advance(secs(20));
-    assert_eq!((pair.state(at_a), pair.state(at_b)), (Some(LeaseState::Active), Some(LeaseState::Active)));
-    let kinds: Vec<_> = pair.machine.conflicts().map(|(_, c)| c.kind.clone()).collect();
-    assert!(matches!(kinds[..], [ConflictKind::TwoAddresses { .. }]), "{kinds:?}");
+    assert_eq!(
+        (pair.state(at_a), pair.state(at_b)),
+        (Some(LeaseState::Active), Some(LeaseState::Active))
+    );
+    let kinds: Vec<_> = pair
+        .machine
+        .conflicts()
+        .map(|(_, c)| c.kind.clone())
+        .collect();
+    assert!(
+        matches!(kinds[..], [ConflictKind::TwoAddresses { .. }]),
+        "{kinds:?}"
+    );
     // The client renews the later address, showing which one it uses.
     assert_renews(&mut pair, &mut rebooted);
     pair.advance(secs(5));
     assert_eq!(pair.state(at_b), Some(LeaseState::Active));
     assert!(
-        matches!(pair.state(at_a), Some(LeaseState::Released | LeaseState::Free)),
+        matches!(
+            pair.state(at_a),
+            Some(LeaseState::Released | LeaseState::Free)
+        ),
         "{:?}",
         pair.state(at_a)
     );
@@ -58,25 +79,41 @@ fn fo_808_fo_810_r8_conflict_loser_gets_zero_lifetimes_after_a_wrong_override() 
     // fe-b owns the only address and is disconnected. An operator wrongly declares it down.
     let mut seed = Client::new(9);
     seed.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap();
-    seed.exchange_at(&mut pair, Some("fe-b"), msg::RELEASE, TIMEOUT).unwrap();
+    seed.exchange_at(&mut pair, Some("fe-b"), msg::RELEASE, TIMEOUT)
+        .unwrap();
     pair.advance(secs(5));
     pair.cut("fe-b");
     let newest = pair.machine.newest_epoch();
-    pair.command(Command::DeclareDown { frontend: frontend("fe-b"), newest });
+    pair.command(Command::DeclareDown {
+        frontend: frontend("fe-b"),
+        newest,
+    });
     pair.advance(secs(90));
     let mut winner = Client::new(1);
-    let address = winner.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("the range is open").lease();
+    let address = winner
+        .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .expect("the range is open")
+        .lease();
     let mut loser = Client::new(2);
-    let duplicate = loser.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).expect("fe-b does not know").lease();
+    let duplicate = loser
+        .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+        .expect("fe-b does not know")
+        .lease();
     assert_eq!(duplicate, address, "this is what the override risks");
     pair.heal("fe-b");
     pair.advance(secs(10));
     assert_eq!(
-        pair.lease(address.unwrap()).unwrap().binding.duid.as_bytes(),
+        pair.lease(address.unwrap())
+            .unwrap()
+            .binding
+            .duid
+            .as_bytes(),
         winner.duid,
         "the first commit wins"
     );
-    let reply = loser.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("a Reply");
+    let reply = loser
+        .exchange(&mut pair, msg::RENEW, TIMEOUT)
+        .expect("a Reply");
     assert!(reply.leases.contains(&(address.unwrap(), 0)), "{reply:?}");
     assert_renews(&mut pair, &mut winner);
 }
@@ -100,13 +137,17 @@ fn fo_905_a_frontend_paused_past_its_deadline_promises_nothing_new_when_it_wakes
 fn fo_908_solicit_to_one_request_to_the_other_renew_to_the_first() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);
-    client.exchange_at(&mut pair, Some("fe-a"), msg::SOLICIT, TIMEOUT).expect("an offer");
+    client
+        .exchange_at(&mut pair, Some("fe-a"), msg::SOLICIT, TIMEOUT)
+        .expect("an offer");
     let assigned = client
         .exchange_at(&mut pair, Some("fe-b"), msg::REQUEST, TIMEOUT)
         .expect("a lease, possibly from fe-b's ranges");
     assert!(assigned.lease().is_some());
     pair.advance(secs(1));
-    let renewed = client.exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT).expect("known there too");
+    let renewed = client
+        .exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT)
+        .expect("known there too");
     assert_eq!(renewed.lease(), assigned.lease());
 }
 
@@ -136,19 +177,33 @@ fn fo_911_past_autonomy_only_acknowledged_time_is_served() {
     pair.advance(secs(5));
     pair.set_store_up(false);
     pair.advance(secs(310));
-    let reply =
-        client.exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT).expect("the remaining lifetime");
-    assert!(reply.leases[0].1 > 0 && reply.leases[0].1 < 600, "{reply:?}");
-    assert_eq!(Client::new(2).obtain_at(&mut pair, Some("fe-a"), secs(10)), None);
+    let reply = client
+        .exchange_at(&mut pair, Some("fe-a"), msg::RENEW, TIMEOUT)
+        .expect("the remaining lifetime");
+    assert!(
+        reply.leases[0].1 > 0 && reply.leases[0].1 < 600,
+        "{reply:?}"
+    );
+    assert_eq!(
+        Client::new(2).obtain_at(&mut pair, Some("fe-a"), secs(10)),
+        None
+    );
     // The frontend reports the renewal once the store is back.
     pair.set_store_up(true);
     pair.advance(secs(10));
-    assert_eq!(pair.state(client.lease().unwrap()), Some(LeaseState::Active));
+    assert_eq!(
+        pair.state(client.lease().unwrap()),
+        Some(LeaseState::Active)
+    );
 }
 
 #[test]
 fn fo_912_fo_914_r6_host_proof_reopens_ranges_of_a_crashed_frontend() {
-    const HOST: HostProof = HostProof { boot_id: [5; 16], lock_id: [6; 16], generation: 1 };
+    const HOST: HostProof = HostProof {
+        boot_id: [5; 16],
+        lock_id: [6; 16],
+        generation: 1,
+    };
     let mut pair = Pair::new(network(1, 0));
     pair.set_host_proof("fe-a", HOST);
     pair.start("fe-a");
@@ -156,35 +211,58 @@ fn fo_912_fo_914_r6_host_proof_reopens_ranges_of_a_crashed_frontend() {
     pair.advance(secs(3));
     let mut one = Client::new(1);
     one.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap();
-    one.exchange_at(&mut pair, Some("fe-a"), msg::RELEASE, TIMEOUT).unwrap();
+    one.exchange_at(&mut pair, Some("fe-a"), msg::RELEASE, TIMEOUT)
+        .unwrap();
     pair.advance(secs(5));
     pair.crash("fe-a");
-    pair.set_host_proof("fe-a", HostProof { generation: 2, ..HOST });
+    pair.set_host_proof(
+        "fe-a",
+        HostProof {
+            generation: 2,
+            ..HOST
+        },
+    );
     pair.start("fe-a");
     pair.advance(secs(40));
     let mut two = Client::new(2);
-    assert_eq!(two.obtain(&mut pair, secs(10)), None, "its last promises may still be valid");
+    assert_eq!(
+        two.obtain(&mut pair, secs(10)),
+        None,
+        "its last promises may still be valid"
+    );
     pair.advance(secs(60));
-    assert!(two.obtain(&mut pair, TIMEOUT).is_some(), "long before its autonomy of 300 s would have ended");
+    assert!(
+        two.obtain(&mut pair, TIMEOUT).is_some(),
+        "long before its autonomy of 300 s would have ended"
+    );
 }
 
 #[test]
 fn drained_frontend_returns_its_ranges_without_losing_renewals() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut clients = bound_clients(&mut pair, 6);
-    pair.command(Command::Drain { frontend: frontend("fe-a"), on: true });
+    pair.command(Command::Drain {
+        frontend: frontend("fe-a"),
+        on: true,
+    });
     for client in &mut clients {
         assert_eq!(assert_renews(&mut pair, client).sent, 1);
     }
     pair.advance(secs(5));
     let owned = |pair: &Pair| {
-        pair.machine.ranges().filter(|r| r.owner.as_ref().is_some_and(|o| o.1 == frontend("fe-a"))).count()
+        pair.machine
+            .ranges()
+            .filter(|r| r.owner.as_ref().is_some_and(|o| o.1 == frontend("fe-a")))
+            .count()
     };
     assert_eq!(owned(&pair), 0);
     for client in &mut clients {
         assert_eq!(assert_renews(&mut pair, client).by, "fe-b");
     }
-    pair.command(Command::Drain { frontend: frontend("fe-a"), on: false });
+    pair.command(Command::Drain {
+        frontend: frontend("fe-a"),
+        on: false,
+    });
     pair.advance(secs(5));
     assert!(owned(&pair) > 0);
     for client in &mut clients {

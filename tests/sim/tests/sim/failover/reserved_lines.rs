@@ -9,7 +9,9 @@ use leasehold_sim::pair::{Client, Pair, Relay, network};
 use leasehold_store_core::machine::Command;
 
 fn reserved(line: u8) -> Prefix {
-    format!("2001:db8:e00:{line}00::/56").parse().expect("a prefix")
+    format!("2001:db8:e00:{line}00::/56")
+        .parse()
+        .expect("a prefix")
 }
 
 fn host(line: u8) -> v1::Host {
@@ -24,7 +26,10 @@ fn host(line: u8) -> v1::Host {
 
 fn site(network: v1::Network, hosts: Vec<v1::Host>) -> Pair {
     let mut pair = Pair::serving(network, &BOTH);
-    pair.command(Command::PutHosts { hosts, replace: false });
+    pair.command(Command::PutHosts {
+        hosts,
+        replace: false,
+    });
     pair.advance(secs(1));
     pair
 }
@@ -37,21 +42,39 @@ fn identified_by(setting: &str) -> v1::Network {
 
 #[test]
 fn r10_any_router_on_the_line_gets_its_reservation_even_without_the_store() {
-    let by_value = v1::Host { duid: b"\0\0line p1".to_vec(), interface_id: Vec::new(), ..host(1) };
+    let by_value = v1::Host {
+        duid: b"\0\0line p1".to_vec(),
+        interface_id: Vec::new(),
+        ..host(1)
+    };
     for (setting, host) in [
         ("interface_id", host(1)),
-        ("", v1::Host { identify_by: "interface_id".into(), ..host(1) }),
+        (
+            "",
+            v1::Host {
+                identify_by: "interface_id".into(),
+                ..host(1)
+            },
+        ),
         ("concat('line ', relay6[0].option[18].hex)", by_value),
     ] {
         let mut pair = site(identified_by(setting), vec![host.clone()]);
         for number in 1..=4 {
             pair.set_store_up(number > 2);
             pair.advance(secs(2));
-            assert_eq!(boot(&mut pair, &mut router(number, "p1")), reserved(1), "{setting}");
+            assert_eq!(
+                boot(&mut pair, &mut router(number, "p1")),
+                reserved(1),
+                "{setting}"
+            );
         }
         let mut stranger = Client::with_prefix(5);
         stranger.relays.push(Relay::new(2, "p1"));
-        assert_ne!(boot(&mut pair, &mut stranger), reserved(1), "another relay's port is another line");
+        assert_ne!(
+            boot(&mut pair, &mut stranger),
+            reserved(1),
+            "another relay's port is another line"
+        );
         let mut forger = router(6, "p2");
         forger.duid = b"\0\0line p1".to_vec();
         assert_ne!(boot(&mut pair, &mut forger), reserved(1));
@@ -92,30 +115,52 @@ fn r10_a_restarted_router_is_known_by_its_duid_or_hardware_address() {
 
 #[test]
 fn r10_crossed_lines_are_put_right_within_two_minutes() {
-    for (setting, swaps_cables) in [("", true), ("", false), ("interface_id", true), ("interface_id", false)]
-    {
+    for (setting, swaps_cables) in [
+        ("", true),
+        ("", false),
+        ("interface_id", true),
+        ("interface_id", false),
+    ] {
         let mut pair = site(identified_by(setting), vec![host(1), host(2)]);
         let mut routers = [router(1, "p2"), router(2, "p1")];
-        assert_eq!(routers.each_mut().map(|router| boot(&mut pair, router)), [reserved(2), reserved(1)]);
+        assert_eq!(
+            routers.each_mut().map(|router| boot(&mut pair, router)),
+            [reserved(2), reserved(1)]
+        );
         if swaps_cables {
             routers[0].relays[0].interface_id = "p1".into();
             routers[1].relays[0].interface_id = "p2".into();
         } else {
             pair.command(Command::RemoveHosts(vec!["p1".into(), "p2".into()]));
-            let hosts =
-                [(1, 2), (2, 1)].map(|(line, other)| v1::Host { fixed: host(other).fixed, ..host(line) });
-            pair.command(Command::PutHosts { hosts: hosts.into(), replace: false });
+            let hosts = [(1, 2), (2, 1)].map(|(line, other)| v1::Host {
+                fixed: host(other).fixed,
+                ..host(line)
+            });
+            pair.command(Command::PutHosts {
+                hosts: hosts.into(),
+                replace: false,
+            });
         }
         pair.advance(secs(1));
         for _ in 0..3 {
             for (router, line) in routers.iter_mut().zip(1..) {
-                let (_, t1, _) = router.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap().times;
-                assert!(t1 <= 60 || router.lease() == Some(reserved(line)), "{setting} {swaps_cables}: {t1}");
+                let (_, t1, _) = router
+                    .exchange(&mut pair, msg::RENEW, TIMEOUT)
+                    .unwrap()
+                    .times;
+                assert!(
+                    t1 <= 60 || router.lease() == Some(reserved(line)),
+                    "{setting} {swaps_cables}: {t1}"
+                );
             }
             pair.advance(secs(60));
         }
         let leases = routers.map(|router| router.lease());
-        assert_eq!(leases, [Some(reserved(1)), Some(reserved(2))], "{setting} {swaps_cables}");
+        assert_eq!(
+            leases,
+            [Some(reserved(1)), Some(reserved(2))],
+            "{setting} {swaps_cables}"
+        );
     }
 }
 
@@ -123,12 +168,17 @@ fn r10_crossed_lines_are_put_right_within_two_minutes() {
 fn r10_one_duid_keeps_the_reservations_of_two_lines() {
     let mut pair = site(identified_by(""), vec![host(1), host(2)]);
     let mut uplinks = [router(1, "p1"), router(1, "p2")];
-    assert_eq!(uplinks.each_mut().map(|uplink| boot(&mut pair, uplink)), [reserved(1), reserved(2)]);
+    assert_eq!(
+        uplinks.each_mut().map(|uplink| boot(&mut pair, uplink)),
+        [reserved(1), reserved(2)]
+    );
     for at in [0, 1, 0, 1] {
         assert_renews(&mut pair, &mut uplinks[at]);
         pair.advance(secs(15));
         for line in [1, 2] {
-            let lease = pair.machine.fixed_lease(pair.machine.reservation(reserved(line)).unwrap());
+            let lease = pair
+                .machine
+                .fixed_lease(pair.machine.reservation(reserved(line)).unwrap());
             assert_eq!(lease.unwrap().state, LeaseState::Active);
         }
     }
@@ -139,14 +189,33 @@ fn r10_a_prefix_without_a_link_follows_its_subscriber() {
     let mut network = network(0, 256);
     network.links[0].prefixes[0].length_bits = 126;
     let far: Prefix = "2001:db8:1::4/126".parse().unwrap();
-    network.links.push(v1::Link { name: "far".into(), prefixes: vec![far.into()], ..Default::default() });
+    network.links.push(v1::Link {
+        name: "far".into(),
+        prefixes: vec![far.into()],
+        ..Default::default()
+    });
     let mut subscriber = router(1, "p1");
-    let host = v1::Host { duid: subscriber.duid.clone(), interface_id: Vec::new(), ..host(1) };
+    let host = v1::Host {
+        duid: subscriber.duid.clone(),
+        interface_id: Vec::new(),
+        ..host(1)
+    };
     let mut pair = site(network, vec![host]);
     for (relay, link) in [(1, "lan"), (5, "far"), (1, "lan")] {
         subscriber.relays[0].number = relay;
         assert_eq!(boot(&mut pair, &mut subscriber), reserved(1));
-        let lease = pair.machine.fixed_lease(pair.machine.reservation(reserved(1)).unwrap()).unwrap();
-        assert_eq!(pair.machine.network().unwrap().link(lease.binding.link).unwrap().name, link);
+        let lease = pair
+            .machine
+            .fixed_lease(pair.machine.reservation(reserved(1)).unwrap())
+            .unwrap();
+        assert_eq!(
+            pair.machine
+                .network()
+                .unwrap()
+                .link(lease.binding.link)
+                .unwrap()
+                .name,
+            link
+        );
     }
 }

@@ -18,14 +18,21 @@ fn site(prefixes: u32) -> Pair {
 }
 
 fn drain(pair: &mut Pair, name: &str, on: bool) {
-    pair.command(Command::Drain { frontend: frontend(name), on });
+    pair.command(Command::Drain {
+        frontend: frontend(name),
+        on,
+    });
     pair.advance(secs(3));
 }
 
 /// A router that has its prefix from a range of the secondary.
 fn served_by_secondary(pair: &mut Pair) -> (Client, Prefix) {
     let mut router = Client::with_prefix(1);
-    let prefix = router.obtain_at(pair, Some(B), TIMEOUT).expect("a Reply").lease().expect("a lease");
+    let prefix = router
+        .obtain_at(pair, Some(B), TIMEOUT)
+        .expect("a Reply")
+        .lease()
+        .expect("a lease");
     pair.advance(secs(10));
     (router, prefix)
 }
@@ -52,7 +59,11 @@ fn sv_363_released_or_expired_prefix_is_returned_from_every_range() {
             router.forget();
             router.rapid_commit = rapid_commit;
             let reply = router.obtain_at(&mut pair, only, TIMEOUT).unwrap();
-            assert_eq!(reply.lease(), Some(prefix), "{pause:?} {is_drained} {only:?} {rapid_commit}");
+            assert_eq!(
+                reply.lease(),
+                Some(prefix),
+                "{pause:?} {is_drained} {only:?} {rapid_commit}"
+            );
             pair.advance(secs(3));
             assert_eq!(pair.state(prefix), Some(LeaseState::Active));
         }
@@ -104,7 +115,10 @@ fn a_hint_for_another_free_prefix_still_counts() {
 
 /// In a pool of one, the secondary gives a router's free prefix to another client before the router returns at the
 /// primary. The safeguard alone must prevent the duplicate.
-fn assert_prevents_duplicate(safeguard: Mechanism, scenario: impl Fn(&mut Pair, &mut Client, &mut Client)) {
+fn assert_prevents_duplicate(
+    safeguard: Mechanism,
+    scenario: impl Fn(&mut Pair, &mut Client, &mut Client),
+) {
     for off in [&[][..], &[safeguard]] {
         switch_off(off);
         let mut pair = site(1);
@@ -154,5 +168,8 @@ fn only_the_owner_answers_a_request_just_after_a_partition() {
     pair.take_replies();
     client.send(&mut pair, msg::REQUEST);
     pair.advance(secs(3));
-    assert_eq!(Vec::from_iter(pair.take_replies().into_iter().map(|reply| reply.by)), [A]);
+    assert_eq!(
+        Vec::from_iter(pair.take_replies().into_iter().map(|reply| reply.by)),
+        [A]
+    );
 }

@@ -13,21 +13,37 @@ fn fo_501_fo_502_fo_503_fo_604_released_address_is_reused_after_both_partners_ac
     let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
     pair.advance(secs(2));
     pair.set_paused("fe-b", true);
-    one.exchange_at(&mut pair, Some("fe-a"), msg::RELEASE, TIMEOUT).expect("released");
+    one.exchange_at(&mut pair, Some("fe-a"), msg::RELEASE, TIMEOUT)
+        .expect("released");
     pair.advance(secs(3));
-    assert_eq!(pair.state(address), Some(LeaseState::Released), "fe-b could still extend it");
+    assert_eq!(
+        pair.state(address),
+        Some(LeaseState::Released),
+        "fe-b could still extend it"
+    );
     let mut two = Client::new(2);
     assert_eq!(two.obtain_at(&mut pair, Some("fe-a"), secs(8)), None);
     pair.set_paused("fe-b", false);
-    pair.run_until("both have read it", |p| p.state(address) == Some(LeaseState::Free));
-    assert_eq!(two.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).unwrap().lease(), Some(address));
+    pair.run_until("both have read it", |p| {
+        p.state(address) == Some(LeaseState::Free)
+    });
+    assert_eq!(
+        two.obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+            .unwrap()
+            .lease(),
+        Some(address)
+    );
 }
 
 #[test]
 fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_expiry() {
     let mut pair = Pair::serving(network(1, 0), &BOTH);
     let mut one = Client::new(1);
-    let address = one.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
+    let address = one
+        .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+        .unwrap()
+        .lease()
+        .unwrap();
     pair.crash("fe-b");
     let mut two = Client::new(2);
     assert_eq!(
@@ -37,7 +53,10 @@ fn fo_504_fo_505_fo_506_fo_507_fo_508_crashed_partners_range_reopens_after_full_
     );
     // The range reopens after autonomy (300 s), MCLT (60 s) and the safety margin.
     pair.advance(LONG);
-    assert_eq!(two.obtain(&mut pair, TIMEOUT).unwrap().lease(), Some(address));
+    assert_eq!(
+        two.obtain(&mut pair, TIMEOUT).unwrap().lease(),
+        Some(address)
+    );
 }
 
 #[test]
@@ -46,21 +65,35 @@ fn fo_704_declaring_a_dead_frontend_down_opens_its_ranges_after_its_last_promise
         let mut pair = Pair::serving(network(1, 0), &BOTH);
         // fe-b owns the only address. It is free, so only the closed range keeps it from fe-a.
         let mut one = Client::new(1);
-        let address = one.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap().lease().unwrap();
-        one.exchange_at(&mut pair, Some("fe-b"), msg::RELEASE, TIMEOUT).expect("released");
+        let address = one
+            .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+            .unwrap()
+            .lease()
+            .unwrap();
+        one.exchange_at(&mut pair, Some("fe-b"), msg::RELEASE, TIMEOUT)
+            .expect("released");
         pair.advance(secs(5));
         assert_eq!(pair.state(address), Some(LeaseState::Free));
         pair.crash("fe-b");
         let crashed = pair.now();
         if is_declared {
             let newest = pair.machine.newest_epoch();
-            pair.command(Command::DeclareDown { frontend: frontend("fe-b"), newest });
+            pair.command(Command::DeclareDown {
+                frontend: frontend("fe-b"),
+                newest,
+            });
         }
         let mut two = Client::new(2);
-        assert_eq!(two.obtain(&mut pair, secs(40)), None, "an unreported lease may last for one MCLT");
+        assert_eq!(
+            two.obtain(&mut pair, secs(40)),
+            None,
+            "an unreported lease may last for one MCLT"
+        );
         // After MCLT (60 s) and the safety margin, but long before autonomy (300 s) would end.
         pair.advance((crashed + secs(90)).saturating_since(pair.now()));
-        let obtained = two.obtain(&mut pair, TIMEOUT).and_then(|reply| reply.lease());
+        let obtained = two
+            .obtain(&mut pair, TIMEOUT)
+            .and_then(|reply| reply.lease());
         let expected = if is_declared { Some(address) } else { None };
         assert_eq!(obtained, expected, "declared down: {is_declared}");
     }
@@ -72,7 +105,8 @@ fn fo_509_declined_address_is_quarantined() {
     let mut one = Client::new(1);
     let address = one.obtain(&mut pair, TIMEOUT).unwrap().lease().unwrap();
     pair.advance(secs(1));
-    one.exchange(&mut pair, msg::DECLINE, TIMEOUT).expect("declined");
+    one.exchange(&mut pair, msg::DECLINE, TIMEOUT)
+        .expect("declined");
     pair.advance(secs(5));
     assert_eq!(pair.state(address), Some(LeaseState::Abandoned));
     for number in 2..=16 {
@@ -80,7 +114,11 @@ fn fo_509_declined_address_is_quarantined() {
         assert_ne!(reply.and_then(|s| s.lease()), Some(address));
     }
     pair.advance(secs(1100));
-    assert_eq!(pair.state(address), Some(LeaseState::Free), "the quarantine is over");
+    assert_eq!(
+        pair.state(address),
+        Some(LeaseState::Free),
+        "the quarantine is over"
+    );
 }
 
 #[test]
@@ -89,11 +127,25 @@ fn fo_601_fo_602_fo_603_each_partner_assigns_only_from_its_own_ranges() {
     for number in 1..=12 {
         let side = BOTH[usize::from(number % 2)];
         let mut client = Client::new(number);
-        let assigned = client.obtain_at(&mut pair, Some(side), TIMEOUT).unwrap().lease().unwrap();
+        let assigned = client
+            .obtain_at(&mut pair, Some(side), TIMEOUT)
+            .unwrap()
+            .lease()
+            .unwrap();
         pair.advance(secs(1));
         let lease = pair.lease(assigned).expect("reported");
-        let range = pair.machine.pool(lease.pool).unwrap().range_of(assigned).unwrap();
-        let owner = pair.machine.ranges().find(|r| r.range == range).and_then(|r| r.owner).unwrap();
+        let range = pair
+            .machine
+            .pool(lease.pool)
+            .unwrap()
+            .range_of(assigned)
+            .unwrap();
+        let owner = pair
+            .machine
+            .ranges()
+            .find(|r| r.range == range)
+            .and_then(|r| r.owner)
+            .unwrap();
         assert_eq!(owner.1, frontend(side));
     }
 }
@@ -104,12 +156,16 @@ fn fo_605_fo_606_rebalancing_moves_spare_ranges_and_keeps_leases() {
     let mut clients = Vec::new();
     for number in 1..=10 {
         let mut client = Client::new(number);
-        client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("fe-a has, or gets, what it needs");
+        client
+            .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+            .expect("fe-a has, or gets, what it needs");
         clients.push(client);
     }
     for number in 11..=16 {
         let mut client = Client::new(number);
-        client.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).expect("the rest goes to fe-b");
+        client
+            .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+            .expect("the rest goes to fe-b");
         clients.push(client);
     }
     for client in &mut clients {

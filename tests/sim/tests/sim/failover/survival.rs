@@ -11,11 +11,16 @@ use leasehold_store_core::machine::RangeStatus;
 #[test]
 fn fo_101_fo_901_only_the_two_partners_know_and_serve_a_lease() {
     let mut wire = network(64, 0);
-    wire.pools.push(v1::Pool { name: "more".into(), ..wire.pools[0].clone() });
-    wire.pools[1].first =
-        (u128::from_be_bytes(wire.pools[0].last.clone().try_into().unwrap()) + 1).to_be_bytes().to_vec();
-    wire.pools[1].last =
-        (u128::from_be_bytes(wire.pools[0].last.clone().try_into().unwrap()) + 64).to_be_bytes().to_vec();
+    wire.pools.push(v1::Pool {
+        name: "more".into(),
+        ..wire.pools[0].clone()
+    });
+    wire.pools[1].first = (u128::from_be_bytes(wire.pools[0].last.clone().try_into().unwrap()) + 1)
+        .to_be_bytes()
+        .to_vec();
+    wire.pools[1].last = (u128::from_be_bytes(wire.pools[0].last.clone().try_into().unwrap()) + 64)
+        .to_be_bytes()
+        .to_vec();
     wire.relationships.push(v1::Relationship {
         name: "cd".into(),
         primary: "fe-c".into(),
@@ -26,10 +31,16 @@ fn fo_101_fo_901_only_the_two_partners_know_and_serve_a_lease() {
     let mut pair = Pair::serving(wire, &["fe-a", "fe-b", "fe-c"]);
     let mut clients = bound_clients(&mut pair, 8);
     for client in &mut clients {
-        let reply = client.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("its own server answers");
+        let reply = client
+            .exchange(&mut pair, msg::RENEW, TIMEOUT)
+            .expect("its own server answers");
         let pool = pair.machine.lease(client.lease().unwrap()).unwrap().pool;
         let in_c_pool = pair.machine.pool(pool).unwrap().name == "more";
-        assert_eq!(reply.by == "fe-c", in_c_pool, "each logical server answers for its own pools only");
+        assert_eq!(
+            reply.by == "fe-c",
+            in_c_pool,
+            "each logical server answers for its own pools only"
+        );
     }
     pair.advance(secs(1));
     for name in ["fe-a", "fe-b"] {
@@ -56,9 +67,17 @@ fn fo_102_a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
         ..twice.relationships[0].clone()
     });
     let errors = Network::from_wire(&twice).unwrap_err();
-    assert!(errors.iter().any(|e| e.to_string().contains("already in another relationship")), "{errors:?}");
+    assert!(
+        errors
+            .iter()
+            .any(|e| e.to_string().contains("already in another relationship")),
+        "{errors:?}"
+    );
     let mut overlap = network(16, 0);
-    overlap.pools.push(v1::Pool { name: "same".into(), ..overlap.pools[0].clone() });
+    overlap.pools.push(v1::Pool {
+        name: "same".into(),
+        ..overlap.pools[0].clone()
+    });
     overlap.relationships.push(v1::Relationship {
         name: "other".into(),
         primary: "fe-c".into(),
@@ -66,7 +85,12 @@ fn fo_102_a_pool_in_two_relationships_and_overlapping_pools_are_refused() {
         ..twice.relationships[0].clone()
     });
     let errors = Network::from_wire(&overlap).unwrap_err();
-    assert!(errors.iter().any(|e| e.to_string().contains("overlaps pool")), "{errors:?}");
+    assert!(
+        errors
+            .iter()
+            .any(|e| e.to_string().contains("overlaps pool")),
+        "{errors:?}"
+    );
 }
 
 #[test]
@@ -93,7 +117,11 @@ fn fo_103_fo_203_relationships_with_a_shared_standby_are_independent() {
     for client in &mut clients {
         let reply = assert_renews(&mut pair, client);
         let pool = pair.machine.lease(client.lease().unwrap()).unwrap().pool;
-        let expected = if pair.machine.pool(pool).unwrap().name == "second" { "fe-b" } else { "fe-s" };
+        let expected = if pair.machine.pool(pool).unwrap().name == "second" {
+            "fe-b"
+        } else {
+            "fe-s"
+        };
         assert_eq!(reply.by, expected, "losing fe-a changes nothing for fe-b");
     }
 }
@@ -122,14 +150,23 @@ fn fo_105_delegated_prefixes_survive_like_addresses() {
     let mut pair = Pair::serving(network(64, 64), &BOTH);
     let mut clients: Vec<Client> = (1..=8).map(Client::with_both).collect();
     for client in &mut clients {
-        client.obtain(&mut pair, TIMEOUT).expect("the pool has free addresses");
+        client
+            .obtain(&mut pair, TIMEOUT)
+            .expect("the pool has free addresses");
         assert_eq!(client.leases.len(), 2);
     }
     pair.crash("fe-a");
     for client in &mut clients {
         let before = client.leases.clone();
-        let reply = client.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("the partner answers");
-        assert!(before.iter().all(|l| reply.leases.iter().any(|s| s.0 == l.1 && s.1 > 0)), "{reply:?}");
+        let reply = client
+            .exchange(&mut pair, msg::RENEW, TIMEOUT)
+            .expect("the partner answers");
+        assert!(
+            before
+                .iter()
+                .all(|l| reply.leases.iter().any(|s| s.0 == l.1 && s.1 > 0)),
+            "{reply:?}"
+        );
     }
 }
 
@@ -139,20 +176,27 @@ fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
     let mut old = bound_clients(&mut pair, 4);
     // Both frontends obtain ranges first, since they cannot request any while disconnected.
     for (number, side) in [(50, "fe-a"), (51, "fe-b")] {
-        Client::new(number).obtain_at(&mut pair, Some(side), TIMEOUT).expect("both serve");
+        Client::new(number)
+            .obtain_at(&mut pair, Some(side), TIMEOUT)
+            .expect("both serve");
     }
     pair.advance(secs(3));
     pair.cut("fe-a");
     pair.cut("fe-b");
     // Meanwhile each side gets a new client, and both sides renew leases.
     let (mut left, mut right) = (Client::new(100), Client::new(200));
-    let l = left.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("fe-a keeps serving");
-    let r = right.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).expect("fe-b keeps serving");
+    let l = left
+        .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .expect("fe-a keeps serving");
+    let r = right
+        .obtain_at(&mut pair, Some("fe-b"), TIMEOUT)
+        .expect("fe-b keeps serving");
     assert_ne!(l.lease(), r.lease());
     for (n, client) in old.iter_mut().enumerate() {
         let side = BOTH[n % 2];
-        let reply =
-            client.exchange_at(&mut pair, Some(side), msg::RENEW, TIMEOUT).expect("known leases are renewed");
+        let reply = client
+            .exchange_at(&mut pair, Some(side), msg::RENEW, TIMEOUT)
+            .expect("known leases are renewed");
         assert_eq!(reply.by, side);
     }
     pair.heal("fe-a");
@@ -161,7 +205,10 @@ fn fo_108_fo_202_fo_208_state_converges_after_both_served_in_a_partition() {
     for client in old.iter().chain([&left, &right]) {
         let prefix = client.lease().unwrap();
         let lease = pair.lease(prefix).expect("eventually reported");
-        assert_eq!((lease.state, lease.binding.duid.as_bytes()), (LeaseState::Active, &client.duid[..]));
+        assert_eq!(
+            (lease.state, lease.binding.duid.as_bytes()),
+            (LeaseState::Active, &client.duid[..])
+        );
     }
     assert_eq!(pair.machine.conflicts().count(), 0);
     for client in old.iter_mut().chain([&mut left, &mut right]) {
@@ -180,7 +227,13 @@ fn fo_201_hot_standby_is_silent_until_the_primary_fails() {
     for client in &mut clients {
         assert_eq!(assert_renews(&mut pair, client).by, "fe-b");
     }
-    assert_eq!(Client::new(77).obtain(&mut pair, TIMEOUT).expect("a new one").by, "fe-b");
+    assert_eq!(
+        Client::new(77)
+            .obtain(&mut pair, TIMEOUT)
+            .expect("a new one")
+            .by,
+        "fe-b"
+    );
 }
 
 #[test]
@@ -220,7 +273,11 @@ fn fo_205_client_keeps_its_address_through_crashes_and_partitions() {
 fn fo_207_r6_a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     bound_clients(&mut pair, 2);
-    let before: Vec<_> = pair.machine.ranges().filter(|r| r.status == RangeStatus::Granted).collect();
+    let before: Vec<_> = pair
+        .machine
+        .ranges()
+        .filter(|r| r.status == RangeStatus::Granted)
+        .collect();
     pair.crash("fe-a");
     pair.start("fe-a");
     pair.advance(secs(3));
@@ -237,7 +294,10 @@ fn fo_207_r6_a_returning_frontend_serves_from_new_ranges_once_it_has_loaded() {
         .filter(|r| r.owner.as_ref().is_some_and(|o| o.1 == frontend("fe-a")))
         .map(|r| r.range)
         .collect();
-    assert!(range.is_some_and(|r| !old.contains(&r)), "not from the ranges of its old session");
+    assert!(
+        range.is_some_and(|r| !old.contains(&r)),
+        "not from the ranges of its old session"
+    );
 }
 
 #[test]
@@ -247,12 +307,17 @@ fn fo_209_r7_lease_assigned_just_before_a_crash_is_adopted() {
     // The client gets its Reply, but the lease never reaches the store.
     pair.cut("fe-a");
     let mut client = Client::new(2);
-    let address =
-        client.obtain_at(&mut pair, Some("fe-a"), TIMEOUT).expect("it keeps serving").lease().unwrap();
+    let address = client
+        .obtain_at(&mut pair, Some("fe-a"), TIMEOUT)
+        .expect("it keeps serving")
+        .lease()
+        .unwrap();
     assert!(pair.lease(address).is_none());
     pair.crash("fe-a");
     pair.advance(secs(2));
-    let reply = client.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("the partner adopts it");
+    let reply = client
+        .exchange(&mut pair, msg::RENEW, TIMEOUT)
+        .expect("the partner adopts it");
     assert_eq!((reply.by.as_str(), reply.lease()), ("fe-b", Some(address)));
     assert_eq!(pair.state(address), Some(LeaseState::Active));
 }
@@ -264,14 +329,21 @@ fn fo_211_only_one_side_of_a_partition_assigns_the_last_address() {
         let (near, far) = (BOTH[owner], BOTH[1 - owner]);
         // The range moves to the frontend that has a client for it.
         let mut first = Client::new(1);
-        first.obtain_at(&mut pair, Some(near), TIMEOUT).expect("it is handed over");
-        first.exchange_at(&mut pair, Some(near), msg::RELEASE, TIMEOUT).expect("released");
+        first
+            .obtain_at(&mut pair, Some(near), TIMEOUT)
+            .expect("it is handed over");
+        first
+            .exchange_at(&mut pair, Some(near), msg::RELEASE, TIMEOUT)
+            .expect("released");
         pair.advance(secs(5));
         pair.cut(near);
         let (mut one, mut two) = (Client::new(2), Client::new(3));
         let got_near = one.obtain_at(&mut pair, Some(near), secs(20));
         let got_far = two.obtain_at(&mut pair, Some(far), secs(20));
-        assert!(got_near.is_none() || got_far.is_none(), "{got_near:?} and {got_far:?}");
+        assert!(
+            got_near.is_none() || got_far.is_none(),
+            "{got_near:?} and {got_far:?}"
+        );
         assert!(got_near.is_some(), "the range owner assigns it");
         let refused = two
             .exchange_at(&mut pair, Some(far), msg::SOLICIT, secs(10))
@@ -288,12 +360,18 @@ fn fo_115_partners_can_use_every_prefix_of_a_pool() {
         let mut client = Client::with_prefix(number + 1);
         let side = BOTH[usize::from(number) % 2];
         let reply = client.obtain_at(&mut pair, Some(side), TIMEOUT);
-        assigned.push(reply.unwrap_or_else(|| panic!("prefix {number} at {side}")).lease().unwrap());
+        assigned.push(
+            reply
+                .unwrap_or_else(|| panic!("prefix {number} at {side}"))
+                .lease()
+                .unwrap(),
+        );
     }
     assigned.sort_unstable();
     assigned.dedup();
     assert_eq!(assigned.len(), 16);
-    let none =
-        Client::with_prefix(99).exchange(&mut pair, msg::SOLICIT, TIMEOUT).expect("exhaustion is reported");
+    let none = Client::with_prefix(99)
+        .exchange(&mut pair, msg::SOLICIT, TIMEOUT)
+        .expect("exhaustion is reported");
     assert_eq!(none.statuses, [status::NO_PREFIX_AVAIL]);
 }

@@ -16,13 +16,18 @@ fn unrecorded(pair: &Pair, owner: Option<&str>) -> Prefix {
     let pool = &pair.machine.network().expect("it is configured").pools[0];
     let owner_of = |range_index| {
         let mut ranges = pair.machine.ranges();
-        let range = ranges.find(|view| view.range.pool == pool.id && view.range.index == range_index);
+        let range =
+            ranges.find(|view| view.range.pool == pool.id && view.range.index == range_index);
         range.and_then(|view| view.owner).map(|(_, name)| name)
     };
     let last = pool.geometry.range_index_of(pool.geometry.last_slot());
-    let range_index =
-        (0..=last).rfind(|range_index| owner_of(*range_index) == owner.map(frontend)).expect("there is one");
-    let (first, _) = pool.geometry.slots_of(range_index).expect("a range of the pool");
+    let range_index = (0..=last)
+        .rfind(|range_index| owner_of(*range_index) == owner.map(frontend))
+        .expect("there is one");
+    let (first, _) = pool
+        .geometry
+        .slots_of(range_index)
+        .expect("a range of the pool");
     (first..)
         .map(|slot| pool.geometry.prefix_at(slot))
         .find(|p| pair.lease(*p).is_none())
@@ -32,7 +37,9 @@ fn unrecorded(pair: &Pair, owner: Option<&str>) -> Prefix {
 /// A client that knows the server, and claims to have this address.
 fn claimant(pair: &mut Pair, number: u16, claimed: Prefix) -> Client {
     let mut client = Client::new(number);
-    client.exchange(pair, msg::SOLICIT, TIMEOUT).expect("an Advertise");
+    client
+        .exchange(pair, msg::SOLICIT, TIMEOUT)
+        .expect("an Advertise");
     client.leases = vec![(IaKind::Na, claimed)];
     client
 }
@@ -47,11 +54,21 @@ fn sv_334_r7_range_owner_assigns_the_address_through_either_partner() {
                 number += 1;
                 let claimed = unrecorded(&pair, Some(owner));
                 let mut client = claimant(&mut pair, number, claimed);
-                let reply = client.exchange_at(&mut pair, only, kind, TIMEOUT).expect("a Reply");
-                assert_eq!((reply.lease(), reply.leases.len()), (Some(claimed), 1), "of {owner}: {reply:?}");
-                assert!(reply.latency <= LATENCY_MAX && reply.by == "fe-a", "{reply:?}");
+                let reply = client
+                    .exchange_at(&mut pair, only, kind, TIMEOUT)
+                    .expect("a Reply");
+                assert_eq!(
+                    (reply.lease(), reply.leases.len()),
+                    (Some(claimed), 1),
+                    "of {owner}: {reply:?}"
+                );
                 assert!(
-                    pair.lease(claimed).is_some_and(|lease| lease.binding.duid.as_bytes() == client.duid)
+                    reply.latency <= LATENCY_MAX && reply.by == "fe-a",
+                    "{reply:?}"
+                );
+                assert!(
+                    pair.lease(claimed)
+                        .is_some_and(|lease| lease.binding.duid.as_bytes() == client.duid)
                 );
             }
         }
@@ -65,7 +82,10 @@ fn sv_334_sv_344_client_keeps_an_address_in_an_unowned_range() {
         let claimed = unrecorded(&pair, None);
         let mut client = claimant(&mut pair, number, claimed);
         let reply = client.exchange(&mut pair, kind, TIMEOUT).expect("a Reply");
-        assert!(reply.latency <= LATENCY_MAX && reply.leases.len() == 1, "{reply:?}");
+        assert!(
+            reply.latency <= LATENCY_MAX && reply.leases.len() == 1,
+            "{reply:?}"
+        );
         assert_eq!(reply.lease(), Some(claimed));
     }
 }
@@ -76,8 +96,13 @@ fn r7_standalone_frontend_also_queries_the_store() {
     wire.relationships[0].secondary.clear();
     let mut pair = Pair::serving(wire, &["fe-a"]);
     let claimed = unrecorded(&pair, None);
-    let reply = claimant(&mut pair, 1, claimed).exchange(&mut pair, msg::RENEW, TIMEOUT).expect("a Reply");
-    assert!(reply.latency <= LATENCY_MAX && reply.lease().is_some(), "{reply:?}");
+    let reply = claimant(&mut pair, 1, claimed)
+        .exchange(&mut pair, msg::RENEW, TIMEOUT)
+        .expect("a Reply");
+    assert!(
+        reply.latency <= LATENCY_MAX && reply.lease().is_some(),
+        "{reply:?}"
+    );
 }
 
 /// The store adopts the lease, so it is not withdrawn from the client.
@@ -87,7 +112,13 @@ fn r7_fo_209_client_keeps_its_lease_if_the_owner_fails_during_the_inquiry() {
     let claimed = unrecorded(&pair, Some("fe-b"));
     let mut client = claimant(&mut pair, 1, claimed);
     pair.set_paused("fe-b", true);
-    let reply = client.exchange(&mut pair, msg::RENEW, TIMEOUT).expect("a Reply");
-    assert_eq!((reply.lease(), reply.leases.len()), (Some(claimed), 1), "{reply:?}");
+    let reply = client
+        .exchange(&mut pair, msg::RENEW, TIMEOUT)
+        .expect("a Reply");
+    assert_eq!(
+        (reply.lease(), reply.leases.len()),
+        (Some(claimed), 1),
+        "{reply:?}"
+    );
     assert!(reply.latency < Duration::from_secs(2), "{reply:?}");
 }

@@ -58,7 +58,14 @@ impl<'lab> Clients<'lab> {
 
     pub(crate) fn add(&mut self, numbers: Range<u16>) -> Result<()> {
         for number in numbers.clone() {
-            self.all.insert(number, Client { name: format!("pc{number}"), flags: 1, ..Client::default() });
+            self.all.insert(
+                number,
+                Client {
+                    name: format!("pc{number}"),
+                    flags: 1,
+                    ..Client::default()
+                },
+            );
         }
         self.obtain(&numbers.collect::<Vec<_>>())
     }
@@ -79,11 +86,18 @@ impl<'lab> Clients<'lab> {
     }
 
     fn unbound(&self) -> Vec<u16> {
-        let unbound = self.all.iter().filter(|(_, client)| client.address.and(client.prefix).is_none());
+        let unbound = self
+            .all
+            .iter()
+            .filter(|(_, client)| client.address.and(client.prefix).is_none());
         unbound.map(|(number, _)| *number).collect()
     }
 
-    pub(crate) fn renew(&mut self, numbers: Range<u16>, change: impl Fn(&mut Client)) -> Result<()> {
+    pub(crate) fn renew(
+        &mut self,
+        numbers: Range<u16>,
+        change: impl Fn(&mut Client),
+    ) -> Result<()> {
         for (_, client) in self.all.range_mut(numbers.clone()) {
             change(client);
         }
@@ -104,14 +118,30 @@ impl<'lab> Clients<'lab> {
 
     fn send(&self, kind: u8, number: u16, elapsed: Duration) -> Result<()> {
         let client = &self.all[&number];
-        let name = [&[client.flags, u8::try_from(client.name.len())?], client.name.as_bytes()].concat();
+        let name = [
+            &[client.flags, u8::try_from(client.name.len())?],
+            client.name.as_bytes(),
+        ]
+        .concat();
         let message = Message::new(kind, (u32::from(self.round) << 16) | u32::from(number))
             .identifiers(&duid(number), &client.server)
-            .option(code::ELAPSED_TIME, u16::try_from(elapsed.as_millis() / 10)?.to_be_bytes())
+            .option(
+                code::ELAPSED_TIME,
+                u16::try_from(elapsed.as_millis() / 10)?.to_be_bytes(),
+            )
             .oro(&[code::CLIENT_FQDN])
             .option(code::CLIENT_FQDN, name)
             .na(0, client.address.map(Prefix::host).as_slice())
-            .pd(0, client.prefix.map(|address| Prefix { address, length: 56 }).as_slice());
+            .pd(
+                0,
+                client
+                    .prefix
+                    .map(|address| Prefix {
+                        address,
+                        length: 56,
+                    })
+                    .as_slice(),
+            );
         let level = Level::new(self.link_address, 0x1_0000 + u32::from(number))
             .option(code::RELAY_ID, b"\0\x03\0\x01relay1")
             .option(code::REMOTE_ID, format!("\0\0\0\x09port{}", number % 10));
@@ -125,7 +155,10 @@ impl<'lab> Clients<'lab> {
             let started = Instant::now();
             let mut copies = 1;
             while !pending.is_empty() {
-                ensure!(started.elapsed() < TIMEOUT, "messages of type {kind} get no answer: {pending:?}");
+                ensure!(
+                    started.elapsed() < TIMEOUT,
+                    "messages of type {kind} get no answer: {pending:?}"
+                );
                 for number in &pending {
                     self.send(kind, *number, started.elapsed())?;
                 }
@@ -151,7 +184,12 @@ impl<'lab> Clients<'lab> {
 impl Client {
     fn apply(&mut self, response: &Parsed) {
         let leases = response.assigned();
-        let assigned = |length| leases.iter().find(|lease| lease.length == length).map(|lease| lease.address);
+        let assigned = |length| {
+            leases
+                .iter()
+                .find(|lease| lease.length == length)
+                .map(|lease| lease.address)
+        };
         (self.address, self.prefix) = (assigned(128), assigned(56));
         self.server = response.server_id().unwrap_or_default().to_vec();
     }

@@ -90,17 +90,43 @@ pub(crate) struct DnsServer<'lab> {
 /// The cluster configuration for sending updates to this server.
 pub(crate) fn extra_config(lab: &Lab) -> ExtraConfig {
     let store = expand_lab_dir(lab, "[dns]\nkeys = \"$LAB/dns.keys\"");
-    ExtraConfig { store, network: NETWORK.to_owned(), ..ExtraConfig::default() }
+    ExtraConfig {
+        store,
+        network: NETWORK.to_owned(),
+        ..ExtraConfig::default()
+    }
 }
 
 /// Makes PowerDNS's database with the zones and the key.
 fn prepare_power_dns(lab: &Lab) -> Result<()> {
     let server = debian::program("pdns_server")?;
-    let root = server.path().ancestors().nth(3).unwrap().display().to_string();
-    file(lab, "pdns.conf", &POWER_DNS.replace("ROOT", &root).replace("ARCH", std::env::consts::ARCH))?;
-    let load = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())";
+    let root = server
+        .path()
+        .ancestors()
+        .nth(3)
+        .unwrap()
+        .display()
+        .to_string();
+    file(
+        lab,
+        "pdns.conf",
+        &POWER_DNS
+            .replace("ROOT", &root)
+            .replace("ARCH", std::env::consts::ARCH),
+    )?;
+    let load =
+        "import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(open(sys.argv[2]).read())";
     let schema = format!("{root}/usr/share/pdns-backend-sqlite3/schema/schema.sqlite3.sql");
-    lab.run(Node::Core, &["/usr/bin/python3", "-c", load, &expand_lab_dir(lab, "$LAB/pdns.db"), &schema])?;
+    lab.run(
+        Node::Core,
+        &[
+            "/usr/bin/python3",
+            "-c",
+            load,
+            &expand_lab_dir(lab, "$LAB/pdns.db"),
+            &schema,
+        ],
+    )?;
     let zone_steps = |zone| {
         [
             format!("load-zone {zone} $LAB/{zone}.zone"),
@@ -108,10 +134,15 @@ fn prepare_power_dns(lab: &Lab) -> Result<()> {
             format!("set-meta {zone} TSIG-ALLOW-AXFR dhcp"),
         ]
     };
-    for step in
-        ZONES.into_iter().flat_map(zone_steps).chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
+    for step in ZONES
+        .into_iter()
+        .flat_map(zone_steps)
+        .chain([format!("import-tsig-key dhcp hmac-sha256 {SECRET}")])
     {
-        lab.run(Node::Core, &command(lab, "pdnsutil", &format!("--config-dir=$LAB {step}"))?)?;
+        lab.run(
+            Node::Core,
+            &command(lab, "pdnsutil", &format!("--config-dir=$LAB {step}"))?,
+        )?;
     }
     Ok(())
 }
@@ -129,23 +160,36 @@ impl<'lab> DnsServer<'lab> {
             &format!("key \"dhcp\" {{\n\talgorithm hmac-sha256;\n\tsecret \"{SECRET}\";\n}};\n"),
         )?;
         for zone in ZONES {
-            let head =
-                "$TTL 600\n@ IN SOA ns.example. admin.example. 1 3600 600 86400 60\n@ IN NS ns.example.\n";
+            let head = "$TTL 600\n@ IN SOA ns.example. admin.example. 1 3600 600 86400 60\n@ IN NS ns.example.\n";
             let own = if zone == ZONES[0] { records } else { "" };
-            file(lab, &format!("{zone}.zone"), &format!("$ORIGIN {zone}.\n{head}{own}"))?;
+            file(
+                lab,
+                &format!("{zone}.zone"),
+                &format!("$ORIGIN {zone}.\n{head}{own}"),
+            )?;
         }
         let arguments = match program {
             "named" => format!("-g -n 1 -c {}", file(lab, "named.conf", BIND)?),
-            "knotd" => format!("-c {}", file(lab, "knot.conf", &KNOT.replace("SECRET", SECRET))?),
+            "knotd" => format!(
+                "-c {}",
+                file(lab, "knot.conf", &KNOT.replace("SECRET", SECRET))?
+            ),
             _ => prepare_power_dns(lab).map(|()| "--config-dir=$LAB".to_owned())?,
         };
         let argv = command(lab, program, &arguments)?;
-        let server = Self { lab, running: lab.spawn(Node::Core, &argv)?, argv, initial: BTreeSet::new() };
+        let server = Self {
+            lab,
+            running: lab.spawn(Node::Core, &argv)?,
+            argv,
+            initial: BTreeSet::new(),
+        };
         // `dig` reports a failed transfer in a comment.
         let is_loaded = |records: &BTreeSet<String>| {
             !records.is_empty() && !records.iter().any(|line| line.starts_with(';'))
         };
-        let initial = wait_until("the zones", TIMEOUT, || Ok(server.records().ok().filter(is_loaded)))?;
+        let initial = wait_until("the zones", TIMEOUT, || {
+            Ok(server.records().ok().filter(is_loaded))
+        })?;
         Ok(Self { initial, ..server })
     }
 
@@ -157,7 +201,11 @@ impl<'lab> DnsServer<'lab> {
     /// Sends a control command to BIND.
     pub(crate) fn rndc(&self, action: &str) -> Result<()> {
         let named = debian::program("named")?.path().to_owned();
-        let mut argv = command(self.lab, "named", &format!("-s fd00:5::c -k $LAB/dns.keys {action}"))?;
+        let mut argv = command(
+            self.lab,
+            "named",
+            &format!("-s fd00:5::c -k $LAB/dns.keys {action}"),
+        )?;
         for arg in argv.iter_mut().filter(|arg| **arg == named) {
             *arg = named.with_file_name("rndc").into();
         }
@@ -167,13 +215,22 @@ impl<'lab> DnsServer<'lab> {
     /// The records of both zones as `NAME TYPE DATA`, a DHCID without its data.
     pub(crate) fn records(&self) -> Result<BTreeSet<String>> {
         let transfers = ZONES.map(|zone| format!("{zone} axfr")).join(" ");
-        let dig = command(self.lab, "dig", &format!("@fd00:5::c +noall +answer {transfers}"))?;
+        let dig = command(
+            self.lab,
+            "dig",
+            &format!("@fd00:5::c +noall +answer {transfers}"),
+        )?;
         let record = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
             [_, _, _, "SOA" | "NS", ..] => None,
             [name, _, _, "DHCID", ..] => Some(format!("{name} DHCID")),
             [name, _, "IN", kind, data] => Some(format!("{name} {kind} {data}")),
             _ => Some(line.to_owned()),
         };
-        Ok(self.lab.run(Node::Core, &dig)?.lines().filter_map(record).collect())
+        Ok(self
+            .lab
+            .run(Node::Core, &dig)?
+            .lines()
+            .filter_map(record)
+            .collect())
     }
 }

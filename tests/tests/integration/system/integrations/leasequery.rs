@@ -15,13 +15,19 @@ use super::{TIMEOUT, cluster, expand_lab_dir, file};
 
 fn leasequery_config(extra: &str) -> ExtraConfig {
     let frontend = format!("[leasequery]\nallow = [\"2001:db8:1::9\"]\nbulk = true\n{extra}");
-    ExtraConfig { frontend, ..ExtraConfig::default() }
+    ExtraConfig {
+        frontend,
+        ..ExtraConfig::default()
+    }
 }
 
 /// Waits until the store has an address and a prefix for each client, and no other lease.
 fn wait_for_store(cluster: &Deployment<'_>, clients: usize) -> Result<()> {
     wait_until("the store to have all leases", TIMEOUT, || {
-        Ok(cluster.active_leases().is_ok_and(|active| active.len() == 2 * clients).then_some(()))
+        Ok(cluster
+            .active_leases()
+            .is_ok_and(|active| active.len() == 2 * clients)
+            .then_some(()))
     })
 }
 
@@ -33,7 +39,18 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
     clients.add(8..9)?;
     wait_for_store(&cluster, 31)?;
     cluster.kill_node(Node::Frontend(Side::A))?;
-    lab.run(Node::Relay, &["ip", "address", "add", "2001:db8:1::bad/64", "dev", "up0", "nodad"])?;
+    lab.run(
+        Node::Relay,
+        &[
+            "ip",
+            "address",
+            "add",
+            "2001:db8:1::bad/64",
+            "dev",
+            "up0",
+            "nodad",
+        ],
+    )?;
     let client = &clients.all[&7];
     let [address, prefix] = [client.address, client.prefix].map(|lease| lease.unwrap().to_string());
     let (script, certificates) = (
@@ -45,7 +62,15 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
         "{}",
         lab.run(
             Node::Relay,
-            &["/usr/bin/python3", &script, checks, &address, &prefix, &certificates, &program]
+            &[
+                "/usr/bin/python3",
+                &script,
+                checks,
+                &address,
+                &prefix,
+                &certificates,
+                &program
+            ]
         )?
     );
     wait_for_store(&cluster, 31)
@@ -55,7 +80,9 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
 #[ignore = "needs root"]
 fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_single_and_bulk_queries()
 -> Result<()> {
-    in_lab("leasequeries from scapy", |lab| query_survivor(lab, "", "plain"))
+    in_lab("leasequeries from scapy", |lab| {
+        query_survivor(lab, "", "plain")
+    })
 }
 
 #[test]
@@ -64,7 +91,11 @@ fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> 
     let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
                crl = \"certs/crl.pem\"";
     in_lab("leasequeries over TLS", |lab| {
-        query_survivor(lab, &format!("active = true\n[leasequery.tls]\n{tls}"), "tls")
+        query_survivor(
+            lab,
+            &format!("active = true\n[leasequery.tls]\n{tls}"),
+            "tls",
+        )
     })
 }
 
@@ -75,15 +106,24 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
         let (cluster, mut clients) = (cluster(lab, leasequery_config(""))?, Clients::new(lab)?);
         clients.add(0..3000)?;
         wait_for_store(&cluster, 3000)?;
-        let query = [&[4][..], &lab.relay_link_address().octets(), &option(code::ORO, [0, 47])].concat();
+        let query = [
+            &[4][..],
+            &lab.relay_link_address().octets(),
+            &option(code::ORO, [0, 47]),
+        ]
+        .concat();
         let message = new_query(kind::LEASEQUERY).option(code::LQ_QUERY, query);
         let send_queries = |times| send_over_tcp(lab, Side::A, &message, times);
-        let stalled = (0..8).map(|_| send_queries(20)).collect::<Result<Vec<_>>>()?;
+        let stalled = (0..8)
+            .map(|_| send_queries(20))
+            .collect::<Result<Vec<_>>>()?;
         // The buffers are full once each has received data and none has grown for a second.
         let (mut buffer, mut seen, mut since) = (vec![0; 1 << 24], Vec::new(), Instant::now());
         wait_until("the buffers of the requestors to fill", TIMEOUT, || {
-            let unread =
-                stalled.iter().map(|stream| stream.peek(&mut buffer)).collect::<Result<Vec<_>, _>>()?;
+            let unread = stalled
+                .iter()
+                .map(|stream| stream.peek(&mut buffer))
+                .collect::<Result<Vec<_>, _>>()?;
             if unread != seen {
                 (seen, since) = (unread, Instant::now());
             }
@@ -104,26 +144,45 @@ fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> 
         let cluster = cluster(lab, leasequery_config("active = true\ninsecure = true"))?;
         let network = std::fs::read_to_string(lab.dir().join("leasehold/network.toml"))?;
         let prefixes = "prefixes = [\"2001:db8:2::/64\"]";
-        cluster.apply(
-            &network.replace(prefixes, &format!("{prefixes}\nselect = [{{ remote_id = '9:port1' }}]")),
-        )?;
+        cluster.apply(&network.replace(
+            prefixes,
+            &format!("{prefixes}\nselect = [{{ remote_id = '9:port1' }}]"),
+        ))?;
         let link_address: Ipv6Addr = "2001:db8:fe::1".parse()?;
         let query = [&[4][..], &link_address.octets()].concat();
-        let ask = |kind| send_over_tcp(lab, Side::A, &new_query(kind).option(code::LQ_QUERY, &query), 1);
+        let ask = |kind| {
+            send_over_tcp(
+                lab,
+                Side::A,
+                &new_query(kind).option(code::LQ_QUERY, &query),
+                1,
+            )
+        };
         let next = |stream: &mut TcpStream| {
             let mut requestor = Requestor::default();
-            requestor.read(stream).map(|()| requestor.received.into_keys().collect::<Vec<_>>())
+            requestor
+                .read(stream)
+                .map(|()| requestor.received.into_keys().collect::<Vec<_>>())
         };
-        assert!(next(&mut ask(kind::LEASEQUERY)?).unwrap_err().to_string().contains("no such link"));
+        assert!(
+            next(&mut ask(kind::LEASEQUERY)?)
+                .unwrap_err()
+                .to_string()
+                .contains("no such link")
+        );
         let mut active = ask(kind::ACTIVE_LEASEQUERY)?;
         assert_eq!(next(&mut active)?, []);
         let mut clients = Clients::new(lab)?;
         clients.link_address = link_address;
         clients.relay_to(&[Side::A]);
         clients.add(1..2)?;
-        let [address, prefix] = [clients.all[&1].address, clients.all[&1].prefix].map(Option::unwrap);
+        let [address, prefix] =
+            [clients.all[&1].address, clients.all[&1].prefix].map(Option::unwrap);
         assert_eq!(next(&mut active)?, [(address, false), (prefix, false)]);
-        assert_eq!(next(&mut ask(kind::LEASEQUERY)?)?, [(address, false), (prefix, false)]);
+        assert_eq!(
+            next(&mut ask(kind::LEASEQUERY)?)?,
+            [(address, false), (prefix, false)]
+        );
         clients.all.get_mut(&1).unwrap().prefix = None;
         clients.release(1..2)?;
         assert_eq!(next(&mut active)?, [(address, true), (prefix, false)]);
@@ -140,7 +199,11 @@ fn send_over_tcp(lab: &Lab, side: Side, message: &Message, times: usize) -> Resu
     let mut stream = lab.inside(Node::Relay, || TcpStream::connect(server))??;
     stream.set_read_timeout(Some(TIMEOUT))?;
     let length = u16::try_from(message.bytes().len())?;
-    stream.write_all(&[&length.to_be_bytes(), message.bytes()].concat().repeat(times))?;
+    stream.write_all(
+        &[&length.to_be_bytes(), message.bytes()]
+            .concat()
+            .repeat(times),
+    )?;
     Ok(stream)
 }
 
@@ -169,7 +232,9 @@ impl Requestor {
         stream.read_exact(&mut message)?;
         for Opt { code, data } in Parsed::from_server(&message)?.options {
             match code {
-                code::STATUS_CODE => ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(&data)),
+                code::STATUS_CODE => {
+                    ensure!(data[1] == 13, "status {}", String::from_utf8_lossy(&data))
+                }
                 code::CLIENT_DATA => self.count(&data)?,
                 code::LQ_BASE_TIME => self.base_time = Some(data),
                 _ => {}
@@ -182,7 +247,10 @@ impl Requestor {
         for option in read_options(client_data)? {
             if matches!(option.code, code::IA_ADDR | code::IA_PREFIX) {
                 let lease = read_lease(&option)?;
-                *self.received.entry((lease.prefix.address, lease.valid_secs == 0)).or_default() += 1;
+                *self
+                    .received
+                    .entry((lease.prefix.address, lease.valid_secs == 0))
+                    .or_default() += 1;
             }
         }
         Ok(())
@@ -191,10 +259,13 @@ impl Requestor {
 
 #[test]
 #[ignore = "needs root"]
-fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()> {
+fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()>
+{
     in_lab("an active leasequery through failovers", |lab| {
-        let (mut cluster, mut clients) =
-            (cluster(lab, leasequery_config("active = true\ninsecure = true"))?, Clients::new(lab)?);
+        let (mut cluster, mut clients) = (
+            cluster(lab, leasequery_config("active = true\ninsecure = true"))?,
+            Clients::new(lab)?,
+        );
         let (mut requestor, mut expected) = (Requestor::default(), BTreeMap::new());
         let mut change = |cluster: &Deployment<'_>, first: u16, serving| {
             // A partner that takes over would answer these messages again and cause extra changes.
@@ -220,7 +291,11 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             requestor.read(&mut stream)?;
         }
         for round in 1..=10 {
-            let [dying, other] = if round % 2 == 1 { [Side::A, Side::B] } else { [Side::B, Side::A] };
+            let [dying, other] = if round % 2 == 1 {
+                [Side::A, Side::B]
+            } else {
+                [Side::B, Side::A]
+            };
             change(&cluster, round * 100, Side::A)?;
             if round % 3 == 1 {
                 cluster.move_leader()?;
@@ -237,7 +312,10 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
         while requestor.read(&mut stream).is_ok()
             || requestor.received.len() < expected.len() && started.elapsed() < TIMEOUT
         {}
-        let missed = expected.keys().filter(|change| !requestor.received.contains_key(change)).count();
+        let missed = expected
+            .keys()
+            .filter(|change| !requestor.received.contains_key(change))
+            .count();
         let mut duplicates = 0;
         for (change, count) in &requestor.received {
             duplicates += usize::from(count > expected.get(change).unwrap_or(&0));
@@ -246,7 +324,10 @@ fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failo
             "active leasequery through ten failovers: {} changes, {missed} missed, {duplicates} duplicated",
             expected.len()
         );
-        ensure!((missed, duplicates) == (0, 0), "{missed} missed, {duplicates} duplicated");
+        ensure!(
+            (missed, duplicates) == (0, 0),
+            "{missed} missed, {duplicates} duplicated"
+        );
         Ok(())
     })
 }

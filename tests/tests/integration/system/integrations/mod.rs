@@ -23,12 +23,23 @@ const D2_PORT: u16 = 53001;
 
 /// A cluster whose leases outlast a test.
 fn cluster(lab: &Lab, extra: ExtraConfig) -> Result<Deployment<'_>> {
-    Deployment::start_with(lab, Setup { preferred_secs: 3600, valid_secs: 7200, extra, ..Setup::default() })
+    Deployment::start_with(
+        lab,
+        Setup {
+            preferred_secs: 3600,
+            valid_secs: 7200,
+            extra,
+            ..Setup::default()
+        },
+    )
 }
 
 /// A machine on the frontends' link that also reaches the store.
 fn machine(lab: &Lab) -> Result<Node> {
-    lab.add_hop(("near", "2001:db8:1::7".parse()?), ("store", "fd00:5::7".parse()?))
+    lab.add_hop(
+        ("near", "2001:db8:1::7".parse()?),
+        ("store", "fd00:5::7".parse()?),
+    )
 }
 
 /// Writes a file in the lab's directory and returns its path. `$LAB` in the text expands to that directory.
@@ -44,8 +55,14 @@ fn expand_lab_dir(lab: &Lab, text: &str) -> String {
 
 /// The command line for a Debian program with these arguments.
 fn command(lab: &Lab, program: &str, arguments: &str) -> Result<Vec<OsString>> {
-    let arguments = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
-    Ok(debian::program(program)?.argv().into_iter().chain(arguments).collect())
+    let arguments = arguments
+        .split(' ')
+        .map(|arg| expand_lab_dir(lab, arg).into());
+    Ok(debian::program(program)?
+        .argv()
+        .into_iter()
+        .chain(arguments)
+        .collect())
 }
 
 /// D2 logs that it has started before it opens its socket, and nobody retransmits a request that is lost in between.

@@ -28,15 +28,18 @@ pc5 TXT 3100112233445566778899aabbccddeeff
 
 /// The record types of the names `pc0` to `pc5`. The address of client N is written `#N`.
 fn describe(dns: &DnsServer<'_>, addresses: &[(u16, String)]) -> Result<String> {
-    let describe =
-        |record: &str| match addresses.iter().find(|(_, address)| record == format!("AAAA {address}")) {
-            Some((number, _)) => format!("#{number}"),
-            None => record.split(' ').next().unwrap().to_owned(),
-        };
+    let describe = |record: &str| match addresses
+        .iter()
+        .find(|(_, address)| record == format!("AAAA {address}"))
+    {
+        Some((number, _)) => format!("#{number}"),
+        None => record.split(' ').next().unwrap().to_owned(),
+    };
     let records = dns.records()?;
     let of_name = |number| {
-        let own =
-            records.iter().filter_map(|record| record.strip_prefix(&format!("pc{number}.dyn.example. ")));
+        let own = records
+            .iter()
+            .filter_map(|record| record.strip_prefix(&format!("pc{number}.dyn.example. ")));
         own.map(describe).collect::<Vec<_>>().join(" ")
     };
     Ok([0, 1, 2, 3, 4, 5].map(of_name).join("|"))
@@ -50,12 +53,19 @@ fn expect(
     expected: &str,
 ) -> Result<()> {
     let addresses = Vec::from_iter(
-        clients.all.iter().map(|(number, client)| (*number, client.address.unwrap().to_string())),
+        clients
+            .all
+            .iter()
+            .map(|(number, client)| (*number, client.address.unwrap().to_string())),
     );
     let mut found = String::new();
     wait_until(expected, TIMEOUT, || {
         let names = cluster.admin(&["names"])?;
-        let is_idle = names.as_array().unwrap().iter().all(|name| name["forward"]["state"] != "waiting");
+        let is_idle = names
+            .as_array()
+            .unwrap()
+            .iter()
+            .all(|name| name["forward"]["state"] != "waiting");
         found = describe(dns, &addresses)?;
         Ok((is_idle && found == expected).then_some(()))
     })
@@ -81,12 +91,21 @@ fn conflict_resolution_decides_which_names_are_replaced() -> Result<()> {
             "#0 DHCID|A #1 DHCID|#2 DHCID|#3 DHCID TXT|#4 DHCID TXT|A #5 DHCID TXT",
             "|A DHCID||TXT|TXT|A DHCID TXT",
         ),
-        ("no-check-without-dhcid", "#0|A #1 DHCID|#2|#3 TXT|#4 TXT|A #5 TXT", "|A DHCID||TXT|TXT|A TXT"),
+        (
+            "no-check-without-dhcid",
+            "#0|A #1 DHCID|#2|#3 TXT|#4 TXT|A #5 TXT",
+            "|A DHCID||TXT|TXT|A TXT",
+        ),
     ] {
         in_lab(mode, |lab| {
-            let (dns, mut config) = (DnsServer::start_with(lab, "named", EXISTING)?, extra_config(lab));
-            config.network =
-                config.network.replace("[names]", &format!("[names]\nconflict_resolution = \"{mode}\""));
+            let (dns, mut config) = (
+                DnsServer::start_with(lab, "named", EXISTING)?,
+                extra_config(lab),
+            );
+            config.network = config.network.replace(
+                "[names]",
+                &format!("[names]\nconflict_resolution = \"{mode}\""),
+            );
             let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
             clients.add(0..6)?;
             expect(&cluster, &dns, &clients, added)?;
@@ -105,11 +124,30 @@ fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
         let (cluster, mut clients) = (cluster(lab, extra_config(lab))?, Clients::new(lab)?);
         let put_host = |name: &str, hostname: &str, client: u16| {
             let duid = format!("0003000102000000{client:04x}");
-            cluster.admin(&["hosts", "add", name, "--replace", "--duid", &duid, "--hostname", hostname])
+            cluster.admin(&[
+                "hosts",
+                "add",
+                name,
+                "--replace",
+                "--duid",
+                &duid,
+                "--hostname",
+                hostname,
+            ])
         };
-        assert!(put_host("a", "pc_0", 10).unwrap_err().to_string().contains("use `pc-0`"));
+        assert!(
+            put_host("a", "pc_0", 10)
+                .unwrap_err()
+                .to_string()
+                .contains("use `pc-0`")
+        );
         clients.add(0..1)?;
-        expect(&cluster, &dns, &clients, "#0 DHCID|A DHCID|AAAA|AAAA TXT|AAAA TXT|A TXT")?;
+        expect(
+            &cluster,
+            &dns,
+            &clients,
+            "#0 DHCID|A DHCID|AAAA|AAAA TXT|AAAA TXT|A TXT",
+        )?;
         for first in [10, 20] {
             for (number, name) in (first..).zip(["pc0", "pc1", "pc2", "pc3"]) {
                 put_host(name, name, number)?;
@@ -117,12 +155,20 @@ fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
             clients.add(first..first + 4)?;
             clients.renew(first..first + 4, |_| {})?;
             clients.renew(0..1, |_| {})?;
-            let expected =
-                format!("#{first} DHCID|A #{} DHCID|AAAA|#{} DHCID|AAAA TXT|A TXT", first + 1, first + 3);
+            let expected = format!(
+                "#{first} DHCID|A #{} DHCID|AAAA|#{} DHCID|AAAA TXT|A TXT",
+                first + 1,
+                first + 3
+            );
             expect(&cluster, &dns, &clients, &expected)?;
         }
         cluster.admin(&["hosts", "remove", "pc0", "pc1", "pc2", "pc3"])?;
-        expect(&cluster, &dns, &clients, "#0 DHCID|A DHCID|AAAA||AAAA TXT|A TXT")
+        expect(
+            &cluster,
+            &dns,
+            &clients,
+            "#0 DHCID|A DHCID|AAAA||AAAA TXT|A TXT",
+        )
     })
 }
 
@@ -158,15 +204,22 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
                 .map(|name| format!("{name}={}", lab.dir().display()).into()),
         );
         argv.extend(debian::kea3::argv("kea-dhcp-ddns")?);
-        argv.extend(["-c".into(), file(lab, "d2.json", &config.to_string())?.into()]);
+        argv.extend([
+            "-c".into(),
+            file(lab, "d2.json", &config.to_string())?.into(),
+        ]);
         let mut d2 = lab.spawn(Node::Core, &argv)?;
         wait_for_d2(&mut d2)?;
         let socket = lab.inside(Node::Core, || UdpSocket::bind("[::1]:0"))??;
-        let addresses = Vec::from_iter((0..6).map(|number| (number, format!("2001:db8:2::a{number}"))));
+        let addresses =
+            Vec::from_iter((0..6).map(|number| (number, format!("2001:db8:2::a{number}"))));
         for (change, word) in ["ADD", "REMOVE"].into_iter().enumerate() {
             for (number, address) in &addresses {
-                let dhcid =
-                    if *number == 3 { DHCID_OF_PC3.to_owned() } else { format!("000201{number:064}") };
+                let dhcid = if *number == 3 {
+                    DHCID_OF_PC3.to_owned()
+                } else {
+                    format!("000201{number:064}")
+                };
                 let request = json!({
                     "change-type": change, "forward-change": true, "reverse-change": false, "dhcid": dhcid,
                     "fqdn": format!("pc{number}.dyn.example."), "ip-address": address, "lease-length": 600,
@@ -177,7 +230,11 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
                 socket.send_to(&[&len, request.as_bytes()].concat(), ("::1", D2_PORT))?;
             }
             wait_until("D2's updates", TIMEOUT, || {
-                let count = |end| d2.output().matches(&format!("DHCP_DDNS_{word}_{end}")).count();
+                let count = |end| {
+                    d2.output()
+                        .matches(&format!("DHCP_DDNS_{word}_{end}"))
+                        .count()
+                };
                 Ok((count("SUCCEEDED") + count("FAILED") == addresses.len()).then_some(()))
             })?;
             found.push(describe(&dns, &addresses)?);
@@ -190,9 +247,12 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
 #[test]
 #[ignore = "needs root"]
 fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
-    for mode in
-        ["check-with-dhcid", "check-exists-with-dhcid", "no-check-with-dhcid", "no-check-without-dhcid"]
-    {
+    for mode in [
+        "check-with-dhcid",
+        "check-exists-with-dhcid",
+        "no-check-with-dhcid",
+        "no-check-without-dhcid",
+    ] {
         let mut expected = records_under_kea(mode)?;
         println!("{mode}: {expected:?}");
         if mode == "no-check-with-dhcid" {
@@ -200,9 +260,14 @@ fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
             expected[1] = expected[1].replace("|A|", "|A DHCID|");
         }
         in_lab(mode, |lab| {
-            let (dns, mut config) = (DnsServer::start_with(lab, "named", SHARED)?, extra_config(lab));
-            config.network =
-                config.network.replace("[names]", &format!("[names]\nconflict_resolution = \"{mode}\""));
+            let (dns, mut config) = (
+                DnsServer::start_with(lab, "named", SHARED)?,
+                extra_config(lab),
+            );
+            config.network = config.network.replace(
+                "[names]",
+                &format!("[names]\nconflict_resolution = \"{mode}\""),
+            );
             let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
             clients.add(0..6)?;
             expect(&cluster, &dns, &clients, &expected[0])?;

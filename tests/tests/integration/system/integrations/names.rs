@@ -11,21 +11,45 @@ use super::clients::Clients;
 use super::dns_server::{DnsServer, SECRET, extra_config};
 use super::{TIMEOUT, cluster, command, expand_lab_dir, file, machine, wait_for_d2};
 
-pub(super) fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, program: &str) -> Result<()> {
+pub(super) fn wait_for_records(
+    dns: &DnsServer<'_>,
+    clients: &Clients<'_>,
+    program: &str,
+) -> Result<()> {
     let mut expected = dns.initial.clone();
-    for client in clients.all.values().filter(|client| client.flags != FLAG_N && client.name != "printer") {
-        let (name, address) = (format!("{}.dyn.example.", client.name), client.address.unwrap());
+    for client in clients
+        .all
+        .values()
+        .filter(|client| client.flags != FLAG_N && client.name != "printer")
+    {
+        let (name, address) = (
+            format!("{}.dyn.example.", client.name),
+            client.address.unwrap(),
+        );
         let ptr = format!("{}. PTR {name}", reverse_name(address.to_bits(), 32));
-        expected.extend([format!("{name} AAAA {address}"), format!("{name} DHCID"), ptr]);
+        expected.extend([
+            format!("{name} AAAA {address}"),
+            format!("{name} DHCID"),
+            ptr,
+        ]);
     }
     let (started, mut wrong) = (Instant::now(), Vec::new());
     wait_until("the zones to be right", TIMEOUT, || {
         std::thread::sleep(Duration::from_millis(500));
-        wrong = dns.records().unwrap_or_default().symmetric_difference(&expected).cloned().collect();
+        wrong = dns
+            .records()
+            .unwrap_or_default()
+            .symmetric_difference(&expected)
+            .cloned()
+            .collect();
         Ok(wrong.is_empty().then_some(()))
     })
     .with_context(|| {
-        format!("{} are missing or left over: {:#?}", wrong.len(), &wrong[..wrong.len().min(20)])
+        format!(
+            "{} are missing or left over: {:#?}",
+            wrong.len(),
+            &wrong[..wrong.len().min(20)]
+        )
     })?;
     println!(
         "{program}: {} records, none wrong or left over, after {:.1?}",
@@ -37,8 +61,12 @@ pub(super) fn wait_for_records(dns: &DnsServer<'_>, clients: &Clients<'_>, progr
 
 fn crash_frontends(cluster: &mut Deployment<'_>, clients: &mut Clients<'_>) -> Result<()> {
     let frontends = [Side::A, Side::B].map(Node::Frontend);
-    frontends.into_iter().try_for_each(|node| cluster.kill_node(node))?;
-    frontends.into_iter().try_for_each(|node| cluster.run(node))?;
+    frontends
+        .into_iter()
+        .try_for_each(|node| cluster.kill_node(node))?;
+    frontends
+        .into_iter()
+        .try_for_each(|node| cluster.run(node))?;
     cluster.wait_serving(&[Side::A, Side::B])?;
     clients.rebind()
 }
@@ -56,7 +84,9 @@ fn names_follow_clients(lab: &Lab, program: &str) -> Result<()> {
     dns.running.kill()?;
     clients.renew(4 * n..10 * n, |client| client.name += "-b")?;
     clients.renew(10 * n..11 * n, |client| client.flags = FLAG_N)?;
-    clients.renew(11 * n..11 * n + 1, |client| client.name = "printer".to_owned())?;
+    clients.renew(11 * n..11 * n + 1, |client| {
+        client.name = "printer".to_owned()
+    })?;
     crash_frontends(&mut cluster, &mut clients)?;
     clients.release(16 * n..20 * n)?;
     cluster.move_leader()?;
@@ -84,7 +114,9 @@ fn names_are_right_in_knot_after_crashes() -> Result<()> {
 #[test]
 #[ignore = "needs root"]
 fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
-    in_lab("names in PowerDNS", |lab| names_follow_clients(lab, "pdns_server"))
+    in_lab("names in PowerDNS", |lab| {
+        names_follow_clients(lab, "pdns_server")
+    })
 }
 
 const SECONDARY: &str = r#"
@@ -104,11 +136,18 @@ fn updates_converge_after_refusals_by_a_secondary_and_a_frozen_zone() -> Result<
         let mut secondary = lab.spawn(Node::Core, &command(lab, "named", &arguments)?)?;
         secondary.wait_output("Transfer status: success", TIMEOUT)?;
         let mut config = extra_config(lab);
-        config.network = config.network.replacen("::c\"", "::c\", \"[fd00:5::c]:5353\"", 1);
+        config.network = config
+            .network
+            .replacen("::c\"", "::c\", \"[fd00:5::c]:5353\"", 1);
         let (cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
         let wait_for_refusals = |count| {
             wait_until("refused updates", TIMEOUT, || {
-                Ok((cluster.admin(&["names"])?.to_string().matches("\"refused\"").count() == count)
+                Ok((cluster
+                    .admin(&["names"])?
+                    .to_string()
+                    .matches("\"refused\"")
+                    .count()
+                    == count)
                     .then_some(()))
             })
         };
@@ -144,8 +183,11 @@ const D2: &str = r#"{ "DhcpDdns": {
 fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<()> {
     in_lab("a name shared with Kea's D2", |lab| {
         let dns = DnsServer::start(lab, "named")?;
-        let (_cluster, kea, client) =
-            (cluster(lab, extra_config(lab))?, machine(lab)?, lab.add_client(Place::Direct)?);
+        let (_cluster, kea, client) = (
+            cluster(lab, extra_config(lab))?,
+            machine(lab)?,
+            lab.add_client(Place::Direct)?,
+        );
         lab.run(kea, &["ip", "address", "add", "192.0.2.1/24", "dev", "up0"])?;
         let start = |program, config: &str| {
             let env = ["env", "KEA_PIDFILE_DIR=$LAB", "KEA_LOCKFILE_DIR=$LAB"]
@@ -157,20 +199,35 @@ fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<(
         wait_for_d2(&mut d2)?;
         let mut dhcp4 = start("kea-dhcp4", KEA)?;
         dhcp4.wait_output("DHCP4_STARTED", TIMEOUT)?;
-        let config =
-            "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
-        file(lab, "dhclient.conf", &format!("{config}lease-id-format hex;\n"))?;
+        let config = "send fqdn.fqdn \"laptop.dyn.example.\";\nsend fqdn.encoded on;\nsend fqdn.server-update on;\n";
+        file(
+            lab,
+            "dhclient.conf",
+            &format!("{config}lease-id-format hex;\n"),
+        )?;
         file(lab, "leases-4", "").and(file(lab, "leases-6", ""))?;
         let dhclient = |family, mode| {
-            let files = format!("-cf $LAB/dhclient.conf -lf $LAB/leases{family} --no-pid -sf /bin/true");
-            lab.spawn(client, &command(lab, "dhclient", &format!("{family} {mode} -d -D LL {files} eth0"))?)
+            let files =
+                format!("-cf $LAB/dhclient.conf -lf $LAB/leases{family} --no-pid -sf /bin/true");
+            lab.spawn(
+                client,
+                &command(
+                    lab,
+                    "dhclient",
+                    &format!("{family} {mode} -d -D LL {files} eth0"),
+                )?,
+            )
         };
         let wait_for = |kinds: &[&str]| {
             wait_until(&format!("the records {kinds:?}"), TIMEOUT, || {
                 let records = dns.records()?;
-                let matching =
-                    records.iter().filter_map(|record| record.strip_prefix("laptop.dyn.example. "));
-                Ok(matching.filter_map(|rest| rest.split(' ').next()).eq(kinds.iter().copied()).then_some(()))
+                let matching = records
+                    .iter()
+                    .filter_map(|record| record.strip_prefix("laptop.dyn.example. "));
+                Ok(matching
+                    .filter_map(|rest| rest.split(' ').next())
+                    .eq(kinds.iter().copied())
+                    .then_some(()))
             })
         };
         // With `-i`, dhclient also uses its DUID in DHCPv4 (RFC 4361).

@@ -44,7 +44,9 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
     clients.renew(12..13, |client| client.name = "pc10".to_owned())?;
     clients.add(70..71)?;
     let last = clients.all[&70].address.unwrap().to_string();
-    wait_until("the changes to be committed", TIMEOUT, || Ok(cluster.admin(&["lease", &last]).ok()))?;
+    wait_until("the changes to be committed", TIMEOUT, || {
+        Ok(cluster.admin(&["lease", &last]).ok())
+    })?;
     disaster.damage(&mut cluster)?;
     dns.restart()?;
     clients.add(71..72)?;
@@ -55,13 +57,17 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
 #[test]
 #[ignore = "needs root"]
 fn records_in_bind_are_reconciled_after_a_restore() -> Result<()> {
-    in_lab("restored names in BIND", |lab| records_follow_the_leases(lab, "named", Disaster::StaleBackup))
+    in_lab("restored names in BIND", |lab| {
+        records_follow_the_leases(lab, "named", Disaster::StaleBackup)
+    })
 }
 
 #[test]
 #[ignore = "needs root"]
 fn records_in_knot_are_reconciled_after_a_rebuild_from_frontends() -> Result<()> {
-    in_lab("rebuilt names in Knot", |lab| records_follow_the_leases(lab, "knotd", Disaster::AllLost))
+    in_lab("rebuilt names in Knot", |lab| {
+        records_follow_the_leases(lab, "knotd", Disaster::AllLost)
+    })
 }
 
 #[test]
@@ -77,8 +83,10 @@ fn records_in_power_dns_are_reconciled_after_a_restore() -> Result<()> {
 fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
     in_lab("unconfirmed names", |lab| {
         let (dns, mut config) = (DnsServer::start(lab, "named")?, extra_config(lab));
-        config.network =
-            config.network.replace("[names]", "[names]\nconflict_resolution = \"no-check-with-dhcid\"");
+        config.network = config.network.replace(
+            "[names]",
+            "[names]\nconflict_resolution = \"no-check-with-dhcid\"",
+        );
         let (mut cluster, mut clients) = (cluster(lab, config)?, Clients::new(lab)?);
         clients.relay_to(&[Side::A]);
         clients.add(0..3)?;
@@ -92,14 +100,26 @@ fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
 
         let mut expected = dns.records()?;
         let address = clients.all[&1].address.unwrap();
-        expected.extend([format!("pc1.dyn.example. AAAA {address}"), "pc1.dyn.example. DHCID".to_owned()]);
+        expected.extend([
+            format!("pc1.dyn.example. AAAA {address}"),
+            "pc1.dyn.example. DHCID".to_owned(),
+        ]);
         Disaster::StaleBackup.damage(&mut cluster)?;
-        [Side::A, Side::B].into_iter().try_for_each(|side| cluster.kill_node(Node::Frontend(side)))?;
+        [Side::A, Side::B]
+            .into_iter()
+            .try_for_each(|side| cluster.kill_node(Node::Frontend(side)))?;
         Disaster::StaleBackup.recover(&mut cluster)?;
-        wait_until("the name of pc0 and the PTR record of pc1 to be taken", TIMEOUT, || {
-            let names = cluster.admin(&["names"])?.to_string();
-            Ok((["\"taken\"", "\"done\""].map(|state| names.matches(state).count()) == [2, 3]).then_some(()))
-        })?;
+        wait_until(
+            "the name of pc0 and the PTR record of pc1 to be taken",
+            TIMEOUT,
+            || {
+                let names = cluster.admin(&["names"])?.to_string();
+                Ok(
+                    (["\"taken\"", "\"done\""].map(|state| names.matches(state).count()) == [2, 3])
+                        .then_some(()),
+                )
+            },
+        )?;
         let records = dns.records()?;
         ensure!(records == expected, "{records:#?}");
         Ok(())

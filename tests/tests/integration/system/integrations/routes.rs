@@ -23,12 +23,20 @@ protocol bgp { local as 64500; neighbor 2001:db8:1::7 as 64501; ipv6 { import al
 ";
 
 /// Waits until a kernel has routes for exactly these prefixes.
-fn wait_for_routes(lab: &Lab, node: Node, expected: &BTreeSet<Ipv6Addr>, since: Instant) -> Result<Duration> {
+fn wait_for_routes(
+    lab: &Lab,
+    node: Node,
+    expected: &BTreeSet<Ipv6Addr>,
+    since: Instant,
+) -> Result<Duration> {
     loop {
-        let table = lab.inside(node, || fs::read_to_string("/proc/thread-self/net/ipv6_route"))??;
+        let table = lab.inside(node, || {
+            fs::read_to_string("/proc/thread-self/net/ipv6_route")
+        })??;
         let prefix_routes = table.lines().filter(|line| &line[32..36] == " 38 ");
-        let actual: BTreeSet<Ipv6Addr> =
-            prefix_routes.map(|line| u128::from_str_radix(&line[..32], 16).unwrap().into()).collect();
+        let actual: BTreeSet<Ipv6Addr> = prefix_routes
+            .map(|line| u128::from_str_radix(&line[..32], 16).unwrap().into())
+            .collect();
         if actual == *expected {
             return Ok(since.elapsed());
         }
@@ -44,7 +52,14 @@ fn wait_for_routes(lab: &Lab, node: Node, expected: &BTreeSet<Ipv6Addr>, since: 
 
 fn bird(lab: &Lab, node: Node, config: &str) -> Result<Proc> {
     let config = file(lab, &format!("bird-{node}.conf"), config)?;
-    lab.spawn(node, &command(lab, "bird", &format!("-f -c {config} -s $LAB/bird-{node}.socket"))?)
+    lab.spawn(
+        node,
+        &command(
+            lab,
+            "bird",
+            &format!("-f -c {config} -s $LAB/bird-{node}.socket"),
+        )?,
+    )
 }
 
 /// FRR requires its own group, so it gets a private copy of /etc/group.
@@ -56,25 +71,54 @@ fn frr(lab: &Lab, node: Node) -> Result<Vec<Proc>> {
     );
     let start = |(daemon, config): (&str, &str)| {
         let config = file(lab, &format!("{daemon}.conf"), config)?;
-        let files = format!("-f {config} -i $LAB/{daemon}.pid -z $LAB/zebra.socket --vty_socket $LAB");
-        let wrapper = ["unshare", "--mount", "sh", "-c", &private, "sh"].map(OsString::from).to_vec();
-        lab.spawn(node, &[wrapper, command(lab, daemon, &format!("-u root -g root -P 0 {files}"))?].concat())
+        let files =
+            format!("-f {config} -i $LAB/{daemon}.pid -z $LAB/zebra.socket --vty_socket $LAB");
+        let wrapper = ["unshare", "--mount", "sh", "-c", &private, "sh"]
+            .map(OsString::from)
+            .to_vec();
+        lab.spawn(
+            node,
+            &[
+                wrapper,
+                command(lab, daemon, &format!("-u root -g root -P 0 {files}"))?,
+            ]
+            .concat(),
+        )
     };
-    [("zebra", ""), ("bgpd", include_str!("../../../../../deploy/examples/frr.conf"))]
-        .into_iter()
-        .map(start)
-        .collect()
+    [
+        ("zebra", ""),
+        (
+            "bgpd",
+            include_str!("../../../../../deploy/examples/frr.conf"),
+        ),
+    ]
+    .into_iter()
+    .map(start)
+    .collect()
 }
 
 fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Proc>>) -> Result<()> {
-    let (mut cluster, mut clients, router) =
-        (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?, machine(lab)?);
+    let (mut cluster, mut clients, router) = (
+        cluster(lab, ExtraConfig::default())?,
+        Clients::new(lab)?,
+        machine(lab)?,
+    );
     let _daemons = (bird(lab, NEIGHBOUR, NEIGHBOUR_CONFIG)?, start(router)?);
     let admin = expand_lab_dir(lab, "$LAB/leasehold/admin.toml");
-    let args = [binary().into_os_string(), "routes".into(), "--kernel".into(), "-c".into(), admin.into()];
+    let args = [
+        binary().into_os_string(),
+        "routes".into(),
+        "--kernel".into(),
+        "-c".into(),
+        admin.into(),
+    ];
     let mut routes = lab.spawn(router, &args)?;
     let wait_for_both = |clients: &Clients<'_>, since| {
-        let expected = clients.all.values().filter_map(|client| client.prefix).collect();
+        let expected = clients
+            .all
+            .values()
+            .filter_map(|client| client.prefix)
+            .collect();
         anyhow::Ok([
             wait_for_routes(lab, router, &expected, since)?,
             wait_for_routes(lab, NEIGHBOUR, &expected, since)?,
@@ -85,7 +129,10 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
     let mut times = [Vec::new(), Vec::new()];
     for number in 1000..1021 {
         clients.add(number..number + 1)?;
-        for (all, time) in times.iter_mut().zip(wait_for_both(&clients, Instant::now())?) {
+        for (all, time) in times
+            .iter_mut()
+            .zip(wait_for_both(&clients, Instant::now())?)
+        {
             all.push(time);
         }
     }
@@ -103,7 +150,10 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
     clients.release(0..21)?;
     let started = Instant::now();
     let _routes = lab.spawn(router, &args)?;
-    println!("{daemon}: from startup to 1,000 routes: {:.0?}", wait_for_both(&clients, started)?);
+    println!(
+        "{daemon}: from startup to 1,000 routes: {:.0?}",
+        wait_for_both(&clients, started)?
+    );
 
     // One of these rounds partitions the node that the router is watching, whether or not it is the leader.
     for number in 1..=3 {
@@ -133,7 +183,9 @@ fn bird_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 #[test]
 #[ignore = "needs root"]
 fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
-    in_lab("routes through FRR", |lab| routes_follow(lab, "FRR", |router| frr(lab, router)))
+    in_lab("routes through FRR", |lab| {
+        routes_follow(lab, "FRR", |router| frr(lab, router))
+    })
 }
 
 #[test]
@@ -142,11 +194,22 @@ fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
     in_lab("route feed", |lab| {
         let mut cluster = cluster(lab, ExtraConfig::default())?;
         let leader = cluster.leader()?;
-        let Node::Store(number) = leader else { unreachable!() };
+        let Node::Store(number) = leader else {
+            unreachable!()
+        };
         let routes = |arguments: &str| {
-            let arguments = format!("routes -c $LAB/leasehold/admin-store-{number}.toml {arguments}");
-            let args = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
-            lab.spawn(Node::Core, &[binary().into_os_string()].into_iter().chain(args).collect::<Vec<_>>())
+            let arguments =
+                format!("routes -c $LAB/leasehold/admin-store-{number}.toml {arguments}");
+            let args = arguments
+                .split(' ')
+                .map(|arg| expand_lab_dir(lab, arg).into());
+            lab.spawn(
+                Node::Core,
+                &[binary().into_os_string()]
+                    .into_iter()
+                    .chain(args)
+                    .collect::<Vec<_>>(),
+            )
         };
         routes("--interface eth0=lann")?.wait_output("no link `lann`", TIMEOUT)?;
         let mut feed = routes("--after 1.999999")?;
@@ -163,14 +226,28 @@ fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
 fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
     in_lab("next hops of kernel routes", |lab| {
         let (_cluster, mut clients) = (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?);
-        let router = lab.add_hop(("near", "fd00:7::7".parse()?), ("store", "fd00:5::7".parse()?))?;
-        let arguments = "routes --kernel --table 7 --upstream --interface v*=* -c $LAB/leasehold/admin.toml";
-        let args = arguments.split(' ').map(|arg| expand_lab_dir(lab, arg).into());
-        let _routes =
-            lab.spawn(router, &[binary().into_os_string()].into_iter().chain(args).collect::<Vec<_>>())?;
+        let router = lab.add_hop(
+            ("near", "fd00:7::7".parse()?),
+            ("store", "fd00:5::7".parse()?),
+        )?;
+        let arguments =
+            "routes --kernel --table 7 --upstream --interface v*=* -c $LAB/leasehold/admin.toml";
+        let args = arguments
+            .split(' ')
+            .map(|arg| expand_lab_dir(lab, arg).into());
+        let _routes = lab.spawn(
+            router,
+            &[binary().into_os_string()]
+                .into_iter()
+                .chain(args)
+                .collect::<Vec<_>>(),
+        )?;
         clients.add(1..2)?;
         for (change, expected) in [
-            ("route add 2001:db8:1::/48 via fd00:7::1", "via fd00:7::1 dev up0"),
+            (
+                "route add 2001:db8:1::/48 via fd00:7::1",
+                "via fd00:7::1 dev up0",
+            ),
             (
                 "route add 2001:db8:1::9 table 7 nexthop via fe80::2 dev up0 nexthop via fe80::3 dev up0",
                 "via fe80::2 dev up0",
@@ -182,8 +259,10 @@ fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
         ] {
             lab.configure(router, change)?;
             wait_until(expected, TIMEOUT, || {
-                let routes =
-                    lab.run(router, &["ip", "-6", "route", "show", "table", "all", "proto", "200"])?;
+                let routes = lab.run(
+                    router,
+                    &["ip", "-6", "route", "show", "table", "all", "proto", "200"],
+                )?;
                 Ok(routes.contains(expected).then_some(()))
             })?;
         }

@@ -33,7 +33,9 @@ pub(crate) fn check_client(
     classes: &Classes,
     message: &ClientMessage<'_>,
 ) -> Result<(), Discard> {
-    let is_dropped = classes.iter().any(|at| topology.network().classes[*at].drop);
+    let is_dropped = classes
+        .iter()
+        .any(|at| topology.network().classes[*at].drop);
     let lacks_accept = topology.link(link).require_reconfigure_accept
         && message.kind == MessageKind::Solicit
         && !message.reconfigure_accept;
@@ -49,7 +51,11 @@ pub(crate) fn check_rate(
     hash: SipHasher13,
     now: LocalTime,
     (link, limits): (LinkId, &Limits),
-    Sender { message, relay, packet }: Sender<'_, '_>,
+    Sender {
+        message,
+        relay,
+        packet,
+    }: Sender<'_, '_>,
     client: u64,
 ) -> Result<(), Discard> {
     let work = match message.kind {
@@ -72,8 +78,9 @@ pub(crate) fn check_rate(
     let client_key = mix_source(client, source.to_bits()) ^ relay_port;
     let bounded = port.filter(|port| is_port_bounded && port.is_distinct);
     if !rates.try_acquire(now, on_link(client_key), limits.messages_per_client, work)
-        || bounded
-            .is_some_and(|port| !rates.try_acquire(now, on_link(port.id), limits.messages_per_port, work))
+        || bounded.is_some_and(|port| {
+            !rates.try_acquire(now, on_link(port.id), limits.messages_per_port, work)
+        })
     {
         return Err(Discard::RateLimited);
     }
@@ -84,7 +91,10 @@ pub(crate) fn check_rate(
 /// collides with another client, and a cheap folded multiply (as in wyhash) is enough.
 fn mix_source(client: u64, source: u128) -> u64 {
     let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).unwrap_or_default();
-    let (network, host) = (half(source >> 64) ^ client, half(source) ^ client.rotate_left(32));
+    let (network, host) = (
+        half(source >> 64) ^ client,
+        half(source) ^ client.rotate_left(32),
+    );
     let product = u128::from(network) * u128::from(host);
     half(product >> 64) ^ half(product) ^ client
 }
@@ -110,7 +120,10 @@ fn port(mut hash: SipHasher13, relay: Option<&RelayChain<'_>>, packet: &Packet<'
         hash.write(&packet.source.octets());
         write_path(&mut hash, path.unwrap_or_default());
     }
-    Port { id: hash.finish(), is_distinct: relay.is_none() || link_layer.is_some() || path.is_some() }
+    Port {
+        id: hash.finish(),
+        is_distinct: relay.is_none() || link_layer.is_some() || path.is_some(),
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -156,18 +169,29 @@ impl RateLimiter {
         let window = u64::try_from(WINDOW.as_nanos()).unwrap_or(u64::MAX);
         let cost = window / u64::from(per_window.max(1));
         // Even a limit of one message must admit a Solicit.
-        let room = if work == Work::New { (window / SHARES * SHARE_OF_NEW).max(cost) } else { window };
+        let room = if work == Work::New {
+            (window / SHARES * SHARE_OF_NEW).max(cost)
+        } else {
+            window
+        };
         let set = usize::try_from(owner % SETS as u64).expect("a remainder of a small number");
         let set = &mut self.sets[set];
         let at = set.iter().position(|bucket| bucket.owner == owner);
         let least = || (0..WAYS).min_by_key(|at| set[*at].paid_at).unwrap_or(0);
         let at = at.unwrap_or_else(least);
         let bucket = &mut set[at];
-        let paid_at = if bucket.owner == owner { bucket.paid_at.max(now) } else { now };
+        let paid_at = if bucket.owner == owner {
+            bucket.paid_at.max(now)
+        } else {
+            now
+        };
         if paid_at.saturating_add(cost) > now.saturating_add(room) {
             return false;
         }
-        *bucket = Bucket { owner, paid_at: paid_at.saturating_add(cost) };
+        *bucket = Bucket {
+            owner,
+            paid_at: paid_at.saturating_add(cost),
+        };
         true
     }
 }
@@ -181,13 +205,18 @@ mod tests {
     }
 
     fn burst(rates: &mut RateLimiter, now: u64, owner: u64, work: Work) -> usize {
-        (0..100).take_while(|_| rates.try_acquire(at(now), owner, 20, work)).count()
+        (0..100)
+            .take_while(|_| rates.try_acquire(at(now), owner, 20, work))
+            .count()
     }
 
     #[test]
     fn sec_01_limit_of_one_admits_a_new_client() {
         let mut rates = RateLimiter::default();
-        assert_eq!([0, 1].map(|ms| rates.try_acquire(at(ms), 7, 1, Work::New)), [true, false]);
+        assert_eq!(
+            [0, 1].map(|ms| rates.try_acquire(at(ms), 7, 1, Work::New)),
+            [true, false]
+        );
     }
 
     #[test]
@@ -213,7 +242,10 @@ mod tests {
             // All these owners fall into the same set.
             assert!(rates.try_acquire(at(1000), 3 + n * SETS as u64, 20, Work::New));
         }
-        assert!(!rates.try_acquire(at(1000), 3, 20, Work::Leases), "the heaviest sender keeps its bucket");
+        assert!(
+            !rates.try_acquire(at(1000), 3, 20, Work::Leases),
+            "the heaviest sender keeps its bucket"
+        );
         assert_eq!(rates.sets.len(), SETS);
     }
 

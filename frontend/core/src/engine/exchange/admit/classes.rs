@@ -78,21 +78,30 @@ fn evaluate(
     }
     // Explanations use a separate evaluator, so that tracing does not consume the message's cost budget.
     let (mut evaluator, mut explainer) = (Evaluator::new(&facts), Evaluator::new(&facts));
-    let host_classes = environment.host.map_or(environment.listed, |host| &host.settings().classes);
+    let host_classes = environment
+        .host
+        .map_or(environment.listed, |host| &host.settings().classes);
     let candidates = index.expressions.candidates(&facts);
     // A host may list a class whose expression is false, and a trace explains every class.
     let visits_all = !host_classes.is_empty() || event.is_some();
     for at in (0..index.tests.len()).filter(|at| visits_all || candidates.contains(*at)) {
         let (class, tests) = (&environment.network.classes[at], &index.tests[at]);
         if class.needs_pools != environment.leased.is_some() {
-            if environment.leased.is_some_and(|(before, _)| before.contains(&at)) {
+            if environment
+                .leased
+                .is_some_and(|(before, _)| before.contains(&at))
+            {
                 evaluator.classes.push(at);
             }
             continue;
         }
         let is_listed = host_classes.contains(&class.name);
         let failed = tests.iter().find(|test| is_listed || !passes(test, sender));
-        let expression = if is_listed || failed.is_some() { None } else { class.expression.as_ref() };
+        let expression = if is_listed || failed.is_some() {
+            None
+        } else {
+            class.expression.as_ref()
+        };
         let holds = match expression {
             Some(expression) if candidates.contains(at) => evaluator.matches(expression),
             Some(_) => Ok(false),
@@ -101,7 +110,9 @@ fn evaluate(
         let is_member = is_listed || holds == Ok(true);
         if let Some(event) = event.as_deref_mut() {
             explainer.classes.clone_from(&evaluator.classes);
-            let parts = expression.map(|test| explainer.explain(test)).unwrap_or_default();
+            let parts = expression
+                .map(|test| explainer.explain(test))
+                .unwrap_or_default();
             trace_class(event, class, is_member, (is_listed, failed), parts);
         }
         holds.map_err(|_| Discard::TestsTooCostly)?;
@@ -118,7 +129,12 @@ pub(crate) fn name_by_rule(
     environment: &Environment<'_>,
     classes: &Classes,
 ) -> Option<Vec<u8>> {
-    value_of(environment.link.names.as_ref()?.rule.as_ref()?, sender, environment, classes)
+    value_of(
+        environment.link.names.as_ref()?.rule.as_ref()?,
+        sender,
+        environment,
+        classes,
+    )
 }
 
 /// Evaluates an expression for a client of these classes. `None` if it is too costly or an argument is invalid.
@@ -130,7 +146,10 @@ pub(crate) fn value_of(
 ) -> Option<Vec<u8>> {
     let levels = sender.relay.map(RelayChain::levels).unwrap_or_default();
     let relays: SmallVec<[_; 2]> = levels.iter().map(relay_facts).collect();
-    let facts = Facts { mac: host::mac_of(sender), ..facts(sender, environment, &relays) };
+    let facts = Facts {
+        mac: host::mac_of(sender),
+        ..facts(sender, environment, &relays)
+    };
     let mut evaluator = Evaluator::new(&facts);
     evaluator.classes.clone_from(classes);
     evaluator.value_of(expression)
@@ -145,11 +164,16 @@ fn relay_facts<'m>(level: &RelayLevel<'m>) -> RelayFacts<'m> {
 }
 
 fn facts<'a>(
-    Sender { message, packet, .. }: Sender<'a, '_>,
+    Sender {
+        message, packet, ..
+    }: Sender<'a, '_>,
     environment: &Environment<'a>,
     relays: &'a [RelayFacts<'a>],
 ) -> Facts<'a> {
-    let interface = environment.interfaces.iter().find(|interface| interface.index == packet.interface_index);
+    let interface = environment
+        .interfaces
+        .iter()
+        .find(|interface| interface.index == packet.interface_index);
     Facts {
         message_type: message.kind.to_wire(),
         transaction_id: message.transaction_id.0,
@@ -171,7 +195,10 @@ pub(crate) fn lifetimes_of(
     network: &Network,
     ClientProfile { host, classes, .. }: &ClientProfile,
 ) -> LifetimeHint {
-    let mut lifetimes = host.as_ref().map(|host| host.settings().lifetimes).unwrap_or_default();
+    let mut lifetimes = host
+        .as_ref()
+        .map(|host| host.settings().lifetimes)
+        .unwrap_or_default();
     for class in classes.iter().map(|at| &network.classes[*at].lifetimes) {
         lifetimes.preferred = lifetimes.preferred.or(class.preferred);
         lifetimes.valid = lifetimes.valid.or(class.valid);
@@ -182,18 +209,33 @@ pub(crate) fn lifetimes_of(
 /// The link's limits with class overrides applied; `None` if there are none. For each limit, the first class that
 /// sets it wins.
 pub(crate) fn limits_of(network: &Network, link: &Link, classes: &[usize]) -> Option<Limits> {
-    let overrides = classes.iter().rev().filter_map(|at| network.classes[*at].limits.as_ref());
-    overrides.fold(None, |limits, overrides| Some(limits.unwrap_or(link.limits).with(Some(overrides))))
+    let overrides = classes
+        .iter()
+        .rev()
+        .filter_map(|at| network.classes[*at].limits.as_ref());
+    overrides.fold(None, |limits, overrides| {
+        Some(limits.unwrap_or(link.limits).with(Some(overrides)))
+    })
 }
 
 /// The Preference of the first of these classes that has one.
 pub(crate) fn preference_of(network: &Network, classes: &[usize]) -> Option<u8> {
-    classes.iter().find_map(|at| network.classes[*at].preference)
+    classes
+        .iter()
+        .find_map(|at| network.classes[*at].preference)
 }
 
 fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
-    let Sender { message, relay, packet } = sender;
-    let matches = |field: &[u8]| test.values.binary_search_by(|value| value.as_slice().cmp(field)).is_ok();
+    let Sender {
+        message,
+        relay,
+        packet,
+    } = sender;
+    let matches = |field: &[u8]| {
+        test.values
+            .binary_search_by(|value| value.as_slice().cmp(field))
+            .is_ok()
+    };
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |field: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
         levels.iter().rev().find_map(field).is_some_and(matches)
@@ -204,18 +246,29 @@ fn passes(test: &ClientTest, sender: Sender<'_, '_>) -> bool {
         // A value is an enterprise number followed by one item of that enterprise's Vendor Class.
         ClientField::VendorClass => message.has_vendor_class(|enterprise, item| {
             let field = || enterprise.iter().chain(item);
-            test.values.binary_search_by(|value| value.iter().cmp(field())).is_ok()
+            test.values
+                .binary_search_by(|value| value.iter().cmp(field()))
+                .is_ok()
         }),
         ClientField::UserClass => message.has_user_class(matches),
         ClientField::Architecture => message.architectures().iter().any(|kind| matches(kind)),
         ClientField::LinkLayer => {
-            relay.and_then(RelayChain::client_link_layer).is_some_and(matches)
-                || sender.direct_link_layer().is_some_and(|direct| matches(&direct))
+            relay
+                .and_then(RelayChain::client_link_layer)
+                .is_some_and(matches)
+                || sender
+                    .direct_link_layer()
+                    .is_some_and(|direct| matches(&direct))
         }
         ClientField::Relay => {
-            let inner = levels.split_last().map(|(_, outer)| outer).unwrap_or_default();
+            let inner = levels
+                .split_last()
+                .map(|(_, outer)| outer)
+                .unwrap_or_default();
             relay.is_some() && matches(&packet.source.octets())
-                || inner.iter().any(|outer| matches(&outer.header.peer_address.octets()))
+                || inner
+                    .iter()
+                    .any(|outer| matches(&outer.header.peer_address.octets()))
         }
         ClientField::RelayId => innermost(|level| level.relay_id),
         ClientField::InterfaceId => innermost(|level| level.interface_id),
@@ -264,12 +317,19 @@ fn trace_class(
         Some(test) => {
             format!(
                 "its {} matches none of the values",
-                test.field.as_str_name().replace("CLIENT_FIELD_", "").to_lowercase()
+                test.field
+                    .as_str_name()
+                    .replace("CLIENT_FIELD_", "")
+                    .to_lowercase()
             )
         }
         None if !class.has_test() => "the class has no test".to_owned(),
         None if parts.is_empty() => "all keys match".to_owned(),
         None => parts.join("; ").chars().take(TEST_CHARS_MAX).collect(),
     };
-    event.tests.push(format!("{}: {}, {why}", class.name, if is_member { "yes" } else { "no" }));
+    event.tests.push(format!(
+        "{}: {}, {why}",
+        class.name,
+        if is_member { "yes" } else { "no" }
+    ));
 }

@@ -46,13 +46,19 @@ pub(crate) fn keys_of(
     let mut keys = Vec::new();
     try_fields(link, sender, |fields, link_layers, _| {
         let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
-        leases.fixed().hosts()?.try_keys(fields, link_layers, iaids, |key| {
-            keys.extend(HostKey::from_bytes(key));
-            (keys.len() > HOST_KEYS_MAX).then_some(())
-        })
+        leases
+            .fixed()
+            .hosts()?
+            .try_keys(fields, link_layers, iaids, |key| {
+                keys.extend(HostKey::from_bytes(key));
+                (keys.len() > HOST_KEYS_MAX).then_some(())
+            })
     });
     if link.lookup.is_some()
-        && let Some(answer) = sender.message.client_id.and_then(|duid| AnswerKeys::new(link, duid, line))
+        && let Some(answer) = sender
+            .message
+            .client_id
+            .and_then(|duid| AnswerKeys::new(link, duid, line))
     {
         keys.push(answer.key);
         keys.extend(answer.alias);
@@ -68,7 +74,11 @@ fn try_fields<T>(
     sender: Sender<'_, '_>,
     mut visit: impl FnMut(KeyFields<'_>, &[&[u8]], bool) -> Option<T>,
 ) -> Option<T> {
-    let Sender { message, relay, packet } = sender;
+    let Sender {
+        message,
+        relay,
+        packet,
+    } = sender;
     let duid = message.client_id?;
     let levels = relay.map(RelayChain::levels).unwrap_or_default();
     let innermost = |key: for<'l> fn(&RelayLevel<'l>) -> Option<&'l [u8]>| {
@@ -101,18 +111,35 @@ fn try_fields<T>(
     }
     // A DUID may hold the address of another interface, or of the machine from which this one was cloned.
     if let Some(from_relay @ [high, low, _, ..]) = relay.and_then(RelayChain::client_link_layer) {
-        return visit(key, &[from_relay, &link_layer([*high, *low], &from_relay[2..])], false);
+        return visit(
+            key,
+            &[from_relay, &link_layer([*high, *low], &from_relay[2..])],
+            false,
+        );
     }
-    let from_address =
-        link_layer_in_address(relay.map_or(packet.source, RelayChain::client_address).octets());
+    let from_address = link_layer_in_address(
+        relay
+            .map_or(packet.source, RelayChain::client_address)
+            .octets(),
+    );
     // The other sources still count, because wireless bridges and ND proxies substitute their own address.
     let direct = sender.direct_link_layer();
-    visit(key, &[direct.as_slice().as_flattened(), &from_address, &link_layer_in_duid(duid)], false)
+    visit(
+        key,
+        &[
+            direct.as_slice().as_flattened(),
+            &from_address,
+            &link_layer_in_duid(duid),
+        ],
+        false,
+    )
 }
 
 /// The sender's MAC address, from the most reliable source.
 pub(crate) fn mac_of(sender: Sender<'_, '_>) -> Option<[u8; 6]> {
-    ClientInterface::of(sender).or_from_duid(sender.message.client_id.unwrap_or_default()).mac()
+    ClientInterface::of(sender)
+        .or_from_duid(sender.message.client_id.unwrap_or_default())
+        .mac()
 }
 
 /// The MAC address recorded in a fixed lease that the client holds and lists. It stands in for a failed lookup.
@@ -138,13 +165,19 @@ impl ClientInterface {
 
     pub(crate) fn of(Sender { relay, packet, .. }: Sender<'_, '_>) -> Self {
         let (reported, address) = match relay {
-            Some(relay) => {
-                (relay.client_link_layer().and_then(Self::from_link_layer), relay.client_address())
-            }
+            Some(relay) => (
+                relay.client_link_layer().and_then(Self::from_link_layer),
+                relay.client_address(),
+            ),
             None => (packet.link_layer.map(Self::from_mac), packet.source),
         };
         reported.unwrap_or_else(|| {
-            Self(address.octets().last_chunk().map_or(0, |last| u64::from_be_bytes(*last)))
+            Self(
+                address
+                    .octets()
+                    .last_chunk()
+                    .map_or(0, |last| u64::from_be_bytes(*last)),
+            )
         })
     }
 
@@ -157,7 +190,9 @@ impl ClientInterface {
     }
 
     pub(crate) fn mac(self) -> Option<[u8; 6]> {
-        let [a, b, c, 0xff, 0xfe, d, e, f] = self.0.to_be_bytes() else { return None };
+        let [a, b, c, 0xff, 0xfe, d, e, f] = self.0.to_be_bytes() else {
+            return None;
+        };
         Some([a ^ 2, b, c, d, e, f])
     }
 
@@ -167,7 +202,11 @@ impl ClientInterface {
 
     /// Falls back on the MAC address in the client's DUID.
     pub(crate) fn or_from_duid(self, duid: &[u8]) -> Self {
-        if self.is_mac() { self } else { Self::from_link_layer(&link_layer_in_duid(duid)).unwrap_or(self) }
+        if self.is_mac() {
+            self
+        } else {
+            Self::from_link_layer(&link_layer_in_duid(duid)).unwrap_or(self)
+        }
     }
 }
 

@@ -14,10 +14,16 @@ use std::borrow::Cow;
 /// The sender's line, unless its message lacks the identifier.
 pub(crate) fn of_sender(
     setting: &IdentifyBy,
-    Sender { message, relay, packet }: Sender<'_, '_>,
+    Sender {
+        message,
+        relay,
+        packet,
+    }: Sender<'_, '_>,
 ) -> Option<Line> {
     let duid = message.client_id?;
-    relay_data::read(relay, (packet.source, packet.source_port), |data| setting.line(data, duid))?
+    relay_data::read(relay, (packet.source, packet.source_port), |data| {
+        setting.line(data, duid)
+    })?
 }
 
 /// Finds the pool leases of a line, and which of them the sender takes over.
@@ -32,9 +38,21 @@ pub(crate) fn find_leases(
         return Err(Discard::NoConfiguration);
     }
     let duid = message.client_id.unwrap_or_default();
-    let peer_address = sender.relay.map_or(sender.packet.source, RelayChain::client_address);
-    let is_listed = |prefix| message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
-    let ias: SmallVec<[(IaKind, Iaid); 2]> = message.ias.iter().map(|ia| (ia.kind, Iaid(ia.iaid))).collect();
+    let peer_address = sender
+        .relay
+        .map_or(sender.packet.source, RelayChain::client_address);
+    let is_listed = |prefix| {
+        message
+            .ias
+            .iter()
+            .flat_map(listed_prefixes)
+            .any(|listed| listed == prefix)
+    };
+    let ias: SmallVec<[(IaKind, Iaid); 2]> = message
+        .ias
+        .iter()
+        .map(|ia| (ia.kind, Iaid(ia.iaid)))
+        .collect();
     let mut found = records.client_line((link.id, duid, peer_address), line, &ias, is_listed);
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
@@ -49,7 +67,11 @@ pub(crate) fn setting_of<'l>(host: &Host, link: &'l Link) -> Option<Cow<'l, Iden
     if of_link.is_some() && is_known_by_value(host) {
         return of_link.map(Cow::Borrowed);
     }
-    host.identified_by(if KeyField::Link.is_in(host.key.shape()) { of_link } else { None })
+    host.identified_by(if KeyField::Link.is_in(host.key.shape()) {
+        of_link
+    } else {
+        None
+    })
 }
 
 /// Whether the host has a pseudo-DUID, which stands for a value of the link's `identify_by`.
@@ -68,7 +90,12 @@ pub(crate) fn is_leased_elsewhere(
 }
 
 /// The line of the client that has a fixed lease, unless that is the sender or on the sender's line.
-fn other_line(leases: &Leases, setting: &IdentifyBy, sender: Sender<'_, '_>, prefix: Prefix) -> Option<Line> {
+fn other_line(
+    leases: &Leases,
+    setting: &IdentifyBy,
+    sender: Sender<'_, '_>,
+    prefix: Prefix,
+) -> Option<Line> {
     let (holder, _) = leases.fixed().holder(leases.records(), prefix)?;
     let duid = holder.duid.as_bytes();
     if sender.message.client_id == Some(duid) {
@@ -92,10 +119,9 @@ pub(crate) fn is_ambiguous(
     {
         let has_same_value =
             |other: Line| of_sender(&setting, sender).is_some_and(|own| own.value == other.value);
-        return host
-            .fixed
-            .iter()
-            .any(|prefix| other_line(leases, &setting, sender, *prefix).is_some_and(has_same_value));
+        return host.fixed.iter().any(|prefix| {
+            other_line(leases, &setting, sender, *prefix).is_some_and(has_same_value)
+        });
     }
     line.is_some_and(|line| line.is_ambiguous)
 }

@@ -78,10 +78,21 @@ impl Queries {
         let message = client.sender.message;
         let duid = message.client_id.ok_or(Discard::LookupRefused)?;
         let keys = AnswerKeys::new(client.link, duid, client.line).ok_or(Discard::LookupRefused)?;
-        let host = leases.fixed().hosts().and_then(|hosts| hosts.answer(&keys)).cloned();
+        let host = leases
+            .fixed()
+            .hosts()
+            .and_then(|hosts| hosts.answer(&keys))
+            .cloned();
         // These need no permission. The policy's class may be required to use the link at all.
-        if matches!(message.kind, MessageKind::Release | MessageKind::Decline | MessageKind::Confirm) {
-            let classes = if lookup.unknown.is_empty() { &lookup.fallback } else { &lookup.unknown };
+        if matches!(
+            message.kind,
+            MessageKind::Release | MessageKind::Decline | MessageKind::Confirm
+        ) {
+            let classes = if lookup.unknown.is_empty() {
+                &lookup.fallback
+            } else {
+                &lookup.unknown
+            };
             let classes = if host.is_some() { &[][..] } else { classes };
             return Ok(Admission::Serve(host, classes));
         }
@@ -111,11 +122,17 @@ impl Queries {
                 .client_hash(client.link.id, &[keys.key.as_bytes(), duid, &port].concat()),
             message: client.key,
         };
-        let lifetime = if client.is_new { RESULT_LIFETIME } else { RESULT_LIFETIME * 2 };
+        let lifetime = if client.is_new {
+            RESULT_LIFETIME
+        } else {
+            RESULT_LIFETIME * 2
+        };
         let result = match self.results.get(tag.client) {
             Some((at, _)) if *at + lifetime <= now => None,
             // The answer has since been removed.
-            Some((_, result)) if result.outcome() == LookupOutcome::Accepted && host.is_none() => None,
+            Some((_, result)) if result.outcome() == LookupOutcome::Accepted && host.is_none() => {
+                None
+            }
             result => result,
         };
         let session = leases.session();
@@ -124,7 +141,10 @@ impl Queries {
         }
         let (outcome, reason) = match result {
             Some((_, result)) => (result.outcome(), result.reason.as_str()),
-            None if session.disconnected_since().is_some_and(|since| since + OUTAGE_MIN <= now) => {
+            None if session
+                .disconnected_since()
+                .is_some_and(|since| since + OUTAGE_MIN <= now) =>
+            {
                 (LookupOutcome::Failed, "the store is unreachable")
             }
             None => (LookupOutcome::Unspecified, ""),
@@ -138,10 +158,16 @@ impl Queries {
                 (&lookup.unknown, Discard::LookupRefused)
             }
             _ if host.is_some() => return Ok(Admission::Serve(host, &[])),
-            LookupOutcome::Invalid | LookupOutcome::Failed => (&lookup.fallback, Discard::LookupFailed),
+            LookupOutcome::Invalid | LookupOutcome::Failed => {
+                (&lookup.fallback, Discard::LookupFailed)
+            }
             _ => return Err(Discard::LookupPending),
         };
-        if classes.is_empty() { Err(otherwise) } else { Ok(Admission::Serve(None, classes)) }
+        if classes.is_empty() {
+            Err(otherwise)
+        } else {
+            Ok(Admission::Serve(None, classes))
+        }
     }
 
     /// Queues a query, unless too many have been sent recently.
@@ -163,12 +189,16 @@ impl Queries {
         }
         *of_link += 1;
         self.count += 1;
-        self.unsent.push(v1::TaggedQuery { tag: Some(tag), query: Some(query()) });
+        self.unsent.push(v1::TaggedQuery {
+            tag: Some(tag),
+            query: Some(query()),
+        });
         true
     }
 
     pub(crate) fn record(&mut self, now: LocalTime, result: v1::QueryResult) {
-        self.results.insert(result.tag.unwrap_or_default().client, (now, result));
+        self.results
+            .insert(result.tag.unwrap_or_default().client, (now, result));
     }
 
     pub(crate) fn drain(&mut self, now: LocalTime, is_connected: bool, out: &mut Vec<ToStore>) {
@@ -192,12 +222,21 @@ pub(crate) fn query(
     sender: Sender<'_, '_>,
     classes: &[usize],
 ) -> v1::HostQuery {
-    let Sender { message, relay, packet } = sender;
+    let Sender {
+        message,
+        relay,
+        packet,
+    } = sender;
     let mut options = Vec::new();
     for option in message.options {
         let describes_exchange = matches!(
             option.code,
-            opt::CLIENT_ID | opt::SERVER_ID | opt::IA_NA | opt::IA_PD | opt::ELAPSED_TIME | opt::ORO
+            opt::CLIENT_ID
+                | opt::SERVER_ID
+                | opt::IA_NA
+                | opt::IA_PD
+                | opt::ELAPSED_TIME
+                | opt::ORO
         );
         if let Ok(len) = u16::try_from(option.data.len())
             && !describes_exchange
@@ -210,8 +249,13 @@ pub(crate) fn query(
         link: link.name.clone(),
         duid: message.client_id.unwrap_or_default().to_vec(),
         mac: host::mac_of(sender).map(Vec::from).unwrap_or_default(),
-        relay: relay_data::read(relay, (packet.source, packet.source_port), |data| data.into()),
-        classes: classes.iter().map(|at| network.classes[*at].name.clone()).collect(),
+        relay: relay_data::read(relay, (packet.source, packet.source_port), |data| {
+            data.into()
+        }),
+        classes: classes
+            .iter()
+            .map(|at| network.classes[*at].name.clone())
+            .collect(),
         options,
     }
 }

@@ -8,7 +8,8 @@ use super::plan::{IaAnswer, IaOutcome, LeaseEntry, Status};
 use crate::codec::{Discard, Ia, IaKind, MessageKind};
 use crate::engine::exchange::message::{length_hint, listed_prefixes};
 use crate::engine::leases::{
-    IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, Owner, ReplyEffects,
+    IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, Owner,
+    ReplyEffects,
 };
 use leasehold_proto::lease::{LeaseExtra, LeaseState};
 use leasehold_proto::time::Lifetime;
@@ -49,15 +50,24 @@ impl Hints {
             length = listed_prefixes(ia).next().map(|prefix| prefix.len_bits());
         }
         // If the hinted prefix is unavailable, the requested length takes priority over its pool (PD-05).
-        let first = if length.is_some() { None } else { hinted.map(|(_, pool)| pool) };
+        let first = if length.is_some() {
+            None
+        } else {
+            hinted.map(|(_, pool)| pool)
+        };
         let pools = cx.pools.in_order(ia.kind, length, first);
-        Self { pools, hint: hinted.map(|(prefix, _)| prefix), by_length: length.is_some() }
+        Self {
+            pools,
+            hint: hinted.map(|(prefix, _)| prefix),
+            by_length: length.is_some(),
+        }
     }
 
     /// Makes the allocator try the IA's previous lease first, if it is free in a range of this frontend.
     pub(super) fn preferring(mut self, leases: &Leases, previous: Option<Prefix>) -> Self {
-        let is_assignable =
-            |prefix: &Prefix| leases.records().is_free(*prefix) && leases.owner_of(*prefix) == Owner::Me;
+        let is_assignable = |prefix: &Prefix| {
+            leases.records().is_free(*prefix) && leases.owner_of(*prefix) == Owner::Me
+        };
         self.hint = previous.filter(is_assignable).or(self.hint);
         self
     }
@@ -66,17 +76,33 @@ impl Hints {
     pub(super) fn replacing(cx: &Context<'_, '_>, ia: &Ia<'_>, old: Prefix) -> Self {
         let length = (ia.kind == IaKind::Pd).then_some(old.len_bits());
         let pools = cx.pools.in_order(ia.kind, length, None);
-        Self { pools, hint: None, by_length: length.is_some() }
+        Self {
+            pools,
+            hint: None,
+            by_length: length.is_some(),
+        }
     }
 
     /// Hints for a prefix of exactly this length.
-    pub(super) fn with_length(length: u8, cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> Self {
+    pub(super) fn with_length(
+        length: u8,
+        cx: &Context<'_, '_>,
+        leases: &Leases,
+        ia: &Ia<'_>,
+    ) -> Self {
         let pools = cx.pools.of_length(length);
         let hint = listed_prefixes(ia).find(|prefix| {
             prefix.len_bits() == length
-                && leases.own_network().pool_of(*prefix).is_some_and(|pool| pools.contains(&pool.id))
+                && leases
+                    .own_network()
+                    .pool_of(*prefix)
+                    .is_some_and(|pool| pools.contains(&pool.id))
         });
-        Self { pools, hint, by_length: true }
+        Self {
+            pools,
+            hint,
+            by_length: true,
+        }
     }
 
     /// Builds the request to [`Leases`] for a lease that replaces `replaces` existing ones.
@@ -125,28 +151,52 @@ pub(crate) fn is_held(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
 }
 
 fn is_usable(cx: &Context<'_, '_>, lease: &KnownLease) -> bool {
-    !cx.is_off_link(lease.kind, lease.prefix) && !lease.is_reserved && lease.confirmation.is_confirmed()
+    !cx.is_off_link(lease.kind, lease.prefix)
+        && !lease.is_reserved
+        && lease.confirmation.is_confirmed()
 }
 
 /// Counts the binding's Active leases that cannot be used here. New leases replace them.
 pub(super) fn count_unusable(cx: &Context<'_, '_>, known: &[KnownLease]) -> usize {
-    known.iter().filter(|lease| lease.state == LeaseState::Active && !is_usable(cx, lease)).count()
+    known
+        .iter()
+        .filter(|lease| lease.state == LeaseState::Active && !is_usable(cx, lease))
+        .count()
 }
 
 /// The entry for a newly assigned or extended lease.
 pub(crate) fn extended(terms: LeaseTerms) -> LeaseEntry {
-    let LeaseTerms { prefix, preferred, valid, timers } = terms;
-    LeaseEntry { prefix, preferred, valid, extended: true, orphaned: false, timers }
+    let LeaseTerms {
+        prefix,
+        preferred,
+        valid,
+        timers,
+    } = terms;
+    LeaseEntry {
+        prefix,
+        preferred,
+        valid,
+        extended: true,
+        orphaned: false,
+        timers,
+    }
 }
 
 /// The entry for an unextended lease, with its remaining lifetimes (SV-210).
 pub(super) fn unextended(terms: LeaseTerms) -> LeaseEntry {
-    LeaseEntry { extended: false, ..extended(terms) }
+    LeaseEntry {
+        extended: false,
+        ..extended(terms)
+    }
 }
 
 /// The entry for a lease whose pool was removed: not extended, with a preferred lifetime of zero (PD-14).
 pub(super) fn orphaned(terms: LeaseTerms) -> LeaseEntry {
-    LeaseEntry { preferred: Lifetime::ZERO, orphaned: true, ..unextended(terms) }
+    LeaseEntry {
+        preferred: Lifetime::ZERO,
+        orphaned: true,
+        ..unextended(terms)
+    }
 }
 
 /// The entry for a lease that cannot be extended now; `None` if no time remains.
@@ -157,7 +207,11 @@ pub(super) fn remaining_entry(
     prefix: Prefix,
 ) -> Option<LeaseEntry> {
     let remaining = leases.remaining(cx.now, ia, prefix)?;
-    Some(if leases.table().is_orphaned(prefix) { orphaned(remaining) } else { unextended(remaining) })
+    Some(if leases.table().is_orphaned(prefix) {
+        orphaned(remaining)
+    } else {
+        unextended(remaining)
+    })
 }
 
 /// Extends a held lease and lists it. If nothing more may be promised, lists its remaining lifetimes. Returns whether
@@ -178,12 +232,16 @@ pub(super) fn extend_held(
         // A rebinding client may be returning from another link, to which its DNS name has moved.
         && !(cx.message.kind == MessageKind::Rebind && super::names::updates_enabled(cx))
         && cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
-    let cached =
-        if may_be_cached { leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref()) } else { None };
-    let entry = match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects)) {
-        Some(terms) => Some(extended(terms)),
-        None => remaining_entry(cx, leases, ia, prefix),
+    let cached = if may_be_cached {
+        leases.cached(cx.now, ia, prefix, cx.lifetimes, extra.as_ref())
+    } else {
+        None
     };
+    let entry =
+        match cached.or_else(|| leases.extend(cx.now, ia, prefix, cx.lifetimes, extra, effects)) {
+            Some(terms) => Some(extended(terms)),
+            None => remaining_entry(cx, leases, ia, prefix),
+        };
     if let Some(entry) = entry {
         answer.entries.push(entry);
     }
@@ -203,12 +261,23 @@ pub(super) fn search_once(
     }
     let found = search();
     // Do not cache a limit refusal: one IA may be replacing an old lease while another is not.
-    cached.set(found.as_ref().err().copied().filter(|refusal| *refusal != NoLease::TooMany));
+    cached.set(
+        found
+            .as_ref()
+            .err()
+            .copied()
+            .filter(|refusal| *refusal != NoLease::TooMany),
+    );
     found
 }
 
 /// R7: requests adoption of these leases. Returns whether any request is pending.
-pub(super) fn adopt(cx: &Context<'_, '_>, leases: &mut Leases, ia: IaRef<'_>, adoptable: &[Prefix]) -> bool {
+pub(super) fn adopt(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: IaRef<'_>,
+    adoptable: &[Prefix],
+) -> bool {
     let mut is_pending = false;
     for prefix in adoptable {
         is_pending |= cx.try_claim(leases.records().has_record_of(ia, *prefix))

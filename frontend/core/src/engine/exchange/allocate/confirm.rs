@@ -15,7 +15,12 @@ pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
         return Err(Discard::UnknownLinkConfirm);
     }
     let mut status = None;
-    for prefix in cx.message.ias_of(IaKind::Na).flat_map(listed_prefixes).chain(temporary_addresses(cx)) {
+    for prefix in cx
+        .message
+        .ias_of(IaKind::Na)
+        .flat_map(listed_prefixes)
+        .chain(temporary_addresses(cx))
+    {
         if cx.is_off_link(IaKind::Na, prefix) {
             defer_first_copy(cx)?;
             status = Some(Status::NOT_ON_LINK);
@@ -26,10 +31,17 @@ pub(super) fn answer(cx: &Context<'_, '_>) -> Result<Plan, Discard> {
     if status.is_none() {
         return Err(Discard::ConfirmWithoutAddress);
     }
-    Ok(Plan { status, ..Plan::reply() })
+    Ok(Plan {
+        status,
+        ..Plan::reply()
+    })
 }
 
 /// The addresses listed in IA_TAs, except `::`.
 fn temporary_addresses<'c>(cx: &'c Context<'_, '_>) -> impl Iterator<Item = Prefix> + 'c {
-    cx.temporary.iter().flat_map(TemporaryIa::addresses).filter(|bits| *bits != 0).map(Prefix::address)
+    cx.temporary
+        .iter()
+        .flat_map(TemporaryIa::addresses)
+        .filter(|bits| *bits != 0)
+        .map(Prefix::address)
 }

@@ -80,7 +80,11 @@ pub(crate) struct Context<'a, 'm> {
 
 impl<'a, 'm> Context<'a, 'm> {
     pub(crate) fn sender(&self) -> Sender<'a, 'm> {
-        Sender { message: self.message, relay: self.relay, packet: self.packet }
+        Sender {
+            message: self.message,
+            relay: self.relay,
+            packet: self.packet,
+        }
     }
 
     /// Where the datagram came from: address and UDP port of the client or the outermost relay.
@@ -103,30 +107,49 @@ impl<'a, 'm> Context<'a, 'm> {
     /// The extra fields for a new lease. The Reconfigure flag is set if this response carries the key.
     pub(crate) fn extra(&self) -> Option<LeaseExtra> {
         let extra = self.extra_if(self.reconfigure.includes_key());
-        if self.relay.is_some() || !matches!(self.message.kind, MessageKind::Solicit | MessageKind::Request) {
+        if self.relay.is_some()
+            || !matches!(
+                self.message.kind,
+                MessageKind::Solicit | MessageKind::Request
+            )
+        {
             return extra;
         }
         // Operators search by MAC address, which a direct client's lease would otherwise not reveal.
         let interface = ClientInterface::of(self.sender());
         match interface.mac() {
-            Some(mac) if !self.duid.ends_with(&mac) => LeaseExtra::with_interface(extra, interface.0),
+            Some(mac) if !self.duid.ends_with(&mac) => {
+                LeaseExtra::with_interface(extra, interface.0)
+            }
             _ => extra,
         }
     }
 
     /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure
     /// flag; other messages overwrite it. The name is kept. `None` if the stored fields are still right.
-    pub(super) fn extra_for_extension(&self, leases: &Leases, prefix: Prefix) -> Option<LeaseExtra> {
+    pub(super) fn extra_for_extension(
+        &self,
+        leases: &Leases,
+        prefix: Prefix,
+    ) -> Option<LeaseExtra> {
         // A router inherits neither the name nor the key of its predecessor on the line.
         let binding = leases.records().binding_and_state(prefix);
-        if self.line.is_some() && binding.is_some_and(|(binding, _)| binding.duid.as_bytes() != self.duid) {
-            return self.extra().or_else(|| Some(relay_data::extra_of(None, self.source(), false)));
+        if self.line.is_some()
+            && binding.is_some_and(|(binding, _)| binding.duid.as_bytes() != self.duid)
+        {
+            return self
+                .extra()
+                .or_else(|| Some(relay_data::extra_of(None, self.source(), false)));
         }
         let known = leases.extra_of(prefix);
         let known = known.as_deref();
         let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
-        let has_key = if is_renewal { had_key } else { self.reconfigure.includes_key() };
+        let has_key = if is_renewal {
+            had_key
+        } else {
+            self.reconfigure.includes_key()
+        };
         let with_name = |extra: LeaseExtra| match known.and_then(StoredExtra::name) {
             Some(name) => LeaseExtra::with_name(Some(&extra), &name),
             None => extra,
@@ -139,21 +162,26 @@ impl<'a, 'm> Context<'a, 'm> {
                     && (is_same_route || self.would_lose_line(leases, prefix, relay))
             })
         };
-        let Some(is_same) = known.and_then(is_same) else { return self.extra_if(has_key).map(with_name) };
+        let Some(is_same) = known.and_then(is_same) else {
+            return self.extra_if(has_key).map(with_name);
+        };
         if is_same {
             return None;
         }
         // The store treats absent fields as unchanged, so send the client's own address to clear old relay data or an
         // old flag.
-        Some(with_name(
-            self.extra_if(has_key).unwrap_or_else(|| relay_data::extra_of(None, self.source(), false)),
-        ))
+        Some(with_name(self.extra_if(has_key).unwrap_or_else(|| {
+            relay_data::extra_of(None, self.source(), false)
+        })))
     }
 
     /// Whether this message comes from the same address as the `recorded` one, but lacks its line's identifier.
     fn would_lose_line(&self, leases: &Leases, prefix: Prefix, recorded: RelayData<'_>) -> bool {
         self.line.is_none()
-            && recorded.peer_address == self.relay.map_or(self.packet.source, RelayChain::client_address)
+            && recorded.peer_address
+                == self
+                    .relay
+                    .map_or(self.packet.source, RelayChain::client_address)
             && leases.records().has_line(prefix)
     }
 
@@ -170,7 +198,11 @@ impl<'a, 'm> Context<'a, 'm> {
     }
 
     fn extra_if(&self, has_key: bool) -> Option<LeaseExtra> {
-        let cell = if has_key { &self.extra_with_key } else { &self.extra };
+        let cell = if has_key {
+            &self.extra_with_key
+        } else {
+            &self.extra
+        };
         let extra = || {
             let is_needed = has_key || self.relay.is_some() || self.is_router();
             let extra = is_needed.then(|| relay_data::extra_of(self.relay, self.source(), has_key));
@@ -182,7 +214,9 @@ impl<'a, 'm> Context<'a, 'm> {
     /// R7: whether this message may make another claim. Only claims to unrecorded leases count against the limit,
     /// because any client can invent them.
     pub(super) fn try_claim(&self, is_recorded: bool) -> bool {
-        let Some(left) = self.claims_left.get() else { return false };
+        let Some(left) = self.claims_left.get() else {
+            return false;
+        };
         if !is_recorded {
             self.claims_left.set(Some(left.saturating_sub(1)));
         }
@@ -192,12 +226,18 @@ impl<'a, 'm> Context<'a, 'm> {
     /// Like [`Context::extra`], but `None` unless per-port limits need the fields before a lease is assigned
     /// (SEC-02).
     pub(super) fn extra_if_bounded(&self) -> Option<LeaseExtra> {
-        if self.limits.unwrap_or(&self.link.limits).has_port_limits() { self.extra() } else { None }
+        if self.limits.unwrap_or(&self.link.limits).has_port_limits() {
+            self.extra()
+        } else {
+            None
+        }
     }
 
     /// The link-address of the client's relay, if any relay supplies one.
     pub(super) fn relay_address(&self) -> Option<u128> {
-        self.relay?.link_level().map(|level| level.header.link_address.to_bits())
+        self.relay?
+            .link_level()
+            .map(|level| level.header.link_address.to_bits())
     }
 
     /// Whether an address is inappropriate for this link. A delegated prefix never is, even with length 128.
@@ -208,14 +248,21 @@ impl<'a, 'm> Context<'a, 'm> {
     /// Whether a pool is restricted to classes that this client is not in, or its lookup named another. A client with a
     /// lease from it has left those classes (SV-157).
     pub(super) fn is_excluded_from(&self, pool: PoolId) -> bool {
-        let is_named = self.topology.pool(pool).and_then(|pool| self.pools.is_named(pool));
+        let is_named = self
+            .topology
+            .pool(pool)
+            .and_then(|pool| self.pools.is_named(pool));
         !is_named.unwrap_or_else(|| self.topology.admits(pool, self.pools.classes))
     }
 
     /// Whether this server is responsible for a recorded lease that the client does not list: one from its own pools
     /// or a removed pool.
     pub(crate) fn answers_for(&self, lease: &KnownLease) -> bool {
-        match self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some()) {
+        match self
+            .topology
+            .pool(lease.pool)
+            .filter(|pool| pool.range_of(lease.prefix).is_some())
+        {
             Some(pool) => pool.relationship == self.relationship.id,
             None => self.answers_for_listed(lease),
         }
@@ -229,11 +276,22 @@ impl<'a, 'm> Context<'a, 'm> {
     /// only one server.
     pub(super) fn answers_for_listed(&self, lease: &KnownLease) -> bool {
         let is_ours = |pool: &Pool| self.topology.own_server_of_pool(pool.id).is_some();
-        let pool_of = |prefix| self.topology.pool_of(prefix).filter(|pool| pool.link == self.link.id);
-        let own = self.topology.pool(lease.pool).filter(|pool| pool.range_of(lease.prefix).is_some());
+        let pool_of = |prefix| {
+            self.topology
+                .pool_of(prefix)
+                .filter(|pool| pool.link == self.link.id)
+        };
+        let own = self
+            .topology
+            .pool(lease.pool)
+            .filter(|pool| pool.range_of(lease.prefix).is_some());
         let lists_own_lease = || {
-            let mut listed =
-                self.message.ias.iter().flat_map(Ia::leases).filter_map(|lease| listed_prefix(&lease));
+            let mut listed = self
+                .message
+                .ias
+                .iter()
+                .flat_map(Ia::leases)
+                .filter_map(|lease| listed_prefix(&lease));
             listed.any(|prefix| pool_of(prefix).is_some_and(is_ours))
         };
         own.or_else(|| pool_of(lease.prefix)).is_none_or(is_ours)
@@ -257,5 +315,9 @@ pub(crate) struct Name {
 /// not lose the race. The retransmission is answered.
 pub(super) fn defer_first_copy(cx: &Context<'_, '_>) -> Result<(), Discard> {
     let defers = cx.may_be_stale && !cx.is_retransmission && cx.relationship.secondary.is_some();
-    if defers { Err(Discard::UnrecordedLease) } else { Ok(()) }
+    if defers {
+        Err(Discard::UnrecordedLease)
+    } else {
+        Ok(())
+    }
 }

@@ -28,7 +28,9 @@ pub(crate) fn write(
 /// PD-10: whether the client sent an excluded prefix that does not match the delegated one. False if it sent none, or
 /// if the pool was removed and the exclusion is unknown (PD-14).
 pub(super) fn is_mismatch(cx: &Context<'_, '_>, lease: &IaLease<'_>, delegated: Prefix) -> bool {
-    let Some(sent) = lease.options.first(opt::PD_EXCLUDE) else { return false };
+    let Some(sent) = lease.options.first(opt::PD_EXCLUDE) else {
+        return false;
+    };
     if cx.topology.pool_of(delegated).is_none() {
         return false;
     }
@@ -39,7 +41,9 @@ pub(super) fn is_mismatch(cx: &Context<'_, '_>, lease: &IaLease<'_>, delegated: 
 /// Whether the client may be assigned a prefix. One that does not request the option would use the excluded part
 /// (PD-08).
 pub(super) fn is_assignable(cx: &Context<'_, '_>, delegated: Prefix) -> bool {
-    delegated.is_address() || cx.message.oro.contains(opt::PD_EXCLUDE) || excluded_of(cx, delegated).is_none()
+    delegated.is_address()
+        || cx.message.oro.contains(opt::PD_EXCLUDE)
+        || excluded_of(cx, delegated).is_none()
 }
 
 /// The excluded part of a delegated prefix, as configured for its pool.
@@ -52,7 +56,11 @@ fn excluded_of(cx: &Context<'_, '_>, delegated: Prefix) -> Option<Prefix> {
 /// Encodes the option's data (PD-09).
 fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<[u8; 17]> {
     let subnet_bits = excluded.len_bits().saturating_sub(delegated.len_bits());
-    let subnet = excluded.bits().checked_shl(u32::from(delegated.len_bits())).unwrap_or(0).to_be_bytes();
+    let subnet = excluded
+        .bits()
+        .checked_shl(u32::from(delegated.len_bits()))
+        .unwrap_or(0)
+        .to_be_bytes();
     let mut data = SmallVec::new();
     data.push(excluded.len_bits());
     data.extend_from_slice(&subnet[..usize::from(subnet_bits.div_ceil(8))]);
@@ -62,13 +70,17 @@ fn encode(delegated: Prefix, excluded: Prefix) -> SmallVec<[u8; 17]> {
 /// Returns `None` if the option is malformed. Bits past the length are ignored.
 fn decode(delegated: Prefix, data: &[u8]) -> Option<Prefix> {
     let (len_bits, subnet) = data.split_first()?;
-    let subnet_bits = len_bits.checked_sub(delegated.len_bits()).filter(|bits| *bits > 0)?;
+    let subnet_bits = len_bits
+        .checked_sub(delegated.len_bits())
+        .filter(|bits| *bits > 0)?;
     if *len_bits > 128 || subnet.len() != usize::from(subnet_bits.div_ceil(8)) {
         return None;
     }
     let mut bytes = [0; 16];
     bytes[..subnet.len()].copy_from_slice(subnet);
-    let subnet = u128::from_be_bytes(bytes).checked_shr(u32::from(delegated.len_bits())).unwrap_or(0);
+    let subnet = u128::from_be_bytes(bytes)
+        .checked_shr(u32::from(delegated.len_bits()))
+        .unwrap_or(0);
     Prefix::containing(delegated.bits() | subnet, u32::from(*len_bits)).ok()
 }
 
@@ -82,11 +94,21 @@ mod tests {
 
     #[test]
     fn pd_09_rfc_6603_test_vector() {
-        let (delegated, excluded) = (prefix("2001:db8:dead:bee0::/59"), prefix("2001:db8:dead:beef::/64"));
+        let (delegated, excluded) = (
+            prefix("2001:db8:dead:bee0::/59"),
+            prefix("2001:db8:dead:beef::/64"),
+        );
         assert_eq!(encode(delegated, excluded).as_slice(), [0x40, 0x78]);
         assert_eq!(decode(delegated, &[0x40, 0x78]), Some(excluded));
-        assert_eq!(decode(delegated, &[0x40, 0x7f]), Some(excluded), "unused bits are ignored");
-        assert_eq!(decode(delegated, &[0x40, 0x70]), Some(prefix("2001:db8:dead:beee::/64")));
+        assert_eq!(
+            decode(delegated, &[0x40, 0x7f]),
+            Some(excluded),
+            "unused bits are ignored"
+        );
+        assert_eq!(
+            decode(delegated, &[0x40, 0x70]),
+            Some(prefix("2001:db8:dead:beee::/64"))
+        );
     }
 
     #[test]
@@ -106,9 +128,15 @@ mod tests {
     #[test]
     fn pd_09_malformed_option_is_rejected() {
         let delegated = prefix("2001:db8:8000::/48");
-        for data in
-            [&[][..], &[64], &[64, 1], &[64, 1, 2, 3], &[48], &[40, 1], &[129, 1, 2, 3, 4, 5, 6, 7, 8, 9, 1]]
-        {
+        for data in [
+            &[][..],
+            &[64],
+            &[64, 1],
+            &[64, 1, 2, 3],
+            &[48],
+            &[40, 1],
+            &[129, 1, 2, 3, 4, 5, 6, 7, 8, 9, 1],
+        ] {
             assert_eq!(decode(delegated, data), None, "{data:?}");
         }
     }

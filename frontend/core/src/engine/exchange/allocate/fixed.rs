@@ -69,8 +69,13 @@ fn answer_host(
     let by_line = line::setting_of(host, cx.link);
     for prefix in prefixes_for(cx, leases, host, ia) {
         let is_renewed = renews && listed.contains(&prefix);
-        let request =
-            FixedRequest { host, prefix, is_renewed, is_by_line: by_line.is_some(), interface: interface.0 };
+        let request = FixedRequest {
+            host,
+            prefix,
+            is_renewed,
+            is_by_line: by_line.is_some(),
+            interface: interface.0,
+        };
         let mut terms = leases.offer_fixed(cx.now, ia_ref, request, cx.lifetimes);
         let is_in_use = || match &by_line {
             Some(setting) => line::is_leased_elsewhere(leases, setting, cx.sender(), prefix),
@@ -86,12 +91,18 @@ fn answer_host(
                 _ => prefix,
             };
             let may_have_key = cx.link.reconfigure && (!renews || leases.is_extra_of(ia_ref, held));
-            let stored = || Some(leases.extra_of(held)?.unpack()).filter(|extra| extra.relay().is_some());
-            let extra =
-                if may_have_key { cx.extra_for_extension(leases, held).or_else(stored) } else { cx.extra() };
+            let stored =
+                || Some(leases.extra_of(held)?.unpack()).filter(|extra| extra.relay().is_some());
+            let extra = if may_have_key {
+                cx.extra_for_extension(leases, held).or_else(stored)
+            } else {
+                cx.extra()
+            };
             let extra = super::names::preserve_name(leases, (ia_ref, held), extra);
             let extra = LeaseExtra::with_interface(extra, interface.0);
-            terms = leases.promise_fixed(cx.now, ia_ref, offered, extra).ok_or(NoFixed::Unavailable);
+            terms = leases
+                .promise_fixed(cx.now, ia_ref, offered, extra)
+                .ok_or(NoFixed::Unavailable);
         }
         match terms {
             Ok(terms) => answer.entries.push(extended(terms)),
@@ -106,7 +117,11 @@ fn answer_host(
             }
             Err(NoFixed::Unavailable) => discard = Some(Discard::AutonomyEnded),
             // A frontend with newer data may have assigned this lease to the client.
-            Err(_) if listed.contains(&prefix) && mode == AssignMode::Promise && !is_up_to_date(leases) => {
+            Err(_)
+                if listed.contains(&prefix)
+                    && mode == AssignMode::Promise
+                    && !is_up_to_date(leases) =>
+            {
                 discard = Some(Discard::UnrecordedLease);
             }
             Err(_) => {}
@@ -123,7 +138,10 @@ fn answer_host(
         // several interfaces, another one may be using them under the same IAID.
         if !cx.was_held
             && !host.key.has_several_link_layers()
-            && answer.entries.iter().any(|entry| listed.contains(&entry.prefix))
+            && answer
+                .entries
+                .iter()
+                .any(|entry| listed.contains(&entry.prefix))
             && !has_fresh_lease(cx, leases, ia)
         {
             leases.release_unused(cx.now, ia_ref, &listed);
@@ -145,8 +163,11 @@ fn answer_host(
 pub(super) fn awaits_prefix(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> bool {
     let Some(host) = cx.host else { return false };
     for prefix in host.fixed.iter().filter(|prefix| !prefix.is_address()) {
-        let is_assigned =
-            plan.ias.iter().flat_map(|ia| &ia.entries).any(|entry| entry.extended && entry.prefix == *prefix);
+        let is_assigned = plan
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
+            .any(|entry| entry.extended && entry.prefix == *prefix);
         if !is_assigned && leases.records().is_fixed_for_other(*prefix, cx.duid) {
             return true;
         }
@@ -157,9 +178,13 @@ pub(super) fn awaits_prefix(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) 
 /// Whether the IA has just been assigned a pool lease. The message may then be a late copy of the one that obtained
 /// it, and does not show which leases the client uses.
 fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
-    let Some(now) = leases.session().cluster_time_at_most(cx.now) else { return true };
+    let Some(now) = leases.session().cluster_time_at_most(cx.now) else {
+        return true;
+    };
     let known = known_leases(leases, cx.ia_ref(ia));
-    known.iter().any(|lease| now.after_lifetime(lease.valid) < lease.valid_until + TRANSIT_MAX)
+    known
+        .iter()
+        .any(|lease| now.after_lifetime(lease.valid) < lease.valid_until + TRANSIT_MAX)
 }
 
 /// Whether this frontend would have seen a recent change to a reservation.
@@ -173,8 +198,9 @@ pub(super) fn is_up_to_date(leases: &Leases) -> bool {
 /// Prefix length hints are ignored.
 fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>) -> Prefixes {
     let has_one_host = cx.host.is_none_or(|host| host.key.iaid().is_none());
-    let is_hosts =
-        |ia: &&Ia<'_>| has_one_host || host_of(cx, leases, ia).is_some_and(|other| other.key == host.key);
+    let is_hosts = |ia: &&Ia<'_>| {
+        has_one_host || host_of(cx, leases, ia).is_some_and(|other| other.key == host.key)
+    };
     let own_ias: SmallVec<[&Ia<'_>; 4]> = cx.message.ias_of(ia.kind).filter(is_hosts).collect();
     let ias = || own_ias.iter();
     let fixed = host.fixed.iter().copied().filter(|prefix| {
@@ -182,12 +208,16 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
             && !cx.is_off_link(ia.kind, *prefix)
             && super::exclude::is_assignable(cx, *prefix)
     });
-    let listed_in =
-        |prefix| ias().find(|ia| listed_prefixes(ia).any(|listed| listed == prefix)).map(|ia| ia.iaid);
+    let listed_in = |prefix| {
+        ias()
+            .find(|ia| listed_prefixes(ia).any(|listed| listed == prefix))
+            .map(|ia| ia.iaid)
+    };
     let placements: SmallVec<[(Prefix, Option<u32>); 4]> =
         fixed.map(|prefix| (prefix, listed_in(prefix))).collect();
-    let mut empty_ias =
-        ias().map(|ia| ia.iaid).filter(|iaid| placements.iter().all(|(_, by)| *by != Some(*iaid)));
+    let mut empty_ias = ias()
+        .map(|ia| ia.iaid)
+        .filter(|iaid| placements.iter().all(|(_, by)| *by != Some(*iaid)));
     let first = ias().next().map(|ia| ia.iaid);
     placements
         .iter()
@@ -205,20 +235,39 @@ pub(super) fn pools<'a>(
 ) -> impl Iterator<Item = PoolId> + 'a {
     let (duid, network) = (cx.duid, cx.topology.network());
     let is_held = move |prefix: &&Prefix| {
-        let mut ias = plan.ias.iter().filter(|ia| ia.kind == prefix.kind()).peekable();
+        let mut ias = plan
+            .ias
+            .iter()
+            .filter(|ia| ia.kind == prefix.kind())
+            .peekable();
         match ias.peek() {
-            Some(_) => ias.flat_map(|ia| &ia.entries).any(|entry| entry.extended && entry.prefix == **prefix),
+            Some(_) => ias
+                .flat_map(|ia| &ia.entries)
+                .any(|entry| entry.extended && entry.prefix == **prefix),
             None => leases.records().is_open_to(**prefix, duid),
         }
     };
-    let fixed = cx.host.into_iter().flat_map(|host| &host.fixed).filter(is_held);
+    let fixed = cx
+        .host
+        .into_iter()
+        .flat_map(|host| &host.fixed)
+        .filter(is_held);
     fixed.filter_map(move |prefix| Some(network.pools_at(*prefix).next()?.id))
 }
 
 /// Ends the fixed leases that a Release or Decline lists in an IA. Returns whether there were any.
-pub(super) fn end(cx: &Context<'_, '_>, leases: &mut Leases, ia: &Ia<'_>, kind: UpdateKind) -> bool {
+pub(super) fn end(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    kind: UpdateKind,
+) -> bool {
     // The client may have obtained the lease again while its Release was held, so let the lease expire instead.
-    let kind = if cx.was_held && kind != UpdateKind::Decline { None } else { Some(kind) };
+    let kind = if cx.was_held && kind != UpdateKind::Decline {
+        None
+    } else {
+        Some(kind)
+    };
     let mut has_fixed = false;
     for prefix in listed_prefixes(ia) {
         has_fixed |= leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix);

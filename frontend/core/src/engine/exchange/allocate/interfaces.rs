@@ -24,17 +24,26 @@ pub(super) fn is_on_another(
     let mut same_suffix = host.fixed.iter().copied().filter(|other| {
         prefix.is_address() && other.is_address() && other.bits() << 64 == prefix.bits() << 64
     });
-    let Some((prefix, (holder, interface))) = holder_of(prefix).or_else(|| same_suffix.find_map(holder_of))
+    let Some((prefix, (holder, interface))) =
+        holder_of(prefix).or_else(|| same_suffix.find_map(holder_of))
     else {
         // Disconnected partners cannot see each other's choice, so both choose the first hardware address.
-        let first = || host.key.link_layers().next().and_then(ClientInterface::from_link_layer);
+        let first = || {
+            host.key
+                .link_layers()
+                .next()
+                .and_then(ClientInterface::from_link_layer)
+        };
         return host.key.has_several_link_layers()
             && !leases.session().is_connected()
             && first() != Some(own.or_from_duid(cx.duid));
     };
     let other = ClientInterface(interface);
-    let is_listed =
-        |one| host.key.link_layers().any(|mac| ClientInterface::from_link_layer(mac) == Some(one));
+    let is_listed = |one| {
+        host.key
+            .link_layers()
+            .any(|mac| ClientInterface::from_link_layer(mac) == Some(one))
+    };
     if is_listed(own) && other.is_mac() {
         if is_listed(other) {
             return own != other;
@@ -46,7 +55,11 @@ pub(super) fn is_on_another(
     }
     if holder.duid.as_bytes() == cx.duid {
         // The same IA may return with a new random MAC address.
-        if cx.message.ias_of(ia.kind).any(|ia| ia.iaid == holder.iaid.0) {
+        if cx
+            .message
+            .ias_of(ia.kind)
+            .any(|ia| ia.iaid == holder.iaid.0)
+        {
             return false;
         }
         // A router may have a new IAID and address after a restart, and a port has only one.

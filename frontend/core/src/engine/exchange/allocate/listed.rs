@@ -114,7 +114,9 @@ pub(super) fn classify(
         {
             ListedLease::OtherIa
         }
-        Some(_) if !leases.records().confirmation_of(prefix).is_confirmed() => ListedLease::Unconfirmed,
+        Some(_) if !leases.records().confirmation_of(prefix).is_confirmed() => {
+            ListedLease::Unconfirmed
+        }
         // Another client holds it. It cannot become free before this session has acknowledged its end (R2), so it is
         // certainly not this client's.
         Some((_, LeaseState::Active | LeaseState::Abandoned))
@@ -135,12 +137,18 @@ fn classify_reserved(
     record: Option<&KnownLease>,
     prefix: Prefix,
 ) -> ListedLease {
-    let first = cx.message.ias_of(ia.kind).find(|ia| listed_prefixes(ia).any(|listed| listed == prefix));
-    let is_held =
-        |record: &KnownLease| record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool);
+    let first = cx
+        .message
+        .ias_of(ia.kind)
+        .find(|ia| listed_prefixes(ia).any(|listed| listed == prefix));
+    let is_held = |record: &KnownLease| {
+        record.state == LeaseState::Active && leases.is_autonomous(cx.now, record.pool)
+    };
     if first.is_some_and(|first| first.iaid != ia.iaid) {
         ListedLease::OtherIa
-    } else if !leases.records().confirmation_of(prefix).is_confirmed() && !cx.is_off_link(ia.kind, prefix) {
+    } else if !leases.records().confirmation_of(prefix).is_confirmed()
+        && !cx.is_off_link(ia.kind, prefix)
+    {
         ListedLease::Unconfirmed
     } else if is_up_to_date(leases) || record.is_some_and(is_held) {
         ListedLease::NotTheirs
@@ -153,13 +161,25 @@ fn classify_reserved(
 fn is_listed_by_owner(cx: &Context<'_, '_>, binding: &BindingKey, prefix: Prefix) -> bool {
     let is_owner = |ia: &&Ia<'_>| ia.kind == binding.kind && ia.iaid == binding.iaid.0;
     binding.duid.as_bytes() == cx.duid
-        && cx.message.ias.iter().filter(is_owner).any(|ia| listed_prefixes(ia).any(|listed| listed == prefix))
+        && cx
+            .message
+            .ias
+            .iter()
+            .filter(is_owner)
+            .any(|ia| listed_prefixes(ia).any(|listed| listed == prefix))
 }
 
 /// Classifies a lease without a known owner, based on who could have promised it.
-fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, prefix: Prefix) -> ListedLease {
-    let is_autonomous =
-        leases.own_network().pool_of(prefix).is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
+fn classify_unrecorded(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    ia: IaRef<'_>,
+    prefix: Prefix,
+) -> ListedLease {
+    let is_autonomous = leases
+        .own_network()
+        .pool_of(prefix)
+        .is_some_and(|pool| leases.is_autonomous(cx.now, pool.id));
     if is_off(Mechanism::AdoptionConditions) {
         return ListedLease::Adoptable;
     }
@@ -169,7 +189,12 @@ fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, pre
         _ if is_autonomous && leases.claims().is_denied(ia, prefix) => ListedLease::Unclaimed,
         // A live partner reports its promises promptly, but may be assigning this address to another client right
         // now, so it must be queried.
-        Owner::Partner(partner) if leases.session().service_of(partner, cx.link.id, None).is_live => {
+        Owner::Partner(partner)
+            if leases
+                .session()
+                .service_of(partner, cx.link.id, None)
+                .is_live =>
+        {
             ListedLease::Inquirable
         }
         Owner::Partner(_) | Owner::Closed
@@ -193,7 +218,9 @@ fn classify_unrecorded(cx: &Context<'_, '_>, leases: &Leases, ia: IaRef<'_>, pre
         }
         // The store returns the client's own free lease. If it refuses, the retransmission is treated as any other.
         Owner::Nobody
-            if is_autonomous && !cx.is_retransmission && leases.records().has_record_of(ia, prefix) =>
+            if is_autonomous
+                && !cx.is_retransmission
+                && leases.records().has_record_of(ia, prefix) =>
         {
             ListedLease::Adoptable
         }
@@ -222,7 +249,10 @@ pub(super) fn extend_recorded(
     }
     let record = known.iter().find(|record| record.prefix == prefix);
     let has_expired = |record: &KnownLease| {
-        leases.session().cluster_time_at_most(cx.now).is_some_and(|now| record.valid_until <= now)
+        leases
+            .session()
+            .cluster_time_at_most(cx.now)
+            .is_some_and(|now| record.valid_until <= now)
             && leases.table().is_orphaned(prefix)
     };
     match record.map(|record| record.state) {

@@ -55,7 +55,8 @@ pub(super) fn plan_response(
         return Outcome::Wait(Wait::Range(pools));
     }
     // The store may be back before the client retransmits.
-    if matches!(outcome, Outcome::Discard(Discard::UnrecordedLease)) && !leases.session().is_replay_complete()
+    if matches!(outcome, Outcome::Discard(Discard::UnrecordedLease))
+        && !leases.session().is_replay_complete()
     {
         return Outcome::Wait(Wait::Replay);
     }
@@ -67,7 +68,11 @@ pub(super) fn plan_response(
 /// These are the pools of the leases in the response and of the client's other leases, whose IAs the message omits.
 /// Without the latter, an option would come and go with the IAs in each message, and clients discard a missing option
 /// (OP-06).
-pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> SmallVec<[PoolId; 4]> {
+pub(super) fn pools_with_leases(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    plan: &Plan,
+) -> SmallVec<[PoolId; 4]> {
     let mut pools = SmallVec::new();
     let mut add = |pool: PoolId| {
         if !pools.contains(&pool) {
@@ -77,11 +82,18 @@ pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
     // Answers to these messages carry no options.
     if matches!(
         cx.message.kind,
-        MessageKind::Confirm | MessageKind::Release | MessageKind::Decline | MessageKind::AddrRegInform
+        MessageKind::Confirm
+            | MessageKind::Release
+            | MessageKind::Decline
+            | MessageKind::AddrRegInform
     ) {
         return pools;
     }
-    let live = plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.valid > Lifetime::ZERO);
+    let live = plan
+        .ias
+        .iter()
+        .flat_map(|ia| &ia.entries)
+        .filter(|entry| entry.valid > Lifetime::ZERO);
     for entry in live {
         if let Some(pool) = leases.own_network().pool_of(entry.prefix) {
             add(pool.id);
@@ -91,9 +103,15 @@ pub(super) fn pools_with_leases(cx: &Context<'_, '_>, leases: &Leases, plan: &Pl
         add(pool);
     }
     // For IAs in the response, only the leases listed there count.
-    let is_answered =
-        |binding: &BindingKey| plan.ias.iter().any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0));
-    for (binding, lease) in leases.records().leases_of_client(cx.link.id, cx.duid, cx.client_hash) {
+    let is_answered = |binding: &BindingKey| {
+        plan.ias
+            .iter()
+            .any(|ia| (ia.kind, ia.iaid) == (binding.kind, binding.iaid.0))
+    };
+    for (binding, lease) in leases
+        .records()
+        .leases_of_client(cx.link.id, cx.duid, cx.client_hash)
+    {
         if !is_answered(binding) && !cx.is_excluded_from(lease.pool) {
             add(lease.pool);
         }

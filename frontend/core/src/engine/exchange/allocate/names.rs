@@ -27,11 +27,16 @@ pub(crate) fn is_applicable(cx: &Context<'_, '_>) -> bool {
 }
 
 fn reserved_name<'a>(cx: &Context<'a, '_>) -> Option<&'a str> {
-    cx.host.map(|host| host.settings().hostname.as_str()).filter(|name| !name.is_empty())
+    cx.host
+        .map(|host| host.settings().hostname.as_str())
+        .filter(|name| !name.is_empty())
 }
 
 fn parse_reserved(name: &str) -> Candidate {
-    (name.trim_end_matches('.').to_ascii_lowercase(), name.contains('.'))
+    (
+        name.trim_end_matches('.').to_ascii_lowercase(),
+        name.contains('.'),
+    )
 }
 
 /// Appends the link's domain to a partial name.
@@ -50,10 +55,15 @@ fn qualify(names: Option<&Names>, (text, is_qualified): Candidate) -> Candidate 
 /// from its address.
 pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) -> Option<Name> {
     let names = cx.link.names.as_deref();
-    let sent = cx.message.options.first(opt::CLIENT_FQDN).and_then(<[u8]>::split_first);
+    let sent = cx
+        .message
+        .options
+        .first(opt::CLIENT_FQDN)
+        .and_then(<[u8]>::split_first);
     let from_host = reserved_name(cx);
     if sent.is_none()
-        && !names.is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()))
+        && !names
+            .is_some_and(|names| names.updates() && (names.config.unasked || from_host.is_some()))
     {
         return None;
     }
@@ -65,13 +75,19 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
         (None, Some(names)) => {
             // A rule's result can come from the message, so it gets the same checks as the client's own name.
             let check = |candidate: Option<Candidate>| restrict(names, candidate?, flags == FLAG_S);
-            let from_rule = by_rule
-                .and_then(|value| check(sanitise(value.split(|byte| *byte == b'.'), value.ends_with(b"."))));
+            let from_rule = by_rule.and_then(|value| {
+                check(sanitise(
+                    value.split(|byte| *byte == b'.'),
+                    value.ends_with(b"."),
+                ))
+            });
             let from_client = || match sent {
                 Some((_, name)) if !names.config.replace => check(parse_name(name)),
                 _ => None,
             };
-            from_rule.or_else(from_client).or_else(|| Some(generate(names, address?)))?
+            from_rule
+                .or_else(from_client)
+                .or_else(|| Some(generate(names, address?)))?
         }
         (None, None) => return None,
     };
@@ -80,8 +96,10 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
     if flags != FLAG_N {
         let network = cx.topology.network();
         let address = if is_qualified { address } else { None };
-        let has_forward = flags == FLAG_S && address.is_some() && network.forward_zone(&text).is_some();
-        let has_reverse = || address.is_some_and(|address| network.reverse_zone(address.bits()).is_some());
+        let has_forward =
+            flags == FLAG_S && address.is_some() && network.forward_zone(&text).is_some();
+        let has_reverse =
+            || address.is_some_and(|address| network.reverse_zone(address.bits()).is_some());
         flags = if has_forward {
             FLAG_S
         } else if has_reverse() {
@@ -90,8 +108,16 @@ pub(crate) fn choose(cx: &Context<'_, '_>, plan: &Plan, by_rule: Option<&[u8]>) 
             FLAG_N
         };
     }
-    let overridden = if (flags ^ requested) & FLAG_S == 0 { 0 } else { FLAG_O };
-    Some(Name { text, is_qualified, flags: flags | overridden })
+    let overridden = if (flags ^ requested) & FLAG_S == 0 {
+        0
+    } else {
+        FLAG_O
+    };
+    Some(Name {
+        text,
+        is_qualified,
+        flags: flags | overridden,
+    })
 }
 
 /// S, N or neither, for a client with these flags (DN-03).
@@ -106,9 +132,17 @@ fn updates_for(names: Option<&Names>, requested: u8) -> u8 {
 }
 
 /// Restricts a client-supplied name. The server adds no AAAA record outside the link's domain.
-fn restrict(names: &Names, (text, is_qualified): Candidate, adds_address: bool) -> Option<Candidate> {
-    let first = text.split('.').next().filter(|first| !names.forbids(first))?;
-    let is_foreign = |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
+fn restrict(
+    names: &Names,
+    (text, is_qualified): Candidate,
+    adds_address: bool,
+) -> Option<Candidate> {
+    let first = text
+        .split('.')
+        .next()
+        .filter(|first| !names.forbids(first))?;
+    let is_foreign =
+        |domain: String| is_qualified && (text == domain || !is_within(&text, &domain));
     if adds_address && names.domain().is_some_and(is_foreign) {
         return Some((first.to_owned(), false));
     }
@@ -135,8 +169,13 @@ fn parse_name(mut sent: &[u8]) -> Option<Candidate> {
 /// Strips characters that are invalid in a host name. `None` if nothing is left.
 fn sanitise<'l>(labels: impl Iterator<Item = &'l [u8]>, is_qualified: bool) -> Option<Candidate> {
     let clean = |label: &[u8]| {
-        let valid = label.iter().filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'-');
-        let valid: String = valid.take(63).map(|byte| char::from(byte.to_ascii_lowercase())).collect();
+        let valid = label
+            .iter()
+            .filter(|byte| byte.is_ascii_alphanumeric() || **byte == b'-');
+        let valid: String = valid
+            .take(63)
+            .map(|byte| char::from(byte.to_ascii_lowercase()))
+            .collect();
         Some(valid.trim_matches('-').to_owned()).filter(|label| !label.is_empty())
     };
     let labels: Vec<String> = labels.filter_map(clean).collect();
@@ -145,23 +184,44 @@ fn sanitise<'l>(labels: impl Iterator<Item = &'l [u8]>, is_qualified: bool) -> O
 
 /// The lowest address of an answer, so that the order of a client's IAs does not change its name.
 fn first_address(plan: &Plan) -> Option<Prefix> {
-    let entries = plan.ias.iter().filter(|ia| ia.kind == IaKind::Na).flat_map(|ia| &ia.entries);
-    entries.filter(|entry| entry.valid > Lifetime::ZERO).map(|entry| entry.prefix).min()
+    let entries = plan
+        .ias
+        .iter()
+        .filter(|ia| ia.kind == IaKind::Na)
+        .flat_map(|ia| &ia.entries);
+    entries
+        .filter(|entry| entry.valid > Lifetime::ZERO)
+        .map(|entry| entry.prefix)
+        .min()
 }
 
 fn generate(names: &Names, address: Prefix) -> Candidate {
     let address = address.ip().to_string().replace([':', '.'], "-");
-    let prefix =
-        if names.config.prefix.is_empty() { "host" } else { &names.config.prefix }.to_ascii_lowercase();
+    let prefix = if names.config.prefix.is_empty() {
+        "host"
+    } else {
+        &names.config.prefix
+    }
+    .to_ascii_lowercase();
     // A label may not end in a dash.
-    (format!("{prefix}-{address}{}", if address.ends_with('-') { "0" } else { "" }), false)
+    (
+        format!(
+            "{prefix}-{address}{}",
+            if address.ends_with('-') { "0" } else { "" }
+        ),
+        false,
+    )
 }
 
 /// The Client FQDN option's data, only for a client that both sent and requested the option (DN-02).
 pub(crate) fn fqdn_option(cx: &Context<'_, '_>) -> Option<Vec<u8>> {
     let name = cx.name.as_ref()?;
     let is_requested = cx.message.oro.contains(opt::CLIENT_FQDN)
-        && cx.message.options.first(opt::CLIENT_FQDN).is_some_and(|sent| !sent.is_empty());
+        && cx
+            .message
+            .options
+            .first(opt::CLIENT_FQDN)
+            .is_some_and(|sent| !sent.is_empty());
     if !is_requested {
         return None;
     }
@@ -185,8 +245,14 @@ pub(super) fn preserve_name(
     (ia, prefix): (IaRef<'_>, Prefix),
     extra: Option<LeaseExtra>,
 ) -> Option<LeaseExtra> {
-    let Some(name) = leases.extra_of(prefix).and_then(|extra| extra.name()) else { return extra };
-    let name = if leases.is_extra_of(ia, prefix) { name } else { NameState::default() };
+    let Some(name) = leases.extra_of(prefix).and_then(|extra| extra.name()) else {
+        return extra;
+    };
+    let name = if leases.is_extra_of(ia, prefix) {
+        name
+    } else {
+        NameState::default()
+    };
     Some(LeaseExtra::with_name(extra.as_ref(), &name))
 }
 
@@ -197,8 +263,12 @@ fn unassigned_name(cx: &Context<'_, '_>) -> Option<String> {
         let (text, _) = qualify(cx.link.names.as_deref(), parse_reserved(name));
         return encode_name(&text).is_ok().then_some(text);
     }
-    let sent =
-        cx.message.options.first(opt::CLIENT_FQDN)?.get(1..).filter(|sent| sent.len() <= NAME_LEN_MAX)?;
+    let sent = cx
+        .message
+        .options
+        .first(opt::CLIENT_FQDN)?
+        .get(1..)
+        .filter(|sent| sent.len() <= NAME_LEN_MAX)?;
     parse_name(sent).map(|(text, _)| text)
 }
 
@@ -209,10 +279,18 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
         return;
     }
     let has_hostname = reserved_name(cx).is_some();
-    let dns_state = if has_hostname { NameState::FROM_HOST } else { NameState::FROM_CLIENT };
+    let dns_state = if has_hostname {
+        NameState::FROM_HOST
+    } else {
+        NameState::FROM_CLIENT
+    };
     let chosen = cx.name.as_ref().map(|name| (name.text.clone(), name.flags));
     let name = chosen.or_else(|| Some((unassigned_name(cx)?, FLAG_N)));
-    let name = name.map(|(fqdn, flags)| NameState { fqdn, flags: flags.into(), dns_state });
+    let name = name.map(|(fqdn, flags)| NameState {
+        fqdn,
+        flags: flags.into(),
+        dns_state,
+    });
     let has_records = name.as_ref().is_some_and(|name| !name.has_flag(FLAG_N));
     // A client need not repeat its name when it renews, but its reservation or the link's settings may have changed.
     let is_kept = |old: &NameState| {
@@ -226,10 +304,15 @@ pub(crate) fn record_name(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan
             }
     };
     for ia in &cx.message.ias {
-        let answers = plan.ias.iter().filter(|answer| (answer.kind, answer.iaid) == (ia.kind, ia.iaid));
+        let answers = plan
+            .ias
+            .iter()
+            .filter(|answer| (answer.kind, answer.iaid) == (ia.kind, ia.iaid));
         for entry in answers.flat_map(|answer| &answer.entries) {
-            let old =
-                leases.extra_of(entry.prefix).and_then(|extra| extra.name()).filter(|old| !old.is_cleared());
+            let old = leases
+                .extra_of(entry.prefix)
+                .and_then(|extra| extra.name())
+                .filter(|old| !old.is_cleared());
             if entry.extended && old != name && !old.as_ref().is_some_and(is_kept) {
                 // An update without a name would leave the old one in the store.
                 leases.rename(entry.prefix, &name.clone().unwrap_or_default());

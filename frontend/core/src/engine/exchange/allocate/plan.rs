@@ -36,16 +36,34 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    pub(crate) const SUCCESS: Self = Self { code: status::SUCCESS, text: "" };
-    pub(super) const NOT_ON_LINK: Self = Self { code: status::NOT_ON_LINK, text: "not on this link" };
-    pub(crate) const USE_MULTICAST: Self = Self { code: status::USE_MULTICAST, text: "use multicast" };
-    pub(crate) const NO_BINDING: Self = Self { code: status::NO_BINDING, text: "no binding" };
+    pub(crate) const SUCCESS: Self = Self {
+        code: status::SUCCESS,
+        text: "",
+    };
+    pub(super) const NOT_ON_LINK: Self = Self {
+        code: status::NOT_ON_LINK,
+        text: "not on this link",
+    };
+    pub(crate) const USE_MULTICAST: Self = Self {
+        code: status::USE_MULTICAST,
+        text: "use multicast",
+    };
+    pub(crate) const NO_BINDING: Self = Self {
+        code: status::NO_BINDING,
+        text: "no binding",
+    };
 
     /// The status of an IA for which there is no lease (SV-305, SV-312).
     pub(crate) fn none_available(kind: IaKind) -> Self {
         match kind {
-            IaKind::Na => Self { code: status::NO_ADDRS_AVAIL, text: "no addresses available" },
-            IaKind::Pd => Self { code: status::NO_PREFIX_AVAIL, text: "no prefixes available" },
+            IaKind::Na => Self {
+                code: status::NO_ADDRS_AVAIL,
+                text: "no addresses available",
+            },
+            IaKind::Pd => Self {
+                code: status::NO_PREFIX_AVAIL,
+                text: "no prefixes available",
+            },
         }
     }
 }
@@ -119,16 +137,22 @@ impl IaAnswer {
 
     fn resizes(&self) -> bool {
         let replaces = |new: &LeaseEntry, old: &LeaseEntry| {
-            old.prefix.bits() == new.prefix.bits() && old.prefix != new.prefix && old.valid == Lifetime::ZERO
+            old.prefix.bits() == new.prefix.bits()
+                && old.prefix != new.prefix
+                && old.valid == Lifetime::ZERO
         };
         // Few entries are extended, however many the client lists.
         let mut extended = self.entries.iter().filter(|entry| entry.extended);
-        self.kind == IaKind::Pd && extended.any(|new| self.entries.iter().any(|old| replaces(new, old)))
+        self.kind == IaKind::Pd
+            && extended.any(|new| self.entries.iter().any(|old| replaces(new, old)))
     }
 
     /// An IA with a status and nothing else (SV-215).
     pub(super) fn with_status(ia: &Ia<'_>, status: Status) -> Self {
-        Self { status: Some(status), ..Self::new(ia) }
+        Self {
+            status: Some(status),
+            ..Self::new(ia)
+        }
     }
 
     /// Tells the client to stop using a lease (SV-332).
@@ -144,9 +168,11 @@ impl IaAnswer {
     /// client already has (SV-333).
     fn normalise(&mut self) {
         if self.has_extended() {
-            self.entries.retain(|entry| entry.extended || entry.orphaned || entry.valid == Lifetime::ZERO);
+            self.entries
+                .retain(|entry| entry.extended || entry.orphaned || entry.valid == Lifetime::ZERO);
         }
-        self.entries.sort_by_key(|entry| (entry.valid == Lifetime::ZERO, !entry.extended));
+        self.entries
+            .sort_by_key(|entry| (entry.valid == Lifetime::ZERO, !entry.extended));
         if !self.entries.is_empty() {
             self.status = None;
         }
@@ -154,7 +180,9 @@ impl IaAnswer {
 
     /// Whether any listed lease is still valid.
     pub(crate) fn has_live(&self) -> bool {
-        self.entries.iter().any(|entry| entry.valid > Lifetime::ZERO)
+        self.entries
+            .iter()
+            .any(|entry| entry.valid > Lifetime::ZERO)
     }
 
     /// Whether any listed lease was assigned or extended.
@@ -205,7 +233,10 @@ impl Plan {
 
     /// An empty Advertise.
     pub(super) fn advertise() -> Self {
-        Self { message_type: msg::ADVERTISE, ..Self::reply() }
+        Self {
+            message_type: msg::ADVERTISE,
+            ..Self::reply()
+        }
     }
 
     /// Whether the client has asked for leases and would get none.
@@ -216,7 +247,9 @@ impl Plan {
     /// Whether a claim is pending for any IA. The whole message must then wait, because the client would treat a
     /// missing IA as refused.
     pub(super) fn awaits_decision(&self) -> bool {
-        self.ias.iter().any(|ia| ia.outcome == IaOutcome::AwaitingDecision)
+        self.ias
+            .iter()
+            .any(|ia| ia.outcome == IaOutcome::AwaitingDecision)
     }
 
     /// Settles the plan, unless it must wait for a decision.
@@ -234,8 +267,12 @@ impl Plan {
     /// there were no such leases.
     pub(crate) fn halve_withdrawn(&mut self) -> bool {
         let is_withdrawn = |entry: &LeaseEntry| entry.orphaned || entry.valid == Lifetime::ZERO;
-        let withdrawn =
-            self.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| is_withdrawn(entry)).count();
+        let withdrawn = self
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
+            .filter(|entry| is_withdrawn(entry))
+            .count();
         let mut kept = 0;
         for ia in &mut self.ias {
             ia.entries.retain(|entry| {
@@ -243,7 +280,8 @@ impl Plan {
                 !is_withdrawn(entry) || kept <= withdrawn / 2
             });
         }
-        self.ias.retain(|ia| !ia.entries.is_empty() || ia.status.is_some());
+        self.ias
+            .retain(|ia| !ia.entries.is_empty() || ia.status.is_some());
         withdrawn > 0
     }
 
@@ -254,22 +292,26 @@ impl Plan {
     /// - IAs for which this server must not answer are removed.
     fn settle(&mut self) -> Result<(), Discard> {
         // Most answers have one lease for each IA.
-        if self
-            .ias
-            .iter()
-            .all(|ia| ia.outcome == IaOutcome::Listed && ia.entries.len() == 1 && ia.status.is_none())
-        {
+        if self.ias.iter().all(|ia| {
+            ia.outcome == IaOutcome::Listed && ia.entries.len() == 1 && ia.status.is_none()
+        }) {
             return Ok(());
         }
         let has_content = |ia: &IaAnswer| {
             let withdraws = ia.entries.iter().any(|entry| entry.valid == Lifetime::ZERO);
             match ia.outcome {
-                IaOutcome::Listed => !ia.entries.is_empty() || ia.status == Some(Status::NOT_ON_LINK),
+                IaOutcome::Listed => {
+                    !ia.entries.is_empty() || ia.status == Some(Status::NOT_ON_LINK)
+                }
                 IaOutcome::Unavailable => withdraws,
                 IaOutcome::AwaitingDecision | IaOutcome::Omitted(_) => false,
             }
         };
-        if self.ias.iter().any(|ia| ia.outcome == IaOutcome::Unavailable) && !self.ias.iter().any(has_content)
+        if self
+            .ias
+            .iter()
+            .any(|ia| ia.outcome == IaOutcome::Unavailable)
+            && !self.ias.iter().any(has_content)
         {
             return Err(Discard::RangesDry);
         }
@@ -277,7 +319,8 @@ impl Plan {
             IaOutcome::Omitted(reason) => Some(reason),
             _ => None,
         });
-        self.ias.retain(|ia| !matches!(ia.outcome, IaOutcome::Omitted(_)));
+        self.ias
+            .retain(|ia| !matches!(ia.outcome, IaOutcome::Omitted(_)));
         if self.ias.is_empty()
             && let Some(reason) = omitted
         {
@@ -289,7 +332,10 @@ impl Plan {
                 ia.outcome = IaOutcome::Listed;
                 // The client gets other leases now, and asks for the rest in an early Renew (RFC 9915 §18.2.10.1). An
                 // IA that lists expiring leases needs no status.
-                ia.status = ia.entries.is_empty().then(|| Status::none_available(ia.kind));
+                ia.status = ia
+                    .entries
+                    .is_empty()
+                    .then(|| Status::none_available(ia.kind));
                 self.retry_soon |= !ia.has_extended();
             }
         }
@@ -299,16 +345,35 @@ impl Plan {
     /// On renewal, withdraws orphaned leases that would expire before the client must renew the others (PD-14).
     /// systemd-networkd drops all its leases when one expires, and odhcp6c when one passes its T1.
     pub(super) fn withdraw_expiring(&mut self) {
-        if !self.ias.iter().flat_map(|ia| &ia.entries).any(|entry| entry.orphaned) {
+        if !self
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
+            .any(|entry| entry.orphaned)
+        {
             return;
         }
-        let Some((_, t2)) = self.earliest_timers() else { return };
+        let Some((_, t2)) = self.earliest_timers() else {
+            return;
+        };
         // If a replacement is expected, the client keeps its lease and retries soon. Otherwise it renews before the
         // lease ends (`timers`), when one may be available.
-        for ia in self.ias.iter_mut().filter(|ia| ia.outcome != IaOutcome::Unavailable) {
+        for ia in self
+            .ias
+            .iter_mut()
+            .filter(|ia| ia.outcome != IaOutcome::Unavailable)
+        {
             let has_successor = ia.has_extended();
-            let until = if has_successor { t2 } else { WITHDRAW_THRESHOLD.min(t2) };
-            for entry in ia.entries.iter_mut().filter(|entry| entry.orphaned && entry.valid <= until) {
+            let until = if has_successor {
+                t2
+            } else {
+                WITHDRAW_THRESHOLD.min(t2)
+            };
+            for entry in ia
+                .entries
+                .iter_mut()
+                .filter(|entry| entry.orphaned && entry.valid <= until)
+            {
                 *entry = LeaseEntry::withdrawn(entry.prefix);
                 if !has_successor && ia.refusal.is_none() {
                     ia.refusal = Some(NoLease::Exhausted);
@@ -319,7 +384,11 @@ impl Plan {
 
     /// The earliest T1 and T2 of all leases that are extended.
     fn earliest_timers(&self) -> Option<(Lifetime, Lifetime)> {
-        let entries = self.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.extended);
+        let entries = self
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
+            .filter(|entry| entry.extended);
         let timers = entries.map(|entry| t1_t2(entry.preferred, entry.timers));
         timers.reduce(|a, b| (a.0.min(b.0), a.1.min(b.1)))
     }
@@ -331,24 +400,48 @@ impl Plan {
         let (t1, t2) = match self.earliest_timers() {
             Some(earliest) => earliest,
             None => {
-                let left = entries().map(|entry| entry.valid).filter(|valid| *valid > Lifetime::ZERO).min();
+                let left = entries()
+                    .map(|entry| entry.valid)
+                    .filter(|valid| *valid > Lifetime::ZERO)
+                    .min();
                 let left = left.unwrap_or(Lifetime::ZERO);
                 (left, left)
             }
         };
         // The client must renew before any listed lease ends. dhcpcd and systemd-networkd ignore a later T1, and
         // systemd-networkd then substitutes an ever shorter one.
-        let ends = entries().map(|entry| entry.valid).filter(|valid| *valid > Lifetime::ZERO).min();
+        let ends = entries()
+            .map(|entry| entry.valid)
+            .filter(|valid| *valid > Lifetime::ZERO)
+            .min();
         let (t1, t2) = match ends {
             // T1 at the halfway point leaves time to retry: systemd-networkd drops all its leases when one ends.
-            Some(ends) if ends < t2 => (t1.min(Lifetime::from_wire(ends.to_wire().div_ceil(2))), ends),
+            Some(ends) if ends < t2 => (
+                t1.min(Lifetime::from_wire(ends.to_wire().div_ceil(2))),
+                ends,
+            ),
             _ => (t1, t2),
         };
         let has_none = |ia: &IaAnswer| ia.refusal == Some(NoLease::Exhausted) && !ia.has_live();
-        let t1 = if self.ias.iter().any(has_none) { t1.min(EXHAUSTED_T1) } else { t1 };
-        let t1 = if self.retry_soon || self.renew_soon { t1.min(RETRY_T1) } else { t1 };
-        let t1 = if self.ias.iter().any(IaAnswer::resizes) { t1.min(RESIZE_T1) } else { t1 };
-        Timers { t1_secs: t1.to_wire(), t2_secs: t2.to_wire() }
+        let t1 = if self.ias.iter().any(has_none) {
+            t1.min(EXHAUSTED_T1)
+        } else {
+            t1
+        };
+        let t1 = if self.retry_soon || self.renew_soon {
+            t1.min(RETRY_T1)
+        } else {
+            t1
+        };
+        let t1 = if self.ias.iter().any(IaAnswer::resizes) {
+            t1.min(RESIZE_T1)
+        } else {
+            t1
+        };
+        Timers {
+            t1_secs: t1.to_wire(),
+            t2_secs: t2.to_wire(),
+        }
     }
 }
 
@@ -379,22 +472,38 @@ mod tests {
     }
 
     fn plan(ias: Vec<IaAnswer>) -> Plan {
-        Plan { ias: ias.into(), ..Plan::reply() }
+        Plan {
+            ias: ias.into(),
+            ..Plan::reply()
+        }
     }
 
     #[test]
     fn sv_207_sv_208_timers_follow_the_shortest_preferred_of_all_ias() {
         let p = plan(vec![
             ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[entry(400, 2000, true), entry(0, 0, false)], IaOutcome::Listed),
+            ia(
+                IaKind::Pd,
+                &[entry(400, 2000, true), entry(0, 0, false)],
+                IaOutcome::Listed,
+            ),
         ]);
-        assert_eq!(p.timers(), Timers { t1_secs: 200, t2_secs: 320 });
+        assert_eq!(
+            p.timers(),
+            Timers {
+                t1_secs: 200,
+                t2_secs: 320
+            }
+        );
     }
 
     #[test]
     fn sv_207_sv_208_earliest_timers_win_across_different_fractions() {
         let with = |preferred, t1_permille, t2_permille| LeaseEntry {
-            timers: lifetimes::Timers { t1_permille, t2_permille },
+            timers: lifetimes::Timers {
+                t1_permille,
+                t2_permille,
+            },
             ..entry(preferred, 2000, true)
         };
         // The lease with the shorter lifetime has the later T1.
@@ -402,15 +511,36 @@ mod tests {
             ia(IaKind::Na, &[with(1000, 250, 900)], IaOutcome::Listed),
             ia(IaKind::Pd, &[with(800, 500, 600)], IaOutcome::Listed),
         ]);
-        assert_eq!(p.timers(), Timers { t1_secs: 250, t2_secs: 480 });
+        assert_eq!(
+            p.timers(),
+            Timers {
+                t1_secs: 250,
+                t2_secs: 480
+            }
+        );
     }
 
     #[test]
     fn sv_210_timers_equal_remaining_lifetime_if_nothing_is_extended() {
-        let p = plan(vec![ia(IaKind::Na, &[entry(0, 700, false), entry(0, 0, false)], IaOutcome::Listed)]);
-        assert_eq!(p.timers(), Timers { t1_secs: 700, t2_secs: 700 });
+        let p = plan(vec![ia(
+            IaKind::Na,
+            &[entry(0, 700, false), entry(0, 0, false)],
+            IaOutcome::Listed,
+        )]);
         assert_eq!(
-            plan(vec![ia(IaKind::Na, &[entry(0, 0, false)], IaOutcome::Listed)]).timers(),
+            p.timers(),
+            Timers {
+                t1_secs: 700,
+                t2_secs: 700
+            }
+        );
+        assert_eq!(
+            plan(vec![ia(
+                IaKind::Na,
+                &[entry(0, 0, false)],
+                IaOutcome::Listed
+            )])
+            .timers(),
             Timers::default()
         );
     }
@@ -419,71 +549,158 @@ mod tests {
     fn sv_209_timers_never_exceed_shortest_valid_lifetime() {
         let p = plan(vec![
             ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
-            ia(IaKind::Pd, &[entry(0, 600, false), entry(0, 0, false)], IaOutcome::Listed),
+            ia(
+                IaKind::Pd,
+                &[entry(0, 600, false), entry(0, 0, false)],
+                IaOutcome::Listed,
+            ),
         ]);
-        assert_eq!(p.timers(), Timers { t1_secs: 300, t2_secs: 600 });
+        assert_eq!(
+            p.timers(),
+            Timers {
+                t1_secs: 300,
+                t2_secs: 600
+            }
+        );
     }
 
     #[test]
     fn no_response_until_store_reports_exhaustion() {
-        assert_eq!(plan(vec![ia(IaKind::Na, &[], IaOutcome::Unavailable)]).settle(), Err(Discard::RangesDry));
+        assert_eq!(
+            plan(vec![ia(IaKind::Na, &[], IaOutcome::Unavailable)]).settle(),
+            Err(Discard::RangesDry)
+        );
         let mut p = plan(vec![
             ia(IaKind::Na, &[entry(1000, 2000, true)], IaOutcome::Listed),
             ia(IaKind::Pd, &[], IaOutcome::Unavailable),
         ]);
         assert_eq!(p.settle(), Ok(()));
         assert_eq!(p.ias[1].status, Some(Status::none_available(IaKind::Pd)));
-        assert_eq!(p.timers(), Timers { t1_secs: 60, t2_secs: 800 }, "the client retries soon");
+        assert_eq!(
+            p.timers(),
+            Timers {
+                t1_secs: 60,
+                t2_secs: 800
+            },
+            "the client retries soon"
+        );
     }
 
     #[test]
     fn sv_333_extended_leases_come_first_and_hide_unextended_ones() {
-        let all = [entry(0, 0, false), entry(0, 700, false), entry(1000, 2000, true)];
-        let mut p =
-            plan(vec![ia(IaKind::Na, &all, IaOutcome::Listed), ia(IaKind::Na, &all[..2], IaOutcome::Listed)]);
+        let all = [
+            entry(0, 0, false),
+            entry(0, 700, false),
+            entry(1000, 2000, true),
+        ];
+        let mut p = plan(vec![
+            ia(IaKind::Na, &all, IaOutcome::Listed),
+            ia(IaKind::Na, &all[..2], IaOutcome::Listed),
+        ]);
         assert_eq!(p.settle(), Ok(()));
-        let valid = |ia: &IaAnswer| ia.entries.iter().map(|entry| entry.valid.to_wire()).collect::<Vec<_>>();
-        assert_eq!((valid(&p.ias[0]), valid(&p.ias[1])), (vec![2000, 0], vec![700, 0]));
+        let valid = |ia: &IaAnswer| {
+            ia.entries
+                .iter()
+                .map(|entry| entry.valid.to_wire())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(
+            (valid(&p.ias[0]), valid(&p.ias[1])),
+            (vec![2000, 0], vec![700, 0])
+        );
     }
 
     #[test]
     fn pd_14_orphaned_lease_is_withdrawn_if_it_expires_before_next_renewal() {
         // Expected lifetimes without and with a replacement.
-        for (left, alone, with_replacement) in
-            [(2000, 2000, 2000), (801, 801, 801), (800, 800, 0), (121, 121, 0), (120, 0, 0), (1, 0, 0)]
-        {
-            let old = LeaseEntry { orphaned: true, ..entry(0, left, false) };
+        for (left, alone, with_replacement) in [
+            (2000, 2000, 2000),
+            (801, 801, 801),
+            (800, 800, 0),
+            (121, 121, 0),
+            (120, 0, 0),
+            (1, 0, 0),
+        ] {
+            let old = LeaseEntry {
+                orphaned: true,
+                ..entry(0, left, false)
+            };
             let extended = ia(IaKind::Pd, &[entry(1000, 2000, true)], IaOutcome::Listed);
-            let mut p = plan(vec![ia(IaKind::Na, &[old, entry(0, 900, false)], IaOutcome::Listed), extended]);
+            let mut p = plan(vec![
+                ia(IaKind::Na, &[old, entry(0, 900, false)], IaOutcome::Listed),
+                extended,
+            ]);
             p.withdraw_expiring();
             assert_eq!(p.settle(), Ok(()));
-            let valid: Vec<u32> = p.ias[0].entries.iter().map(|line| line.valid.to_wire()).collect();
+            let valid: Vec<u32> = p.ias[0]
+                .entries
+                .iter()
+                .map(|line| line.valid.to_wire())
+                .collect();
             assert!(valid.contains(&alone), "{left}: {valid:?}");
-            let mut p = plan(vec![ia(IaKind::Na, &[old, entry(1000, 2000, true)], IaOutcome::Listed)]);
+            let mut p = plan(vec![ia(
+                IaKind::Na,
+                &[old, entry(1000, 2000, true)],
+                IaOutcome::Listed,
+            )]);
             p.withdraw_expiring();
             assert_eq!(p.settle(), Ok(()));
-            let valid: Vec<u32> = p.ias[0].entries.iter().map(|line| line.valid.to_wire()).collect();
+            let valid: Vec<u32> = p.ias[0]
+                .entries
+                .iter()
+                .map(|line| line.valid.to_wire())
+                .collect();
             assert_eq!(valid, [2000, with_replacement], "{left}");
-            assert_eq!(p.timers(), Timers { t1_secs: 500, t2_secs: 800 });
+            assert_eq!(
+                p.timers(),
+                Timers {
+                    t1_secs: 500,
+                    t2_secs: 800
+                }
+            );
         }
     }
 
     #[test]
     fn pd_14_orphaned_lease_stays_with_short_t1_while_replacement_is_pending() {
-        let old = LeaseEntry { orphaned: true, ..entry(0, 700, false) };
+        let old = LeaseEntry {
+            orphaned: true,
+            ..entry(0, 700, false)
+        };
         let extended = ia(IaKind::Pd, &[entry(1000, 2000, true)], IaOutcome::Listed);
-        let mut p = plan(vec![ia(IaKind::Na, &[old], IaOutcome::Unavailable), extended]);
+        let mut p = plan(vec![
+            ia(IaKind::Na, &[old], IaOutcome::Unavailable),
+            extended,
+        ]);
         p.withdraw_expiring();
         assert_eq!(p.settle(), Ok(()));
-        assert_eq!((p.ias[0].entries[0].valid.to_wire(), p.ias[0].status), (700, None));
-        assert_eq!(p.timers(), Timers { t1_secs: 60, t2_secs: 700 });
+        assert_eq!(
+            (p.ias[0].entries[0].valid.to_wire(), p.ias[0].status),
+            (700, None)
+        );
+        assert_eq!(
+            p.timers(),
+            Timers {
+                t1_secs: 60,
+                t2_secs: 700
+            }
+        );
     }
 
     #[test]
     fn omitted_ia_is_removed_from_plan() {
-        let alone = || ia(IaKind::Na, &[], IaOutcome::Omitted(Discard::UnrecordedLease));
+        let alone = || {
+            ia(
+                IaKind::Na,
+                &[],
+                IaOutcome::Omitted(Discard::UnrecordedLease),
+            )
+        };
         assert_eq!(plan(vec![alone()]).settle(), Err(Discard::UnrecordedLease));
-        let mut p = plan(vec![alone(), ia(IaKind::Pd, &[entry(1, 2, true)], IaOutcome::Listed)]);
+        let mut p = plan(vec![
+            alone(),
+            ia(IaKind::Pd, &[entry(1, 2, true)], IaOutcome::Listed),
+        ]);
         assert_eq!(p.settle(), Ok(()));
         assert_eq!(p.ias.len(), 1);
     }

@@ -14,7 +14,9 @@ use super::assignment::{Hints, adopt, extend_held};
 use super::context::Context;
 use super::plan::IaAnswer;
 use crate::codec::Ia;
-use crate::engine::leases::{IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, Owner, ReplyEffects};
+use crate::engine::leases::{
+    IaRef, KnownLease, LeaseRequest, LeaseTerms, Leases, Owner, ReplyEffects,
+};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::Prefix;
@@ -36,10 +38,14 @@ pub(super) fn find(
             && cx.pools.contains(lease.pool)
             && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
-    let last = known.iter().filter(is_returnable).max_by_key(|lease| lease.recency())?;
+    let last = known
+        .iter()
+        .filter(is_returnable)
+        .max_by_key(|lease| lease.recency())?;
     // A client may ask for another address, but the routers of a line have no choice.
     let is_available = |hint| leases.records().is_free(hint) && !leases.is_kept(cx.now, hint);
-    let prefers_hint = || cx.line.is_none() && Hints::of(cx, leases, ia).hint.is_some_and(is_available);
+    let prefers_hint =
+        || cx.line.is_none() && Hints::of(cx, leases, ia).hint.is_some_and(is_available);
     (last.state != LeaseState::Free || !prefers_hint()).then_some(last.prefix)
 }
 
@@ -55,7 +61,12 @@ fn approver_of(cx: &Context<'_, '_>, leases: &Leases, prefix: Prefix) -> Approve
         _ if !leases.records().is_free(prefix) => Approver::Store,
         Owner::Nobody => Approver::Store,
         Owner::Partner(_) if is_off(Mechanism::ReturnNeedsOwner) => Approver::Store,
-        Owner::Partner(partner) if leases.session().service_of(partner, cx.link.id, None).is_live => {
+        Owner::Partner(partner)
+            if leases
+                .session()
+                .service_of(partner, cx.link.id, None)
+                .is_live =>
+        {
             Approver::Partner
         }
         Owner::Partner(_) | Owner::Closed | Owner::Me => Approver::None,
@@ -69,14 +80,14 @@ pub(super) fn offer(
     ia: IaRef<'_>,
     prefix: Prefix,
 ) -> Option<LeaseTerms> {
-    leases.offer_extension(cx.now, ia, prefix, cx.lifetimes).or_else(|| {
-        match approver_of(cx, leases, prefix) {
+    leases
+        .offer_extension(cx.now, ia, prefix, cx.lifetimes)
+        .or_else(|| match approver_of(cx, leases, prefix) {
             Approver::None => None,
             Approver::Store | Approver::Partner => {
                 leases.offer_adoption(cx.now, ia, prefix, cx.lifetimes, cx.extra_if_bounded())
             }
-        }
-    })
+        })
 }
 
 /// Adds the lease to `answer`, or asks for approval. Returns whether the message must wait for that.
@@ -100,7 +111,10 @@ pub(super) fn regain(
         }
         Approver::Store => adopt(cx, leases, ia_ref, &[prefix]),
         Approver::Partner if cx.may_wait => {
-            let (pool, extra) = (leases.own_network().pool_of(prefix).map(|pool| pool.id), cx.extra());
+            let (pool, extra) = (
+                leases.own_network().pool_of(prefix).map(|pool| pool.id),
+                cx.extra(),
+            );
             let wanted = LeaseRequest {
                 extra: extra.as_ref(),
                 ias: &cx.message.ias,

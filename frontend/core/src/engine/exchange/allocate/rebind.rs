@@ -15,7 +15,11 @@ use super::renew::{NotFound, RenewPolicy, WhenUnknown, extend_all};
 use crate::codec::Discard;
 use crate::engine::leases::{Leases, ReplyEffects};
 
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+) -> Outcome<Plan> {
     let plan = match extend_all(cx, leases, effects, policy(cx, leases)) {
         Outcome::Reply(plan) => plan,
         other => return other,
@@ -28,13 +32,20 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut Re
 
 fn policy(cx: &Context<'_, '_>, leases: &Leases) -> RenewPolicy {
     if !cx.link.other_servers {
-        return RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Skip };
+        return RenewPolicy {
+            when_unknown: WhenUnknown::Create,
+            not_found: NotFound::Skip,
+        };
     }
-    let knows_all = cx.sole_server && leases.session().is_loaded() && leases.session().is_replay_complete();
+    let knows_all =
+        cx.sole_server && leases.session().is_loaded() && leases.session().is_replay_complete();
     let when_unknown = match cx.link.rapid_commit {
         true => WhenUnknown::Create,
         false if knows_all && !lists_foreign_lease(cx, leases) => WhenUnknown::NoBinding,
         false => WhenUnknown::Omit,
     };
-    RenewPolicy { when_unknown, not_found: NotFound::Defer }
+    RenewPolicy {
+        when_unknown,
+        not_found: NotFound::Defer,
+    }
 }

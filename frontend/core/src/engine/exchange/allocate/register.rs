@@ -17,26 +17,52 @@ use leasehold_proto::types::Prefix;
 
 /// Records a registration and plans the Addr-reg-reply.
 pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases) -> Result<Plan, Discard> {
-    let registration = cx.message.registration.ok_or(Discard::RegistrationAddress)?;
+    let registration = cx
+        .message
+        .registration
+        .ok_or(Discard::RegistrationAddress)?;
     if !cx.link.register_addresses {
         return Err(Discard::RegistrationOff);
     }
     let address = Prefix::address(registration.address);
-    if !cx.link.prefixes.iter().any(|on_link| on_link.contains(address))
-        && !cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
-        && !leases.table().is_in_prefix_of(cx.link.id, cx.duid, registration.address)
+    if !cx
+        .link
+        .prefixes
+        .iter()
+        .any(|on_link| on_link.contains(address))
+        && !cx
+            .host
+            .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.contains(address)))
+        && !leases
+            .table()
+            .is_in_prefix_of(cx.link.id, cx.duid, registration.address)
     {
-        leases.registration_log().push(RegistrationOutcome::OffLink, registration.address, cx.link.id);
+        leases.registration_log().push(
+            RegistrationOutcome::OffLink,
+            registration.address,
+            cx.link.id,
+        );
         return Err(Discard::RegistrationOffLink);
     }
     let link = (cx.link.id, cx.limits.unwrap_or(&cx.link.limits));
     let valid = Lifetime::from_wire(registration.valid_secs);
-    leases.register(cx.now, link, cx.duid, registration.address, valid, cx.extra()).map_err(|reason| {
-        match reason {
+    leases
+        .register(
+            cx.now,
+            link,
+            cx.duid,
+            registration.address,
+            valid,
+            cx.extra(),
+        )
+        .map_err(|reason| match reason {
             NoRegistration::Leased => Discard::RegistrationLeased,
             NoRegistration::TooMany => Discard::TooManyRegistrations,
             NoRegistration::Unavailable => Discard::RegistrationNotNow,
-        }
-    })?;
-    Ok(Plan { message_type: msg::ADDR_REG_REPLY, body: Body::Registration, ..Plan::reply() })
+        })?;
+    Ok(Plan {
+        message_type: msg::ADDR_REG_REPLY,
+        body: Body::Registration,
+        ..Plan::reply()
+    })
 }

@@ -8,8 +8,8 @@
 //! (PD-06, RFC 8168 §3.5).
 
 use super::assignment::{
-    Hints, adopt, await_decision, count_unusable, extend_held, extended, held, is_held, known_leases, omit,
-    refuse, search_once,
+    Hints, adopt, await_decision, count_unusable, extend_held, extended, held, is_held,
+    known_leases, omit, refuse, search_once,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
@@ -27,14 +27,25 @@ use leasehold_proto::time::Lifetime;
 use leasehold_proto::types::Prefix;
 
 /// Plans the Reply to a Renew, which may create bindings (SV-334, SV-335).
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
-    let policy = RenewPolicy { when_unknown: WhenUnknown::Create, not_found: NotFound::Withdraw };
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+) -> Outcome<Plan> {
+    let policy = RenewPolicy {
+        when_unknown: WhenUnknown::Create,
+        not_found: NotFound::Withdraw,
+    };
     let plan = match extend_all(cx, leases, effects, policy) {
         Outcome::Reply(plan) => plan,
         other => return other,
     };
     // If one IA is deferred to the partner, defer all: any Reply would stop the client from retransmitting.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::NotOurs)) {
+    if plan
+        .ias
+        .iter()
+        .any(|ia| ia.outcome == IaOutcome::Omitted(Discard::NotOurs))
+    {
         return Outcome::Discard(Discard::NotOurs);
     }
     plan.into_outcome()
@@ -54,18 +65,31 @@ pub(super) fn extend_all(
     let of_others = listed_leases_of_others(cx, leases);
     // A held message may be older than the client's leases.
     if !cx.was_held {
-        let is_listed =
-            |prefix| cx.message.ias.iter().flat_map(listed_prefixes).any(|listed| listed == prefix);
+        let is_listed = |prefix| {
+            cx.message
+                .ias
+                .iter()
+                .flat_map(listed_prefixes)
+                .any(|listed| listed == prefix)
+        };
         for ia in &cx.message.ias {
             leases.release_withdrawn(cx.now, cx.ia_ref(ia), is_listed);
         }
     }
-    plan.ias.extend(cx.message.ias.iter().map(|ia| extend_ia(cx, leases, effects, ia, policy)));
+    plan.ias.extend(
+        cx.message
+            .ias
+            .iter()
+            .map(|ia| extend_ia(cx, leases, effects, ia, policy)),
+    );
     if plan.awaits_decision() {
         return Outcome::Wait(Wait::Decision);
     }
     // dhcpcd accepts the first Reply and drops any IA that is missing from it.
-    if plan.ias.iter().any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease))
+    if plan
+        .ias
+        .iter()
+        .any(|ia| ia.outcome == IaOutcome::Omitted(Discard::UnrecordedLease))
         && let Err(reason) = defer_first_copy(cx)
     {
         return Outcome::Discard(reason);
@@ -87,17 +111,25 @@ pub(super) fn extend_all(
 /// The listed leases that another client has taken over, if this one is identified by its line.
 fn listed_leases_of_others(cx: &Context<'_, '_>, leases: &Leases) -> Prefixes {
     let mut found = Prefixes::new();
-    let is_by_line =
-        cx.line.is_some() || cx.host.is_some_and(|host| line::setting_of(host, cx.link).is_some());
+    let is_by_line = cx.line.is_some()
+        || cx
+            .host
+            .is_some_and(|host| line::setting_of(host, cx.link).is_some());
     if !is_by_line || cx.may_be_stale {
         return found;
     }
     for prefix in cx.message.ias.iter().flat_map(listed_prefixes) {
-        let of_pool =
-            leases.records().binding_and_state(prefix).filter(|(_, state)| *state == LeaseState::Active);
-        let fixed = leases.fixed().holder(leases.records(), prefix).map(|(binding, _)| binding);
-        if let Some(holder) =
-            fixed.or(of_pool.map(|(binding, _)| binding)).map(|binding| binding.duid.as_bytes())
+        let of_pool = leases
+            .records()
+            .binding_and_state(prefix)
+            .filter(|(_, state)| *state == LeaseState::Active);
+        let fixed = leases
+            .fixed()
+            .holder(leases.records(), prefix)
+            .map(|(binding, _)| binding);
+        if let Some(holder) = fixed
+            .or(of_pool.map(|(binding, _)| binding))
+            .map(|binding| binding.duid.as_bytes())
             && holder != cx.duid
             && !holder.starts_with(&PSEUDO_DUID_TYPE)
         {
@@ -150,7 +182,10 @@ fn extend_ia(
     let ia_ref = cx.ia_ref(ia);
     let listed = distinct_prefixes(ia);
     let mut known = known_leases(leases, ia_ref);
-    if known.iter().any(|lease| lease.confirmation.awaits_renewal()) {
+    if known
+        .iter()
+        .any(|lease| lease.confirmation.awaits_renewal())
+    {
         for lease in known.iter().filter(|lease| listed.contains(&lease.prefix)) {
             leases.confirm_renewed(cx.now, lease.prefix);
         }
@@ -216,9 +251,14 @@ fn extend_ia(
         if let Some(reason) = discard {
             let is_adopted = adopt(cx, leases, ia_ref, &adoptable);
             // An IA with a recorded lease gets no new one.
-            let may_assign = policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
+            let may_assign =
+                policy.when_unknown == WhenUnknown::Create && held(cx, &known).next().is_none();
             let is_pending = inquire(cx, leases, ia_ref, &inquirable, may_assign) || is_adopted;
-            return if is_pending { await_decision(answer) } else { omit(answer, reason) };
+            return if is_pending {
+                await_decision(answer)
+            } else {
+                omit(answer, reason)
+            };
         }
         for prefix in held(cx, &known).filter(|prefix| !listed.contains(prefix)) {
             extend_held(cx, leases, effects, ia_ref, prefix, &mut answer);
@@ -233,7 +273,15 @@ fn extend_ia(
             }
         }
         if !answer.has_live() {
-            create_binding(cx, leases, effects, ia, (&known, &unclaimed), policy.when_unknown, &mut answer);
+            create_binding(
+                cx,
+                leases,
+                effects,
+                ia,
+                (&known, &unclaimed),
+                policy.when_unknown,
+                &mut answer,
+            );
         }
         // A refusal would make the client drop a lease that may be valid.
         if has_unconfirmed && !answer.has_live() {
@@ -283,7 +331,9 @@ fn move_between_classes(
     let is_in_use = |lease: &KnownLease| {
         let is_listed = lease.state == LeaseState::Active && listed.contains(&lease.prefix);
         is_held(cx, lease)
-            || is_listed && cx.answers_for_listed(lease) && !cx.is_off_link(lease.kind, lease.prefix)
+            || is_listed
+                && cx.answers_for_listed(lease)
+                && !cx.is_off_link(lease.kind, lease.prefix)
     };
     let is_disallowed = |lease: &&KnownLease| {
         cx.is_excluded_from(lease.pool)
@@ -291,7 +341,11 @@ fn move_between_classes(
             && leases.own_network().pool_contains(lease.pool, lease.prefix)
     };
     let old = known.iter().find(is_disallowed)?.prefix;
-    let disallowed: Prefixes = known.iter().filter(is_disallowed).map(|lease| lease.prefix).collect();
+    let disallowed: Prefixes = known
+        .iter()
+        .filter(is_disallowed)
+        .map(|lease| lease.prefix)
+        .collect();
     let ia_ref = cx.ia_ref(ia);
     let mut answer = IaAnswer::new(ia);
     for prefix in held(cx, known).filter(|prefix| !disallowed.contains(prefix)) {
@@ -306,7 +360,10 @@ fn move_between_classes(
         let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects)).ok()?;
         answer.entries.push(extended(terms));
     } else if !cx.was_held
-        && answer.entries.iter().any(|entry| entry.extended && listed.contains(&entry.prefix))
+        && answer
+            .entries
+            .iter()
+            .any(|entry| entry.extended && listed.contains(&entry.prefix))
     {
         leases.release_unused(cx.now, ia_ref, listed);
     }
@@ -320,12 +377,17 @@ fn move_between_classes(
 
 /// PD-14: an orphaned lease in the response, if no lease is extended.
 fn find_orphaned(leases: &Leases, answer: &IaAnswer) -> Option<Prefix> {
-    let is_orphaned =
-        |entry: &&LeaseEntry| entry.valid > Lifetime::ZERO && leases.table().is_orphaned(entry.prefix);
+    let is_orphaned = |entry: &&LeaseEntry| {
+        entry.valid > Lifetime::ZERO && leases.table().is_orphaned(entry.prefix)
+    };
     if answer.has_extended() {
         None
     } else {
-        answer.entries.iter().find(is_orphaned).map(|entry| entry.prefix)
+        answer
+            .entries
+            .iter()
+            .find(is_orphaned)
+            .map(|entry| entry.prefix)
     }
 }
 
@@ -356,7 +418,9 @@ fn replace(
     let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
     let wanted = hints.to_request(cx, extra.as_ref(), orphans);
-    match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)) {
+    match search_once(cx, ia, || {
+        leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)
+    }) {
         Ok(terms) => answer.entries.push(extended(terms)),
         Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
         // The client keeps the old lease until it expires.
@@ -392,8 +456,11 @@ fn inquire(
         let pool = leases.own_network().pool_of(*prefix).map(|pool| pool.id);
         let open = pool.filter(|pool| may_assign && cx.pools.contains(*pool));
         let extra = cx.extra();
-        let wanted =
-            LeaseRequest { extra: extra.as_ref(), ias: &cx.message.ias, ..LeaseRequest::of(open.as_slice()) };
+        let wanted = LeaseRequest {
+            extra: extra.as_ref(),
+            ias: &cx.message.ias,
+            ..LeaseRequest::of(open.as_slice())
+        };
         is_pending |= leases.inquire(cx.now, ia, *prefix, open.map(|_| &wanted));
     }
     is_pending
@@ -414,7 +481,9 @@ fn create_binding(
             let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
             let extra = cx.extra();
             let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
-            match search_once(cx, ia, || leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)) {
+            match search_once(cx, ia, || {
+                leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)
+            }) {
                 Ok(terms) => answer.entries.push(extended(terms)),
                 Err(refusal) => refuse(answer, refusal),
             }

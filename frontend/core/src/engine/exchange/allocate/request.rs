@@ -21,12 +21,17 @@ use smallvec::SmallVec;
 use std::ops::RangeInclusive;
 
 /// Plans the answer to a Request. Each IA is answered independently of the others (PD-12).
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+) -> Outcome<Plan> {
     let mut plan = Plan::reply();
     // In a Solicit the address is only a hint. After NotOnLink, dhcpcd would repeat its Solicit forever.
     let is_request = cx.message.kind == MessageKind::Request;
-    let is_off_link =
-        |ia: &Ia<'_>| is_request && listed_prefixes(ia).any(|prefix| cx.is_off_link(ia.kind, prefix));
+    let is_off_link = |ia: &Ia<'_>| {
+        is_request && listed_prefixes(ia).any(|prefix| cx.is_off_link(ia.kind, prefix))
+    };
     if cx.may_be_stale
         && cx.message.ias.iter().any(is_off_link)
         && let Err(reason) = defer_first_copy(cx)
@@ -60,7 +65,9 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut Re
 
 /// Makes the message wait if an IA has no lease or reservation, and its new lease would need another range.
 fn prepare(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects, ia: &Ia<'_>) {
-    let has_reservation = cx.host.is_some_and(|host| host.fixed.iter().any(|fixed| fixed.kind() == ia.kind));
+    let has_reservation = cx
+        .host
+        .is_some_and(|host| host.fixed.iter().any(|fixed| fixed.kind() == ia.kind));
     let existing = IaLeases::of(cx, leases, ia);
     if !has_reservation && existing.kept.is_empty() && existing.previous.is_none() {
         let (hints, extra) = (Hints::of(cx, leases, ia), cx.extra_if_bounded());
@@ -70,7 +77,12 @@ fn prepare(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects
 }
 
 /// Extends an IA's existing leases (SV-314), or assigns a new one if it has none (SV-315).
-fn assign(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects, ia: &Ia<'_>) -> IaAnswer {
+fn assign(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+    ia: &Ia<'_>,
+) -> IaAnswer {
     let mut answer = IaAnswer::new(ia);
     let ia_ref = cx.ia_ref(ia);
     let existing = IaLeases::of(cx, leases, ia);
@@ -99,7 +111,10 @@ fn assign(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects,
         return await_decision(answer);
     }
     if answer.entries.is_empty() {
-        let (hints, extra) = (Hints::of(cx, leases, ia).preferring(leases, existing.previous), cx.extra());
+        let (hints, extra) = (
+            Hints::of(cx, leases, ia).preferring(leases, existing.previous),
+            cx.extra(),
+        );
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
         let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects));
         if terms.is_err() {
@@ -147,13 +162,15 @@ impl IaLeases {
             };
             list.push(lease.prefix);
         }
-        existing.replaces = existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
+        existing.replaces =
+            existing.orphaned.len() + existing.disallowed.len() + count_unusable(cx, &known);
         existing.previous = previous::find(cx, leases, ia, &known);
         match existing.previous {
             _ if ia.kind == IaKind::Na => {}
             _ if !existing.kept.is_empty() => existing.follow_hints(cx, leases, ia, &known),
             Some(previous) if !listed_prefixes(ia).any(|listed| listed == previous) => {
-                existing.add_better_lengths(cx, ia, |lengths| lengths.contains(&previous.len_bits()));
+                existing
+                    .add_better_lengths(cx, ia, |lengths| lengths.contains(&previous.len_bits()));
             }
             _ => {}
         }
@@ -165,35 +182,57 @@ impl IaLeases {
     /// 1. If it lists one of its prefixes, it keeps that one, regardless of other hints.
     /// 2. Otherwise it gets the advertised prefix that it lists, unless it has one of the same length.
     /// 3. Otherwise it gets the requested length, or the next shorter one.
-    fn follow_hints(&mut self, cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>, known: &[KnownLease]) {
-        if let Some(kept) =
-            self.kept.iter().copied().find(|prefix| listed_prefixes(ia).any(|listed| listed == *prefix))
+    fn follow_hints(
+        &mut self,
+        cx: &Context<'_, '_>,
+        leases: &Leases,
+        ia: &Ia<'_>,
+        known: &[KnownLease],
+    ) {
+        if let Some(kept) = self
+            .kept
+            .iter()
+            .copied()
+            .find(|prefix| listed_prefixes(ia).any(|listed| listed == *prefix))
         {
             keep_length(&mut self.kept, kept.len_bits());
             return;
         }
-        let is_ours =
-            |prefix: &Prefix| leases.own_network().pool_of(*prefix).is_some_and(|p| cx.pools.contains(p.id));
+        let is_ours = |prefix: &Prefix| {
+            leases
+                .own_network()
+                .pool_of(*prefix)
+                .is_some_and(|p| cx.pools.contains(p.id))
+        };
         let length = length_hint(ia);
         if let Some(hinted) = listed_prefixes(ia).find(is_ours) {
             if keep_length(&mut self.kept, hinted.len_bits()) {
                 return;
             }
-            self.alternatives.push(Alternative { length: hinted.len_bits(), only: length.map(|_| hinted) });
+            self.alternatives.push(Alternative {
+                length: hinted.len_bits(),
+                only: length.map(|_| hinted),
+            });
         }
         if length.is_none() && self.alternatives.is_empty() {
             // The client may have accumulated prefixes of several lengths. Keep those with the length of the one that
             // expires last; its next Renew will show that the rest are unused.
-            let kept = known.iter().filter(|lease| self.kept.contains(&lease.prefix));
+            let kept = known
+                .iter()
+                .filter(|lease| self.kept.contains(&lease.prefix));
             if let Some(last) = kept.max_by_key(|lease| lease.valid_until) {
                 keep_length(&mut self.kept, last.prefix.len_bits());
             }
         }
         let mut kept = std::mem::take(&mut self.kept);
         self.add_better_lengths(cx, ia, |lengths| {
-            let candidates =
-                kept.iter().map(|prefix| prefix.len_bits()).filter(|length| lengths.contains(length));
-            candidates.max().is_some_and(|longest| keep_length(&mut kept, longest))
+            let candidates = kept
+                .iter()
+                .map(|prefix| prefix.len_bits())
+                .filter(|length| lengths.contains(length));
+            candidates
+                .max()
+                .is_some_and(|longest| keep_length(&mut kept, longest))
         });
         self.kept = kept;
     }
@@ -207,8 +246,12 @@ impl IaLeases {
         mut has_one_of: impl FnMut(RangeInclusive<u8>) -> bool,
     ) {
         let Some(hint) = length_hint(ia) else { return };
-        let better = cx.pools.lengths_from(hint).take_while(|length| !has_one_of(*length..=hint));
-        self.alternatives.extend(better.map(|length| Alternative { length, only: None }));
+        let better = cx
+            .pools
+            .lengths_from(hint)
+            .take_while(|length| !has_one_of(*length..=hint));
+        self.alternatives
+            .extend(better.map(|length| Alternative { length, only: None }));
     }
 
     /// Answers when no new lease can be assigned. The client keeps its orphaned leases, unless a new one may be
@@ -220,7 +263,9 @@ impl IaLeases {
         remaining: impl Fn(Prefix) -> Option<LeaseEntry>,
     ) {
         if refusal != NoLease::Unavailable {
-            answer.entries.extend(self.orphaned.iter().filter_map(|prefix| remaining(*prefix)));
+            answer
+                .entries
+                .extend(self.orphaned.iter().filter_map(|prefix| remaining(*prefix)));
         }
         if answer.entries.is_empty() {
             refuse(answer, refusal);

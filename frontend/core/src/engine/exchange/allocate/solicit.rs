@@ -15,11 +15,17 @@ use super::previous;
 use super::request::{self, IaLeases};
 use crate::codec::Ia;
 use crate::engine::exchange::message::Prefixes;
-use crate::engine::leases::{LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, ReplyEffects};
+use crate::engine::leases::{
+    LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, ReplyEffects,
+};
 use leasehold_model::network::Answering;
 use leasehold_proto::types::Prefix;
 
-pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut ReplyEffects) -> Outcome<Plan> {
+pub(super) fn answer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+) -> Outcome<Plan> {
     if cx.message.rapid_commit && cx.link.rapid_commit && may_rapid_commit(cx, leases) {
         let mut outcome = request::answer(cx, leases, effects);
         if let Outcome::Reply(plan) = &mut outcome {
@@ -40,12 +46,19 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut Re
         let mut is_new = false;
         let answer = offer(cx, leases, ia, |wanted, scope| {
             let wanted = LeaseRequest {
-                limit_correction: LimitCorrection { unrecorded: new, ..wanted.limit_correction },
+                limit_correction: LimitCorrection {
+                    unrecorded: new,
+                    ..wanted.limit_correction
+                },
                 offered: &offered,
                 ..*wanted
             };
             let mut search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted, effects);
-            let terms = if scope == Scope::AllPools { search_once(cx, ia, search) } else { search() };
+            let terms = if scope == Scope::AllPools {
+                search_once(cx, ia, search)
+            } else {
+                search()
+            };
             is_new |= terms.is_ok();
             terms
         });
@@ -61,7 +74,10 @@ pub(super) fn answer(cx: &Context<'_, '_>, leases: &mut Leases, effects: &mut Re
 fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
     leases.session().is_connected()
         || cx.relationship.answering == Answering::Any
-        || cx.relationship.partner_of(leases.session().frontend()).is_none()
+        || cx
+            .relationship
+            .partner_of(leases.session().frontend())
+            .is_none()
 }
 
 /// Offers what a Request would assign, without recording it. `offer` searches for a new lease.
@@ -87,10 +103,14 @@ fn offer(
     }
     let remaining = |prefix| remaining_entry(cx, leases, ia_ref, prefix);
     let extension_of = |prefix: &Prefix| {
-        let extension = leases.offer_extension(cx.now, ia_ref, *prefix, cx.lifetimes).map(extended);
+        let extension = leases
+            .offer_extension(cx.now, ia_ref, *prefix, cx.lifetimes)
+            .map(extended);
         extension.or_else(|| remaining(*prefix))
     };
-    answer.entries.extend(existing.kept.iter().filter_map(extension_of));
+    answer
+        .entries
+        .extend(existing.kept.iter().filter_map(extension_of));
     if answer.entries.is_empty()
         && let Some(prefix) = existing.previous
         && let Some(terms) = previous::offer(cx, leases, ia_ref, prefix)
@@ -99,10 +119,15 @@ fn offer(
     }
     if answer.entries.is_empty() {
         let hints = Hints::of(cx, leases, ia).preferring(leases, existing.previous);
-        match offer(&hints.to_request(cx, extra.as_ref(), existing.replaces), Scope::AllPools) {
+        match offer(
+            &hints.to_request(cx, extra.as_ref(), existing.replaces),
+            Scope::AllPools,
+        ) {
             Ok(terms) => answer.entries.push(extended(terms)),
             Err(refusal) => {
-                answer.entries.extend(existing.disallowed.iter().filter_map(extension_of));
+                answer
+                    .entries
+                    .extend(existing.disallowed.iter().filter_map(extension_of));
                 if answer.entries.is_empty() {
                     existing.apply_refusal(refusal, &mut answer, remaining);
                 }

@@ -24,10 +24,23 @@ impl ClassIndex {
             test
         };
         Self {
-            tests: network.classes.iter().map(|class| class.tests.iter().map(sorted).collect()).collect(),
-            expressions: ExpressionIndex::new(network.classes.iter().map(|class| class.expression.as_ref())),
+            tests: network
+                .classes
+                .iter()
+                .map(|class| class.tests.iter().map(sorted).collect())
+                .collect(),
+            expressions: ExpressionIndex::new(
+                network
+                    .classes
+                    .iter()
+                    .map(|class| class.expression.as_ref()),
+            ),
             needs_pools: network.classes.iter().any(|class| class.needs_pools),
-            needs_mac: network.classes.iter().flat_map(|class| &class.expression).any(|test| test.uses.mac),
+            needs_mac: network
+                .classes
+                .iter()
+                .flat_map(|class| &class.expression)
+                .any(|test| test.uses.mac),
         }
     }
 }

@@ -85,8 +85,17 @@ pub(crate) struct OpenPools<'a> {
 impl<'a> OpenPools<'a> {
     /// Restricts the client to the pools that its lookup named.
     #[inline]
-    pub(crate) fn restricted_by(mut self, host: Option<&'a Host>, network: &Network, link: &Link) -> Self {
-        for name in host.and_then(Host::answer).iter().flat_map(|answer| &answer.pools) {
+    pub(crate) fn restricted_by(
+        mut self,
+        host: Option<&'a Host>,
+        network: &Network,
+        link: &Link,
+    ) -> Self {
+        for name in host
+            .and_then(Host::answer)
+            .iter()
+            .flat_map(|answer| &answer.pools)
+        {
             if let Some(pool) = network.pool_named(link.id, name) {
                 self.named[usize::from(pool.kind == IaKind::Pd)] = Some(name);
             }
@@ -96,11 +105,14 @@ impl<'a> OpenPools<'a> {
 
     /// Whether this is the pool that the client's lookup named. `None` if it named none of that kind.
     pub(crate) fn is_named(self, pool: &Pool) -> Option<bool> {
-        self.named[usize::from(pool.kind == IaKind::Pd)].map(|name| name == configured_name(&pool.name))
+        self.named[usize::from(pool.kind == IaKind::Pd)]
+            .map(|name| name == configured_name(&pool.name))
     }
 
     fn of(self, kind: IaKind) -> impl Iterator<Item = &'a Entry> {
-        self.all(kind).iter().filter(move |entry| !entry.renew_only && self.admits(entry))
+        self.all(kind)
+            .iter()
+            .filter(move |entry| !entry.renew_only && self.admits(entry))
     }
 
     fn admits(self, entry: &Entry) -> bool {
@@ -113,7 +125,9 @@ impl<'a> OpenPools<'a> {
 
     /// Whether the pool belongs to this server but is closed to the client, so that its lease should be replaced.
     pub(crate) fn is_closed(self, pool: PoolId) -> bool {
-        let mut all = [IaKind::Na, IaKind::Pd].into_iter().flat_map(|kind| self.all(kind));
+        let mut all = [IaKind::Na, IaKind::Pd]
+            .into_iter()
+            .flat_map(|kind| self.all(kind));
         all.any(|entry| entry.id == pool && !self.admits(entry))
     }
 
@@ -125,19 +139,28 @@ impl<'a> OpenPools<'a> {
     }
 
     pub(crate) fn contains(self, pool: PoolId) -> bool {
-        [IaKind::Na, IaKind::Pd].into_iter().any(|kind| self.of(kind).any(|entry| entry.id == pool))
+        [IaKind::Na, IaKind::Pd]
+            .into_iter()
+            .any(|kind| self.of(kind).any(|entry| entry.id == pool))
     }
 
     /// The pools of prefixes of exactly this length.
     pub(crate) fn of_length(self, length: u8) -> SmallVec<[PoolId; 4]> {
-        self.of(IaKind::Pd).filter(|entry| entry.length == length).map(|entry| entry.id).collect()
+        self.of(IaKind::Pd)
+            .filter(|entry| entry.length == length)
+            .map(|entry| entry.id)
+            .collect()
     }
 
     /// The available prefix lengths from `wanted` down to the shortest, which is the order of preference for that
     /// hint (PD-04).
     pub(crate) fn lengths_from(self, wanted: u8) -> impl Iterator<Item = u8> {
         // One bit for each possible length: 128 lengths fit 128 bits.
-        let bit = |length: u8| 1u128.checked_shl(u32::from(length).saturating_sub(1)).unwrap_or(0);
+        let bit = |length: u8| {
+            1u128
+                .checked_shl(u32::from(length).saturating_sub(1))
+                .unwrap_or(0)
+        };
         let candidates = self.of(IaKind::Pd).filter(|entry| entry.length <= wanted);
         let mut lengths = candidates.fold(0, |lengths, entry| lengths | bit(entry.length));
         std::iter::from_fn(move || {
@@ -159,7 +182,8 @@ impl<'a> OpenPools<'a> {
         let mut order: SmallVec<[PoolId; 4]> = SmallVec::with_capacity(self.all(kind).len());
         match (kind, length_hint) {
             (IaKind::Pd, Some(wanted)) => {
-                let mut by_length: SmallVec<[&Entry; 4]> = SmallVec::with_capacity(self.all(kind).len());
+                let mut by_length: SmallVec<[&Entry; 4]> =
+                    SmallVec::with_capacity(self.all(kind).len());
                 by_length.extend(self.of(kind));
                 by_length.sort_by_key(|entry| match wanted.checked_sub(entry.length) {
                     Some(shorter_by) => (0, shorter_by),
@@ -185,7 +209,11 @@ mod tests {
         let entry = |id, length, audience| Entry {
             id: PoolId(id),
             name: Box::default(),
-            kind: if length == 128 { IaKind::Na } else { IaKind::Pd },
+            kind: if length == 128 {
+                IaKind::Na
+            } else {
+                IaKind::Pd
+            },
             length,
             audience,
             excludes: id == 7,
@@ -245,14 +273,24 @@ mod tests {
         assert!(!pools.open_to(&[], || false).contains(PoolId(7)));
         let with_exclude = pools.open_to(&[], || true);
         assert!(with_exclude.contains(PoolId(7)) && with_exclude.contains(PoolId(3)));
-        let without = LinkPools { has_excluding: false, ..LinkPools::default() };
-        without.open_to(&[], || panic!("called although no pool uses Prefix Exclude"));
+        let without = LinkPools {
+            has_excluding: false,
+            ..LinkPools::default()
+        };
+        without.open_to(&[], || {
+            panic!("called although no pool uses Prefix Exclude")
+        });
     }
 
     #[test]
     fn pd_04_lengths_descend_from_hint() {
         let pools = pools();
-        let lengths = |from| pools.open_to(&[7], || false).lengths_from(from).collect::<Vec<_>>();
+        let lengths = |from| {
+            pools
+                .open_to(&[7], || false)
+                .lengths_from(from)
+                .collect::<Vec<_>>()
+        };
         assert_eq!(lengths(64), [64, 56, 48]);
         assert_eq!(lengths(60), [56, 48]);
         assert_eq!((lengths(47), lengths(128)), (vec![], vec![64, 56, 48]));

@@ -36,7 +36,11 @@ impl LocalNetwork {
     pub(crate) fn set_network(&mut self, network: Arc<Network>, frontend: &FrontendId) {
         let mut tests = network.classes.iter().flat_map(|class| &class.tests);
         self.reads_link_layer = tests.any(|test| test.field == ClientField::LinkLayer)
-            || network.classes.iter().flat_map(|class| &class.expression).any(|test| test.uses.mac)
+            || network
+                .classes
+                .iter()
+                .flat_map(|class| &class.expression)
+                .any(|test| test.uses.mac)
             || network.links.iter().any(|link| link.lookup.is_some())
             || network.has_computed_options();
         self.topology = Some(Topology::new(network, frontend));
@@ -45,9 +49,16 @@ impl LocalNetwork {
 
     /// Maps interfaces to configured links, skipping those whose link is unknown.
     fn pair_interfaces(&mut self) {
-        let Some(topology) = &self.topology else { return };
+        let Some(topology) = &self.topology else {
+            return;
+        };
         let pair = |i: &Interface| Some((i.index, topology.link_named(i.link.as_deref()?)?));
-        self.served = self.interfaces.iter().filter(|i| i.is_present()).filter_map(pair).collect();
+        self.served = self
+            .interfaces
+            .iter()
+            .filter(|i| i.is_present())
+            .filter_map(pair)
+            .collect();
     }
 
     /// The interfaces in the node file.
@@ -57,7 +68,9 @@ impl LocalNetwork {
 
     /// The name of an interface. Empty if it is not in the node file.
     pub(crate) fn name_of(&self, interface_index: u32) -> &str {
-        self.positions.get(&interface_index).map_or("", |position| &self.interfaces[*position].name)
+        self.positions
+            .get(&interface_index)
+            .map_or("", |position| &self.interfaces[*position].name)
     }
 
     /// `None` until the first configuration arrives.
@@ -67,11 +80,17 @@ impl LocalNetwork {
 
     /// The first interface that serves a link.
     pub(crate) fn interface_of(&self, link: LinkAt) -> Option<u32> {
-        self.served.iter().find(|(_, serves)| *serves == link).map(|(index, _)| *index)
+        self.served
+            .iter()
+            .find(|(_, serves)| *serves == link)
+            .map(|(index, _)| *index)
     }
 
     /// The link that an interface serves.
     pub(crate) fn link_of(&self, interface_index: u32) -> Option<LinkAt> {
-        self.served.iter().find(|(index, _)| *index == interface_index).map(|(_, link)| *link)
+        self.served
+            .iter()
+            .find(|(index, _)| *index == interface_index)
+            .map(|(_, link)| *link)
     }
 }

@@ -39,7 +39,11 @@ pub(crate) struct Entry {
 
 impl Entry {
     fn new(value: &OptionValue) -> Self {
-        Self { key: value.key(), data: value.data.clone(), forced: value.forced }
+        Self {
+            key: value.key(),
+            data: value.data.clone(),
+            forced: value.forced,
+        }
     }
 }
 
@@ -64,10 +68,14 @@ impl OptionSet {
         let mut set = Self::of(options);
         if !options.computed.is_empty() {
             let classes = Vec::from_iter(network.classes.iter().map(|class| class.name.as_str()));
-            let parse =
-                |option: &ComputedOption| Some(ValueExpression::parse(&option.expression, &classes).ok()?.0);
+            let parse = |option: &ComputedOption| {
+                Some(ValueExpression::parse(&option.expression, &classes).ok()?.0)
+            };
             let expressions = options.computed.iter().map(parse).collect();
-            set.computed = Some(Box::new(Computed { options: options.clone(), expressions }));
+            set.computed = Some(Box::new(Computed {
+                options: options.clone(),
+                expressions,
+            }));
         }
         set
     }
@@ -76,7 +84,11 @@ impl OptionSet {
     fn of(options: &Options) -> Self {
         let mut entries: Vec<Entry> = options.values.iter().map(Entry::new).collect();
         entries.sort_by_key(|entry| rank(entry.key.0));
-        Self { entries, unset: options.unset.clone(), computed: None }
+        Self {
+            entries,
+            unset: options.unset.clone(),
+            computed: None,
+        }
     }
 
     pub(crate) fn has_computed(&self) -> bool {
@@ -84,10 +96,16 @@ impl OptionSet {
     }
 
     fn forces(&self, code: u16) -> bool {
-        let mut computed = self.computed.iter().flat_map(|computed| &computed.options.computed);
-        self.entries.iter().any(|entry| entry.forced && entry.key.0 == code)
-            || computed
-                .any(|option| option.forced && option.path.is_some_and(|path| path.code == u32::from(code)))
+        let mut computed = self
+            .computed
+            .iter()
+            .flat_map(|computed| &computed.options.computed);
+        self.entries
+            .iter()
+            .any(|entry| entry.forced && entry.key.0 == code)
+            || computed.any(|option| {
+                option.forced && option.path.is_some_and(|path| path.code == u32::from(code))
+            })
     }
 
     /// Whether the scope sets or unsets an option with this code.
@@ -137,20 +155,46 @@ impl ScopedOptions {
     /// Merges the options of network, links and pools.
     pub(crate) fn new(network: &Network) -> Self {
         let merge = network.merges_vendor_options();
-        let global = network.has_computed_options().then(|| OptionSet::new(&network.options, network));
-        let inherited = if global.is_some() { &Options::NONE } else { &network.options };
+        let global = network
+            .has_computed_options()
+            .then(|| OptionSet::new(&network.options, network));
+        let inherited = if global.is_some() {
+            &Options::NONE
+        } else {
+            &network.options
+        };
         let link_options = |link: &Link| link.options.inherit(inherited, merge);
-        let pools = network.pools.iter().enumerate().filter(|(_, pool)| !pool.options.is_empty());
+        let pools = network
+            .pools
+            .iter()
+            .enumerate()
+            .filter(|(_, pool)| !pool.options.is_empty());
         let pools = pools.filter_map(|(position, pool)| {
             let link = network.link(pool.link)?;
-            let merged =
-                global.is_none().then(|| OptionSet::of(&pool.options.inherit(&link_options(link), merge)));
-            Some((pool.id, PoolOptions { position, own: OptionSet::new(&pool.options, network), merged }))
+            let merged = global
+                .is_none()
+                .then(|| OptionSet::of(&pool.options.inherit(&link_options(link), merge)));
+            Some((
+                pool.id,
+                PoolOptions {
+                    position,
+                    own: OptionSet::new(&pool.options, network),
+                    merged,
+                },
+            ))
         });
         Self {
             pools: pools.collect(),
-            classes: network.classes.iter().map(|class| OptionSet::new(&class.options, network)).collect(),
-            links: network.links.iter().map(|link| OptionSet::new(&link_options(link), network)).collect(),
+            classes: network
+                .classes
+                .iter()
+                .map(|class| OptionSet::new(&class.options, network))
+                .collect(),
+            links: network
+                .links
+                .iter()
+                .map(|link| OptionSet::new(&link_options(link), network))
+                .collect(),
             global,
             dictionary: Dictionary::new(&network.to_wire().definitions).unwrap_or_default(),
         }
@@ -167,11 +211,18 @@ impl ScopedOptions {
     ) -> Vec<OptionSet> {
         let mut resolved: Vec<OptionSet> = Vec::with_capacity(sets.len());
         for set in sets {
-            let Some(Computed { options, expressions }) = set.computed.as_deref() else {
+            let Some(Computed {
+                options,
+                expressions,
+            }) = set.computed.as_deref()
+            else {
                 resolved.push((*set).clone());
                 continue;
             };
-            let mut scope = Options { values: options.values.clone(), ..Options::NONE };
+            let mut scope = Options {
+                values: options.values.clone(),
+                ..Options::NONE
+            };
             let mut unset = options.unset.clone();
             for (option, expression) in options.computed.iter().zip(expressions) {
                 let path = option.path.unwrap_or_default();
@@ -189,7 +240,11 @@ impl ScopedOptions {
                     result.and_then(|result| self.dictionary.encode_computed(option, &result))
                 {
                     // A sub-option joins the others of its scope.
-                    scope = Options { values: vec![value], ..Options::NONE }.inherit(&scope, true);
+                    scope = Options {
+                        values: vec![value],
+                        ..Options::NONE
+                    }
+                    .inherit(&scope, true);
                 } else {
                     on_invalid(&self.dictionary.path_text(&path));
                     unset.push(path);
@@ -224,7 +279,13 @@ impl ScopedOptions {
         if self.has_pool_options() {
             let mut pool_options: SmallVec<[&PoolOptions; 4]> =
                 pools().iter().filter_map(|id| self.pools.get(id)).collect();
-            if let [PoolOptions { merged: Some(merged), .. }] = pool_options.as_slice() {
+            if let [
+                PoolOptions {
+                    merged: Some(merged),
+                    ..
+                },
+            ] = pool_options.as_slice()
+            {
                 sets.push(merged);
                 return sets;
             }
@@ -258,7 +319,9 @@ pub(crate) fn for_each_selected<'s, E>(
         let (above, below) = (&sets[..at], &sets[at + 1..]);
         let wanted = set.entries.iter().filter(|entry| {
             (is_wanted(entry) || is_forced(below, entry.key))
-                && !above.iter().any(|above| above.get(entry.key).is_some() || above.unsets(entry.key))
+                && !above
+                    .iter()
+                    .any(|above| above.get(entry.key).is_some() || above.unsets(entry.key))
         });
         chosen.extend(wanted);
     }
@@ -270,7 +333,13 @@ pub(crate) fn for_each_selected<'s, E>(
             continue;
         }
         let merged = sets.iter().rev().fold(None, |inherited, set| {
-            inherit_data(key, set.get(key).map(|own| &own.data[..]), &set.unset, inherited, merge)
+            inherit_data(
+                key,
+                set.get(key).map(|own| &own.data[..]),
+                &set.unset,
+                inherited,
+                merge,
+            )
         });
         if let Some(data) = merged {
             send(key.0, &data)?;
@@ -281,13 +350,18 @@ pub(crate) fn for_each_selected<'s, E>(
 
 /// Whether these scopes pass on a forced value.
 fn is_forced(sets: &[&OptionSet], key: (u16, u32)) -> bool {
-    let mut reached = sets.iter().take_while(|set| !set.unsets(key) || set.get(key).is_some());
+    let mut reached = sets
+        .iter()
+        .take_while(|set| !set.unsets(key) || set.get(key).is_some());
     reached.any(|set| set.get(key).is_some_and(|entry| entry.forced))
 }
 
 /// Position of a code in [`IMPORTANT`]; all other codes come last.
 fn rank(code: u16) -> usize {
-    IMPORTANT.iter().position(|important| *important == code).unwrap_or(IMPORTANT.len())
+    IMPORTANT
+        .iter()
+        .position(|important| *important == code)
+        .unwrap_or(IMPORTANT.len())
 }
 
 #[cfg(test)]
@@ -295,12 +369,18 @@ mod tests {
     use super::*;
 
     fn value(code: u16, data: &[u8], forced: bool) -> OptionValue {
-        OptionValue { code, data: data.to_vec(), forced }
+        OptionValue {
+            code,
+            data: data.to_vec(),
+            forced,
+        }
     }
 
     /// Vendor Opts with one-byte sub-options.
     fn vendor(enterprise: u8, sub_options: &[(u8, u8)]) -> OptionValue {
-        let encoded = sub_options.iter().flat_map(|(code, byte)| [0, *code, 0, 1, *byte]);
+        let encoded = sub_options
+            .iter()
+            .flat_map(|(code, byte)| [0, *code, 0, 1, *byte]);
         OptionValue {
             code: 17,
             data: [0, 0, 0, enterprise].into_iter().chain(encoded).collect(),
@@ -312,7 +392,10 @@ mod tests {
         let dictionary = Dictionary::default();
         Options {
             values: values.into(),
-            unset: unset.iter().map(|path| dictionary.parse_path(path).unwrap()).collect(),
+            unset: unset
+                .iter()
+                .map(|path| dictionary.parse_path(path).unwrap())
+                .collect(),
             computed: Vec::new(),
         }
     }
@@ -320,14 +403,27 @@ mod tests {
     /// The options sent for `scopes`, narrowest first. Checks that it does not matter how many are merged in advance.
     fn sent(scopes: &[&Options], merge: bool, codes: &[u8]) -> Vec<OptionValue> {
         let mut outcomes = (0..scopes.len()).map(|at| {
-            let merged = scopes[at..].iter().rfold(Options::NONE, |below, own| own.inherit(&below, merge));
-            let sets: Vec<_> = scopes[..at].iter().copied().chain([&merged]).map(OptionSet::of).collect();
+            let merged = scopes[at..]
+                .iter()
+                .rfold(Options::NONE, |below, own| own.inherit(&below, merge));
+            let sets: Vec<_> = scopes[..at]
+                .iter()
+                .copied()
+                .chain([&merged])
+                .map(OptionSet::of)
+                .collect();
             let mut sent = Vec::new();
             let send = |code, data: &[u8]| {
                 sent.push(value(code, data, false));
                 Ok::<(), ()>(())
             };
-            for_each_selected(&Vec::from_iter(&sets), merge, Oro::read(codes).unwrap(), send).unwrap();
+            for_each_selected(
+                &Vec::from_iter(&sets),
+                merge,
+                Oro::read(codes).unwrap(),
+                send,
+            )
+            .unwrap();
             sent
         });
         let first = outcomes.next().unwrap();
@@ -339,9 +435,19 @@ mod tests {
 
     #[test]
     fn op_05_higher_scope_replaces_all_instances_of_a_code() {
-        let global = scope([value(23, b"g", false), value(56, b"a", false), value(56, b"b", false)], &[]);
+        let global = scope(
+            [
+                value(23, b"g", false),
+                value(56, b"a", false),
+                value(56, b"b", false),
+            ],
+            &[],
+        );
         let link = scope([value(56, b"l", false)], &[]);
-        assert_eq!(sent(&[&Options::NONE, &global], true, &[0, 23, 0, 56]), global.values);
+        assert_eq!(
+            sent(&[&Options::NONE, &global], true, &[0, 23, 0, 56]),
+            global.values
+        );
         assert_eq!(
             sent(&[&link, &global], true, &[0, 23, 0, 56]),
             [value(23, b"g", false), value(56, b"l", false)]
@@ -350,26 +456,47 @@ mod tests {
 
     #[test]
     fn sv_202_sv_203_sends_requested_and_forced_options() {
-        let global = scope([value(23, b"x", false), value(61, b"y", false), value(24, b"z", true)], &[]);
+        let global = scope(
+            [
+                value(23, b"x", false),
+                value(61, b"y", false),
+                value(24, b"z", true),
+            ],
+            &[],
+        );
         assert_eq!(sent(&[&global], true, &[]), [value(24, b"z", false)]);
         assert_eq!(
             sent(&[&global], true, &[0, 61, 0, 23]),
-            [value(23, b"x", false), value(24, b"z", false), value(61, b"y", false)]
+            [
+                value(23, b"x", false),
+                value(24, b"z", false),
+                value(61, b"y", false)
+            ]
         );
         for unset in [&[][..], &["24"]] {
             let link = scope([value(24, b"l", false)], unset);
-            assert_eq!(sent(&[&link, &global], true, &[]), link.values, "forced below stays forced");
+            assert_eq!(
+                sent(&[&link, &global], true, &[]),
+                link.values,
+                "forced below stays forced"
+            );
         }
     }
 
     #[test]
     fn op_05_unset_option_is_not_sent_unless_a_narrower_scope_sets_it() {
-        let (global, link) = (scope([value(23, b"g", true)], &[]), scope([], &["dns_servers"]));
+        let (global, link) = (
+            scope([value(23, b"g", true)], &[]),
+            scope([], &["dns_servers"]),
+        );
         let host = scope([value(23, b"h", false)], &[]);
         assert_eq!(sent(&[&link, &global], true, &[0, 23]), []);
         assert_eq!(sent(&[&host, &link, &global], true, &[0, 23]), host.values);
         assert_eq!(sent(&[&host, &link, &global], true, &[]), []);
-        assert!(OptionSet::of(&Options::NONE.inherit(&link, true)).has_code(23), "relays cannot supply it");
+        assert!(
+            OptionSet::of(&Options::NONE.inherit(&link, true)).has_code(23),
+            "relays cannot supply it"
+        );
     }
 
     #[test]
@@ -384,6 +511,9 @@ mod tests {
         assert_eq!(sent(scope([own()], &[]), false), [own(), other()]);
         assert_eq!(sent(scope([own()], &["17.1"]), true), [own(), other()]);
         assert_eq!(sent(scope([own()], &["17"]), true), [own()]);
-        assert_eq!(sent(scope([], &["17.1.1", "17.1.3", "17.2.1"]), true), [vendor(1, &[(0, 5), (4, 5)])]);
+        assert_eq!(
+            sent(scope([], &["17.1.1", "17.1.3", "17.2.1"]), true),
+            [vendor(1, &[(0, 5), (4, 5)])]
+        );
     }
 }

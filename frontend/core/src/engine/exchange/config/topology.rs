@@ -49,12 +49,21 @@ impl Topology {
         for (r, relationship) in network.relationships.iter().enumerate() {
             let relationship_at = RelationshipAt(r);
             for pool in relationship.pools.iter().filter_map(|id| network.pool(*id)) {
-                let Some(served) = network.link_position(pool.link).map(|l| &mut links[l]) else { continue };
-                if served.last().is_none_or(|last| last.relationship != relationship_at) {
-                    served.push(ServerPools { relationship: relationship_at, pools: LinkPools::default() });
+                let Some(served) = network.link_position(pool.link).map(|l| &mut links[l]) else {
+                    continue;
+                };
+                if served
+                    .last()
+                    .is_none_or(|last| last.relationship != relationship_at)
+                {
+                    served.push(ServerPools {
+                        relationship: relationship_at,
+                        pools: LinkPools::default(),
+                    });
                 }
                 if let Some(last) = served.last_mut() {
-                    last.pools.push(pool, Audience::new(&network, &pool.classes));
+                    last.pools
+                        .push(pool, Audience::new(&network, &pool.classes));
                 }
             }
         }
@@ -62,13 +71,21 @@ impl Topology {
             .filter(|r| network.relationships[*r].has_partner(frontend))
             .map(RelationshipAt)
             .collect();
-        let bucket_keys =
-            network.relationships.iter().map(|r| BucketKey::of_server(r.server_duid.as_bytes())).collect();
+        let bucket_keys = network
+            .relationships
+            .iter()
+            .map(|r| BucketKey::of_server(r.server_duid.as_bytes()))
+            .collect();
         let options = ScopedOptions::new(&network);
         let restricted = network.pools.iter().filter(|pool| !pool.classes.is_empty());
-        let pool_audiences =
-            restricted.map(|pool| (pool.id, Audience::new(&network, &pool.classes))).collect();
-        let audiences = network.links.iter().map(|link| Audience::new(&network, &link.classes)).collect();
+        let pool_audiences = restricted
+            .map(|pool| (pool.id, Audience::new(&network, &pool.classes)))
+            .collect();
+        let audiences = network
+            .links
+            .iter()
+            .map(|link| Audience::new(&network, &link.classes))
+            .collect();
         Self {
             classes: ClassIndex::new(&network),
             has_caches: network.pools.iter().any(|pool| pool.cache_permille > 0),
@@ -93,7 +110,9 @@ impl Topology {
 
     /// Whether the classes of a pool admit clients of these classes (SV-157).
     pub(crate) fn admits(&self, pool: PoolId, classes: &[usize]) -> bool {
-        self.pool_audiences.get(&pool).is_none_or(|audience| audience.includes(classes))
+        self.pool_audiences
+            .get(&pool)
+            .is_none_or(|audience| audience.includes(classes))
     }
 
     pub(crate) fn relationship(&self, at: RelationshipAt) -> &Relationship {
@@ -116,7 +135,10 @@ impl Topology {
     /// The relationship of a pool; `None` if this frontend is not a partner in it.
     pub(crate) fn own_server_of_pool(&self, pool: PoolId) -> Option<RelationshipAt> {
         let relationship = self.network.pool(pool)?.relationship;
-        self.own.iter().copied().find(|at| self.relationship(*at).id == relationship)
+        self.own
+            .iter()
+            .copied()
+            .find(|at| self.relationship(*at).id == relationship)
     }
 
     /// The link whose prefixes hold this address (SV-154).
@@ -138,12 +160,19 @@ impl Topology {
                 && field_matches(&selector.remote_id, level.remote_id)
                 && field_matches(&selector.subscriber_id, level.subscriber_id)
         };
-        self.network.links.iter().position(|link| link.selectors.iter().any(matches)).map(LinkAt)
+        self.network
+            .links
+            .iter()
+            .position(|link| link.selectors.iter().any(matches))
+            .map(LinkAt)
     }
 
     /// The relationship with this server DUID in which this frontend is a partner (SV-133).
     pub(crate) fn own_server_with_duid(&self, server_duid: &[u8]) -> Option<RelationshipAt> {
-        self.own.iter().copied().find(|at| self.relationship(*at).server_duid.as_bytes() == server_duid)
+        self.own
+            .iter()
+            .copied()
+            .find(|at| self.relationship(*at).server_duid.as_bytes() == server_duid)
     }
 
     /// Whether this frontend is a partner of a relationship.
@@ -169,7 +198,11 @@ impl Topology {
     /// leases there.
     pub(crate) fn relationships_on(&self, link: LinkAt) -> usize {
         let count = self.links[link.0].len();
-        if count == 0 { self.network.relationships.len() } else { count }
+        if count == 0 {
+            self.network.relationships.len()
+        } else {
+            count
+        }
     }
 
     /// The n-th relationship that serves a link, counted from 0; `n` is below [`Topology::relationships_on`].
@@ -184,7 +217,9 @@ impl Topology {
 
     /// The pools that a relationship has on a link; there may be none.
     pub(crate) fn pools(&self, link: LinkAt, relationship: RelationshipAt) -> &LinkPools {
-        let served = self.links[link.0].iter().find(|served| served.relationship == relationship);
+        let served = self.links[link.0]
+            .iter()
+            .find(|served| served.relationship == relationship);
         served.map_or(&self.no_pools, |served| &served.pools)
     }
 }

@@ -9,7 +9,8 @@ use super::{Handler, trace_event};
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind, TemporaryIa};
 use crate::engine::exchange::admit::classes::{
-    Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of, value_of,
+    Classes, ClientProfile, Environment, classify, lifetimes_of, name_by_rule, preference_of,
+    value_of,
 };
 use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::outcome::{Outcome, Wait};
@@ -51,7 +52,11 @@ impl<'e> Handler<'e> {
         profile: &ClientProfile,
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
-        let Claim { at, went_unanswered, .. } = claimed;
+        let Claim {
+            at,
+            went_unanswered,
+            ..
+        } = claimed;
         let mut outcome = self.reply(claimed, sender, profile, trigger);
         if let Outcome::Wait(wait) = outcome {
             if self.hold_for(wait, claimed, sender, trigger) {
@@ -94,23 +99,42 @@ impl<'e> Handler<'e> {
             // wait does not grow.
             (Wait::Range(_), Trigger::RangeGranted { .. })
             | (Wait::Decision | Wait::Replay, Trigger::RetryClaims) => true,
-            (Wait::Range(pools), _) => {
-                self.hold(key, WaitReason::Range { pools, is_decided: trigger.is_decided() }, sender.packet)
-            }
+            (Wait::Range(pools), _) => self.hold(
+                key,
+                WaitReason::Range {
+                    pools,
+                    is_decided: trigger.is_decided(),
+                },
+                sender.packet,
+            ),
             (Wait::Decision, _) => {
-                let Some(duid) = sender.message.client_id else { return false };
+                let Some(duid) = sender.message.client_id else {
+                    return false;
+                };
                 let client = self.leases.records().client_hash(at.link_id(), duid);
                 let is_held = self.hold(key, WaitReason::Decision(client), sender.packet);
                 if is_held {
-                    self.trace.update(|event| trace_event::claims(event, self.leases, at.link_id(), duid));
+                    self.trace.update(|event| {
+                        trace_event::claims(event, self.leases, at.link_id(), duid)
+                    });
                 }
                 is_held
             }
             (
                 Wait::Replay,
-                Trigger::Arrived | Trigger::Deferred { deferral: Deferral { hold: Hold::CatchUp, .. }, .. },
+                Trigger::Arrived
+                | Trigger::Deferred {
+                    deferral:
+                        Deferral {
+                            hold: Hold::CatchUp,
+                            ..
+                        },
+                    ..
+                },
             ) => {
-                let Some(duid) = sender.message.client_id else { return false };
+                let Some(duid) = sender.message.client_id else {
+                    return false;
+                };
                 let client = self.leases.records().client_hash(at.link_id(), duid);
                 self.hold(key, WaitReason::Decision(client), sender.packet)
             }
@@ -128,7 +152,11 @@ impl<'e> Handler<'e> {
         trigger: Trigger<'_>,
     ) -> Outcome<Disposition> {
         let Claim { at, attempt, .. } = claimed;
-        let Sender { message, relay, packet } = sender;
+        let Sender {
+            message,
+            relay,
+            packet,
+        } = sender;
         let obeys_rfc_8415 = at.topology.network().legacy;
         let temporary = if obeys_rfc_8415 {
             match legacy::temporary_ias(message) {
@@ -138,19 +166,31 @@ impl<'e> Handler<'e> {
         } else {
             SmallVec::new()
         };
-        let inbound = Inbound { sender, profile, temporary: &temporary, trigger, attempt };
+        let inbound = Inbound {
+            sender,
+            profile,
+            temporary: &temporary,
+            trigger,
+            attempt,
+        };
         let mut cx = self.context(at, inbound);
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
         if records_leases && !encode::has_room(&cx, packet.bytes.len(), self.replies.begin()) {
             return Outcome::Discard(Discard::ReplyTooLong);
         }
-        let before = self.trace.event().is_some().then(|| trace_event::before(&cx, self.leases));
+        let before = self
+            .trace
+            .event()
+            .is_some()
+            .then(|| trace_event::before(&cx, self.leases));
         let mut effects = ReplyEffects::default();
         let mut plan = match plan_response(&cx, self.leases, &mut effects) {
             Outcome::Reply(plan) => plan,
             Outcome::Wait(wait) => return Outcome::Wait(wait),
             // A message with only IA_TAs is answered even if the reply has no other content.
-            Outcome::Discard(Discard::NothingToSay) if message.ias.is_empty() && !temporary.is_empty() => {
+            Outcome::Discard(Discard::NothingToSay)
+                if message.ias.is_empty() && !temporary.is_empty() =>
+            {
                 Plan::reply()
             }
             Outcome::Discard(reason) => return Outcome::Discard(reason),
@@ -161,8 +201,16 @@ impl<'e> Handler<'e> {
         }
         let is_partial = plan.retry_soon || effects.has_skipped_pool();
         if is_partial && !plan.assigns_nothing() {
-            let selection = Selection::new(self.leases, at, cx.duid, relay.map(|_| packet.source.to_bits()));
-            let selection = &Selection { attempt, ..selection };
+            let selection = Selection::new(
+                self.leases,
+                at,
+                cx.duid,
+                relay.map(|_| packet.source.to_bits()),
+            );
+            let selection = &Selection {
+                attempt,
+                ..selection
+            };
             if self.exchange.deferred_clients.withholds(
                 self.now,
                 self.leases,
@@ -182,7 +230,9 @@ impl<'e> Handler<'e> {
                     plan = others_plan;
                     cx = others_cx;
                 }
-                Outcome::Reply(None) if !cx.is_retransmission && may_be_served_elsewhere(at, inbound) => {
+                Outcome::Reply(None)
+                    if !cx.is_retransmission && may_be_served_elsewhere(at, inbound) =>
+                {
                     return Outcome::Discard(Discard::NotOurs);
                 }
                 Outcome::Reply(None) => {}
@@ -190,12 +240,16 @@ impl<'e> Handler<'e> {
                 Outcome::Discard(reason) => return Outcome::Discard(reason),
             }
         }
-        if plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::TooMany))
+        if plan
+            .ias
+            .iter()
+            .any(|ia| ia.refusal == Some(NoLease::TooMany))
             && let Some(ia) = message.ias.first()
         {
             self.leases.record_refusal(cx.ia_ref(ia));
         }
-        self.send_reply(claimed, profile, &mut cx, &mut plan, &effects, before).into()
+        self.send_reply(claimed, profile, &mut cx, &mut plan, &effects, before)
+            .into()
     }
 
     /// Chooses the name and the options, and encodes the reply. Queues it if it must wait for a commit.
@@ -209,24 +263,48 @@ impl<'e> Handler<'e> {
         before: Option<LeasesBefore>,
     ) -> Result<Disposition, Discard> {
         let sender = cx.sender();
-        let Sender { message, relay, packet } = sender;
-        let late_classes =
-            at.topology.classes.needs_pools.then(|| self.classes_by_pools(cx, plan, sender, profile));
+        let Sender {
+            message,
+            relay,
+            packet,
+        } = sender;
+        let late_classes = at
+            .topology
+            .classes
+            .needs_pools
+            .then(|| self.classes_by_pools(cx, plan, sender, profile));
         let classes = late_classes.as_ref().unwrap_or(&profile.classes);
-        cx.preference = preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
+        cx.preference =
+            preference_of(at.topology.network(), classes).unwrap_or(cx.relationship.preference);
         if names::is_applicable(cx) {
             let (network, interfaces) = (at.topology.network(), self.local.interfaces());
-            let environment =
-                Environment { network, interfaces, link: cx.link, host: cx.host, listed: &[], leased: None };
-            cx.name =
-                names::choose(cx, plan, name_by_rule(sender, &environment, classes).as_deref()).map(Box::new);
+            let environment = Environment {
+                network,
+                interfaces,
+                link: cx.link,
+                host: cx.host,
+                listed: &[],
+                leased: None,
+            };
+            cx.name = names::choose(
+                cx,
+                plan,
+                name_by_rule(sender, &environment, classes).as_deref(),
+            )
+            .map(Box::new);
             names::record_name(cx, self.leases, plan);
         }
         let pools = || pools_with_leases(cx, self.leases, plan);
-        let host_options = cx.host.map(|host| &host.settings().options).filter(|own| !own.is_empty());
+        let host_options = cx
+            .host
+            .map(|host| &host.settings().options)
+            .filter(|own| !own.is_empty());
         let host_options = host_options.map(|own| OptionSet::new(own, at.topology.network()));
         let computed;
-        let mut options = at.topology.options.of(at.link, classes, host_options.as_ref(), pools);
+        let mut options = at
+            .topology
+            .options
+            .of(at.link, classes, host_options.as_ref(), pools);
         if options.iter().any(|set| set.has_computed()) {
             computed = self.compute_options(cx, plan, classes, &options);
             options = computed.iter().collect();
@@ -237,7 +315,9 @@ impl<'e> Handler<'e> {
         self.counters.options_omitted += omitted.len() as u64;
         if let Some(before) = before {
             let written = (out.as_slice(), omitted.as_slice());
-            self.trace.update(|event| trace_event::answer(event, &before, plan, cx, self.leases, written));
+            self.trace.update(|event| {
+                trace_event::answer(event, &before, plan, cx, self.leases, written)
+            });
         }
         let to = encode::reply_to(packet, relay);
         if let Some(wait) = effects.commit_wait() {
@@ -257,7 +337,11 @@ impl<'e> Handler<'e> {
             MessageKind::Request => plan.assigns_nothing(),
             _ => plan.retry_soon,
         };
-        Ok(Disposition::Answered { message_type: plan.message_type, cause, refuses })
+        Ok(Disposition::Answered {
+            message_type: plan.message_type,
+            cause,
+            refuses,
+        })
     }
 
     /// The option sets with the values that their computed options have for this message.
@@ -272,13 +356,23 @@ impl<'e> Handler<'e> {
         let (network, interfaces) = (cx.topology.network(), self.local.interfaces());
         let pools = pool_names(cx, self.leases, plan);
         let leased = Some((&classes[..], &pools[..]));
-        let environment =
-            Environment { network, interfaces, link: cx.link, host: cx.host, listed: &[], leased };
+        let environment = Environment {
+            network,
+            interfaces,
+            link: cx.link,
+            host: cx.host,
+            listed: &[],
+            leased,
+        };
         let evaluate = |expression: &_| value_of(expression, cx.sender(), &environment, classes);
-        cx.topology.options.compute(sets, cx.message.oro, evaluate, |name| {
-            self.counters.options_invalid += 1;
-            self.trace.note(|| format!("option {name} is omitted: its expression has an invalid result"));
-        })
+        cx.topology
+            .options
+            .compute(sets, cx.message.oro, evaluate, |name| {
+                self.counters.options_invalid += 1;
+                self.trace.note(|| {
+                    format!("option {name} is omitted: its expression has an invalid result")
+                });
+            })
     }
 
     /// The client's classes, including those that depend on the pools of its leases. The leases are already recorded,
@@ -292,11 +386,25 @@ impl<'e> Handler<'e> {
     ) -> Classes {
         let network = cx.topology.network();
         let pools = pool_names(cx, self.leases, plan);
-        let (interfaces, leased) = (self.local.interfaces(), Some((&profile.classes[..], &pools[..])));
-        let environment =
-            Environment { network, interfaces, link: cx.link, host: cx.host, listed: &[], leased };
-        classify(&cx.topology.classes, sender, environment, self.trace.event())
-            .unwrap_or_else(|_| profile.classes.clone())
+        let (interfaces, leased) = (
+            self.local.interfaces(),
+            Some((&profile.classes[..], &pools[..])),
+        );
+        let environment = Environment {
+            network,
+            interfaces,
+            link: cx.link,
+            host: cx.host,
+            listed: &[],
+            leased,
+        };
+        classify(
+            &cx.topology.classes,
+            sender,
+            environment,
+            self.trace.event(),
+        )
+        .unwrap_or_else(|_| profile.classes.clone())
     }
 
     /// Tries this frontend's other relationships on the link when the first has too few leases. Returns the plan that
@@ -328,7 +436,8 @@ impl<'e> Handler<'e> {
                             at.relationship().name
                         )
                     });
-                    self.trace.update(|event| trace_event::server(event, other.relationship()));
+                    self.trace
+                        .update(|event| trace_event::server(event, other.relationship()));
                     most = served_ias(&plan);
                     if !may_change_server(&cx, self.leases, &plan) {
                         return Outcome::Reply(Some((plan, cx)));
@@ -340,7 +449,11 @@ impl<'e> Handler<'e> {
                 Outcome::Reply(_) | Outcome::Wait(_) | Outcome::Discard(_) => {}
             }
         }
-        if may_have_soon && most == 0 { Outcome::Discard(Discard::RangesDry) } else { Outcome::Reply(best) }
+        if may_have_soon && most == 0 {
+            Outcome::Discard(Discard::RangesDry)
+        } else {
+            Outcome::Reply(best)
+        }
     }
 
     #[inline]
@@ -348,8 +461,18 @@ impl<'e> Handler<'e> {
     where
         'e: 'a,
     {
-        let Inbound { sender: Sender { message, relay, packet }, profile, temporary, trigger, attempt } =
-            inbound;
+        let Inbound {
+            sender:
+                Sender {
+                    message,
+                    relay,
+                    packet,
+                },
+            profile,
+            temporary,
+            trigger,
+            attempt,
+        } = inbound;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
         Context {
@@ -400,23 +523,37 @@ impl<'e> Handler<'e> {
 /// that is refused now may not send one.
 #[cold]
 fn may_be_served_elsewhere(at: LinkAndServer<'_>, inbound: Inbound<'_, '_>) -> bool {
-    let Inbound { sender: Sender { message, .. }, profile, .. } = inbound;
+    let Inbound {
+        sender: Sender { message, .. },
+        profile,
+        ..
+    } = inbound;
     let topology = at.topology;
-    let servers =
-        (0..topology.relationships_on(at.link)).filter_map(|n| topology.relationship_on(at.link, n));
+    let servers = (0..topology.relationships_on(at.link))
+        .filter_map(|n| topology.relationship_on(at.link, n));
     let has_pools = |server| {
         let pools = topology.pools(at.link, server);
         let open = pools.open_to(&profile.classes, || message.oro.contains(opt::PD_EXCLUDE));
-        let open = open.restricted_by(profile.host.as_deref(), topology.network(), topology.link(at.link));
-        message.ias.iter().any(|ia| !open.in_order(ia.kind, None, None).is_empty())
+        let open = open.restricted_by(
+            profile.host.as_deref(),
+            topology.network(),
+            topology.link(at.link),
+        );
+        message
+            .ias
+            .iter()
+            .any(|ia| !open.in_order(ia.kind, None, None).is_empty())
     };
-    servers.filter(|server| !topology.is_own(*server)).any(has_pools)
+    servers
+        .filter(|server| !topology.is_own(*server))
+        .any(has_pools)
 }
 
 /// The names of the pools in which the client has leases.
 fn pool_names<'a>(cx: &Context<'a, '_>, leases: &Leases, plan: &Plan) -> SmallVec<[&'a str; 4]> {
-    let pools =
-        pools_with_leases(cx, leases, plan).into_iter().filter_map(|id| cx.topology.network().pool(id));
+    let pools = pools_with_leases(cx, leases, plan)
+        .into_iter()
+        .filter_map(|id| cx.topology.network().pool(id));
     pools.map(|pool| configured_name(&pool.name)).collect()
 }
 
@@ -431,7 +568,10 @@ fn served_ias(plan: &Plan) -> usize {
 /// server, uses Rapid Commit, or no server has both.
 fn may_change_server(cx: &Context<'_, '_>, leases: &Leases, plan: &Plan) -> bool {
     !cx.sole_server
-        && plan.ias.iter().any(|ia| ia.refusal == Some(NoLease::Exhausted))
+        && plan
+            .ias
+            .iter()
+            .any(|ia| ia.refusal == Some(NoLease::Exhausted))
         && !leases
             .records()
             .leases_of_client(cx.link.id, cx.duid, cx.client_hash)

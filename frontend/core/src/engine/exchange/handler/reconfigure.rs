@@ -49,7 +49,11 @@ enum SendOutcome {
 impl Handler<'_> {
     /// Queues a request from the store.
     pub(crate) fn enqueue_reconfigure(&mut self, request: Arc<ReconfigureCommand>) {
-        if !self.exchange.reconfigures.enqueue(request, self.leases.session().epoch()) {
+        if !self
+            .exchange
+            .reconfigures
+            .enqueue(request, self.leases.session().epoch())
+        {
             self.counters.reconfigure_requests_dropped += 1;
         }
     }
@@ -64,7 +68,9 @@ impl Handler<'_> {
         if !self.leases.session().sends_reconfigures() {
             return;
         }
-        let Some(topology) = self.local.topology() else { return };
+        let Some(topology) = self.local.topology() else {
+            return;
+        };
         self.recheck_deferred(topology);
         self.advance_job(topology);
         self.send_due(topology);
@@ -72,7 +78,9 @@ impl Handler<'_> {
 
     /// Continues scanning the records for the oldest request.
     fn advance_job(&mut self, topology: &Topology) {
-        let Some(mut job) = self.exchange.reconfigures.jobs.pop_front() else { return };
+        let Some(mut job) = self.exchange.reconfigures.jobs.pop_front() else {
+            return;
+        };
         let epoch = self.leases.session().epoch();
         if job.epoch != epoch {
             (job.at, job.epoch) = (0, epoch);
@@ -80,14 +88,21 @@ impl Handler<'_> {
         let end = self.leases.table().records_end();
         let until = job.at.saturating_add(RECORDS_PER_STEP).min(end);
         let mut found = 0;
-        while job.at < until && found < SENDS_PER_STEP && self.exchange.reconfigures.clients.has_room() {
-            if let Some((key, target, is_responsible)) = self.target_at(topology, &job.request, job.at) {
+        while job.at < until
+            && found < SENDS_PER_STEP
+            && self.exchange.reconfigures.clients.has_room()
+        {
+            if let Some((key, target, is_responsible)) =
+                self.target_at(topology, &job.request, job.at)
+            {
                 let reconfigures = &mut self.exchange.reconfigures;
                 if is_responsible && job.contacted.insert(key) {
                     reconfigures.clients.insert(self.now, key, target);
                     found += 1;
                 } else if !is_responsible && reconfigures.deferred.len() < DEFERRED_MAX {
-                    reconfigures.deferred.push_back((self.now + RECHECK_DELAY, key, target));
+                    reconfigures
+                        .deferred
+                        .push_back((self.now + RECHECK_DELAY, key, target));
                 }
             }
             job.at += 1;
@@ -130,8 +145,16 @@ impl Handler<'_> {
     }
 
     fn should_contact(&self, location: LinkAndServer<'_>, acceptor: &Acceptor<'_>) -> bool {
-        let relay = acceptor.extra.relay().and_then(|relay| Some(relay.relay_source?.0.to_bits()));
-        is_preferred(&Selection::new(self.leases, location, acceptor.binding.duid.as_bytes(), relay))
+        let relay = acceptor
+            .extra
+            .relay()
+            .and_then(|relay| Some(relay.relay_source?.0.to_bits()));
+        is_preferred(&Selection::new(
+            self.leases,
+            location,
+            acceptor.binding.duid.as_bytes(),
+            relay,
+        ))
     }
 
     /// Contacts deferred clients for which this frontend has since become the preferred responder.
@@ -141,17 +164,28 @@ impl Handler<'_> {
     /// Information-request may be contacted again and counted as unanswered.
     fn recheck_deferred(&mut self, topology: &Topology) {
         let now = self.now;
-        while let Some((_, key, target)) =
-            self.exchange.reconfigures.deferred.pop_front_if(|(due, ..)| *due <= now)
+        while let Some((_, key, target)) = self
+            .exchange
+            .reconfigures
+            .deferred
+            .pop_front_if(|(due, ..)| *due <= now)
         {
-            let is_responsible = self.leases.table().acceptor(target.prefix).is_some_and(|acceptor| {
-                // A client that has since extended its lease has the current options, whichever message was
-                // requested.
-                acceptor.contact <= target.contact
-                    && location_of(topology, &acceptor).is_some_and(|at| self.should_contact(at, &acceptor))
-            });
+            let is_responsible =
+                self.leases
+                    .table()
+                    .acceptor(target.prefix)
+                    .is_some_and(|acceptor| {
+                        // A client that has since extended its lease has the current options, whichever message was
+                        // requested.
+                        acceptor.contact <= target.contact
+                            && location_of(topology, &acceptor)
+                                .is_some_and(|at| self.should_contact(at, &acceptor))
+                    });
             let clients = &mut self.exchange.reconfigures.clients;
-            if is_responsible && clients.has_room() && !clients.is_outstanding_since(key, target.replay) {
+            if is_responsible
+                && clients.has_room()
+                && !clients.is_outstanding_since(key, target.replay)
+            {
                 clients.insert(now, key, target);
             }
         }
@@ -159,15 +193,22 @@ impl Handler<'_> {
 
     fn send_due(&mut self, topology: &Topology) {
         for _ in 0..SENDS_PER_STEP {
-            let Some((key, target)) = self.exchange.reconfigures.clients.take_due(self.now) else { return };
+            let Some((key, target)) = self.exchange.reconfigures.clients.take_due(self.now) else {
+                return;
+            };
             match self.send_to(topology, &target) {
                 SendOutcome::Sent => {
                     self.counters.reconfigures_sent += 1;
-                    self.exchange.reconfigures.clients.schedule_retry(self.now, key, target);
+                    self.exchange
+                        .reconfigures
+                        .clients
+                        .schedule_retry(self.now, key, target);
                 }
-                SendOutcome::TooEarly => {
-                    self.exchange.reconfigures.clients.schedule_retry(self.now, key, target)
-                }
+                SendOutcome::TooEarly => self
+                    .exchange
+                    .reconfigures
+                    .clients
+                    .schedule_retry(self.now, key, target),
                 SendOutcome::Answered => self.counters.reconfigures_answered += 1,
                 SendOutcome::Unanswered => self.counters.reconfigures_unanswered += 1,
                 SendOutcome::Cancelled => self.counters.reconfigures_ended += 1,
@@ -178,8 +219,12 @@ impl Handler<'_> {
     fn send_to(&mut self, topology: &Topology, target: &Target) -> SendOutcome {
         let acceptor = self.leases.table().acceptor(target.prefix);
         let acceptor = acceptor.filter(|acceptor| acceptor.binding.duid == target.duid);
-        let Some(acceptor) = acceptor else { return SendOutcome::Cancelled };
-        let Some(location) = location_of(topology, &acceptor) else { return SendOutcome::Cancelled };
+        let Some(acceptor) = acceptor else {
+            return SendOutcome::Cancelled;
+        };
+        let Some(location) = location_of(topology, &acceptor) else {
+            return SendOutcome::Cancelled;
+        };
         // The client's response may have reached only the partner, in which case the record shows an extension.
         if target.message == ReconfigureMessage::Renew && acceptor.contact > target.contact {
             return SendOutcome::Answered;
@@ -187,18 +232,29 @@ impl Handler<'_> {
         if target.is_exhausted() {
             return SendOutcome::Unanswered;
         }
-        let has_commit_wait = |pool| topology.pool(pool).is_some_and(|pool| pool.commit_wait_ms > 0);
+        let has_commit_wait = |pool| {
+            topology
+                .pool(pool)
+                .is_some_and(|pool| pool.commit_wait_ms > 0)
+        };
         if target.is_new() && acceptor.is_unreported && has_commit_wait(acceptor.pool) {
             return SendOutcome::TooEarly;
         }
         let interface = self.local.interface_of(location.link);
-        let Some(relay) = acceptor.extra.relay() else { return SendOutcome::Cancelled };
-        let Some(to) = destination(relay, interface) else { return SendOutcome::Cancelled };
+        let Some(relay) = acceptor.extra.relay() else {
+            return SendOutcome::Cancelled;
+        };
+        let Some(to) = destination(relay, interface) else {
+            return SendOutcome::Cancelled;
+        };
         let server_duid = location.relationship().server_duid.as_bytes();
         let reconfigures = &mut self.exchange.reconfigures;
-        let Some(keys) = &reconfigures.keys else { return SendOutcome::Cancelled };
+        let Some(keys) = &reconfigures.keys else {
+            return SendOutcome::Cancelled;
+        };
         let key = keys.of_client(server_duid, target.duid.as_bytes());
-        let is_written = write_reconfigure(target, server_duid, &key, &mut reconfigures.scratch).is_ok();
+        let is_written =
+            write_reconfigure(target, server_duid, &key, &mut reconfigures.scratch).is_ok();
         if !is_written || !wrap(relay, &reconfigures.scratch, self.replies.begin()) {
             return SendOutcome::Cancelled;
         }
@@ -216,7 +272,11 @@ fn location_of<'t>(topology: &'t Topology, acceptor: &Acceptor<'_>) -> Option<Li
             .filter(|at| topology.is_own(*at))?,
         pool => topology.own_server_of_pool(pool)?,
     };
-    topology.link(link).reconfigure.then_some(LinkAndServer { topology, link, server })
+    topology.link(link).reconfigure.then_some(LinkAndServer {
+        topology,
+        link,
+        server,
+    })
 }
 
 /// Where a Reconfigure is sent. `None` if the address is link-local and no interface serves its link.
@@ -232,8 +292,17 @@ fn destination(relay: RelayData<'_>, interface: Option<u32>) -> Option<ReplyTo> 
     }
     // Use the routing table for a relay that is not on a local link.
     let is_neighbour = address.is_unicast_link_local() || relay.relay_chain.is_empty();
-    let interface_index = if is_neighbour { interface.unwrap_or_default() } else { 0 };
-    Some(ReplyTo { address, port, interface_index, source: None })
+    let interface_index = if is_neighbour {
+        interface.unwrap_or_default()
+    } else {
+        0
+    };
+    Some(ReplyTo {
+        address,
+        port,
+        interface_index,
+        source: None,
+    })
 }
 
 /// Writes a message to `out`, wrapped in the client's recorded relay levels. Returns false if the chain is unreadable
@@ -243,7 +312,10 @@ fn wrap(relay: RelayData<'_>, message: &[u8], out: &mut Vec<u8>) -> bool {
         out.extend_from_slice(message);
         return true;
     }
-    let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return false };
+    let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else {
+        return false;
+    };
     let mut writer = Writer::new(out, PAYLOAD_LEN_MAX);
-    encode_relay_reply(&chain, &mut writer, |inner| inner.raw(message)).is_ok() && writer.finish().is_ok()
+    encode_relay_reply(&chain, &mut writer, |inner| inner.raw(message)).is_ok()
+        && writer.finish().is_ok()
 }

@@ -12,7 +12,9 @@ use crate::engine::exchange::responder::attempt::message_key;
 use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
 use crate::engine::exchange::responder::offers::offered_by;
 use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict};
-use crate::engine::exchange::responder::selection::{Claim, ClientIdentity, Selection, choose_server};
+use crate::engine::exchange::responder::selection::{
+    Claim, ClientIdentity, Selection, choose_server,
+};
 use crate::engine::packet::Packet;
 
 impl Handler<'_> {
@@ -20,7 +22,11 @@ impl Handler<'_> {
     pub(super) fn select<'t>(
         &mut self,
         Location { topology, link }: Location<'t>,
-        sender @ Sender { message, relay, packet }: Sender<'_, '_>,
+        sender @ Sender {
+            message,
+            relay,
+            packet,
+        }: Sender<'_, '_>,
         identity: &ClientIdentity<'_>,
         profile: &ClientProfile,
         trigger: Trigger<'_>,
@@ -28,20 +34,43 @@ impl Handler<'_> {
         let (now, is_new) = (self.now, trigger == Trigger::Arrived);
         let key = message_key(identity.hash, message);
         let is_deferred = matches!(trigger, Trigger::Deferred { .. });
-        if !is_new && self.exchange.unanswered.is_obsolete(identity.hash, message, is_deferred) {
+        if !is_new
+            && self
+                .exchange
+                .unanswered
+                .is_obsolete(identity.hash, message, is_deferred)
+        {
             return Err(Discard::NotOurs);
         }
-        let attempt = self.exchange.unanswered.attempt(key, message, is_new.then_some(now));
+        let attempt = self
+            .exchange
+            .unanswered
+            .attempt(key, message, is_new.then_some(now));
         let is_reserved = |lease| self.leases.records().is_reserved(lease);
         let server = choose_server(topology, message, link, identity, attempt, is_reserved)?;
-        let at = LinkAndServer { topology, link, server };
-        self.trace.update(|event| trace_event::server(event, at.relationship()));
-        let mut claim = Claim { at, key, attempt, cause: None, went_unanswered: false };
+        let at = LinkAndServer {
+            topology,
+            link,
+            server,
+        };
+        self.trace
+            .update(|event| trace_event::server(event, at.relationship()));
+        let mut claim = Claim {
+            at,
+            key,
+            attempt,
+            cause: None,
+            went_unanswered: false,
+        };
         let (held, expired) = match trigger {
             Trigger::Arrived | Trigger::Admitted => {
                 let (hash, relationship) = (self.exchange.message_hash, at.relationship().id);
-                let was_awaited =
-                    self.exchange.reconfigures.on_message(hash, relationship, at.link_id(), message);
+                let was_awaited = self.exchange.reconfigures.on_message(
+                    hash,
+                    relationship,
+                    at.link_id(),
+                    message,
+                );
                 self.counters.reconfigures_answered += u64::from(was_awaited);
                 (None, false)
             }
@@ -56,19 +85,28 @@ impl Handler<'_> {
             .filter(|host| host.key.has_several_link_layers())
             .map_or(identity.bytes(), |host| host.key.as_bytes());
         let leases = &*self.leases;
-        let mut selection = Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
+        let mut selection =
+            Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
         selection.attempt = attempt;
         selection.offered = offered_by(leases, at, selection.partner, message, line);
-        selection.is_line_ambiguous = line::is_ambiguous(leases, topology.link(link), sender, host, line);
-        selection.offered_while_interrupted = self.exchange.partner_offers.is_offered_while_interrupted(
+        selection.is_line_ambiguous =
+            line::is_ambiguous(leases, topology.link(link), sender, host, line);
+        selection.offered_while_interrupted =
+            self.exchange.partner_offers.is_offered_while_interrupted(
+                now,
+                leases,
+                at,
+                (message, identity.hash, is_new),
+                line,
+                &selection,
+            );
+        let rule = Rule {
             now,
             leases,
             at,
-            (message, identity.hash, is_new),
-            line,
-            &selection,
-        );
-        let rule = Rule { now, leases, at, message, selection: &selection };
+            message,
+            selection: &selection,
+        };
         let (hold, cause) = match rule.evaluate(held, expired) {
             Verdict::Answer(cause) => (None, Some(cause)),
             Verdict::Delay(hold, cause) => (Some(hold), Some(cause)),
@@ -83,7 +121,8 @@ impl Handler<'_> {
         if let Some(hold) = hold {
             if hold == Hold::Standby {
                 let bucket = || topology.bucket_key(server).bucket(client);
-                self.trace.note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
+                self.trace
+                    .note(|| format!("bucket {}: the partner is preferred and is up", bucket()));
             }
             // Neither a further copy nor a status change prolongs a hold.
             let is_running = match self.exchange.hold_queue.find(key) {
@@ -92,8 +131,12 @@ impl Handler<'_> {
                 None => held.is_some_and(|held| held.hold == hold),
             };
             let partner = selection.partner.cloned();
-            let deferral =
-                Deferral { hold, partner, link: at.link_id(), read: leases.session().events_read() };
+            let deferral = Deferral {
+                hold,
+                partner,
+                link: at.link_id(),
+                read: leases.session().events_read(),
+            };
             if is_running || self.hold(key, WaitReason::Partner(deferral), packet) {
                 return Ok(None);
             }
@@ -121,14 +164,19 @@ impl Handler<'_> {
             MessageKind::InformationRequest => at.topology.options.has_pool_options(),
             _ => true,
         };
-        let (Some(duid), link) = (message.client_id, at.link_id()) else { return false };
+        let (Some(duid), link) = (message.client_id, at.link_id()) else {
+            return false;
+        };
         if !needs_leases || self.leases.session().is_loaded() {
             return false;
         }
         if !self.leases.lookup_pending_or_request(link, duid) {
             return false;
         }
-        if matches!(self.exchange.hold_queue.find(*key), Some((_, WaitReason::Lookup(_)))) {
+        if matches!(
+            self.exchange.hold_queue.find(*key),
+            Some((_, WaitReason::Lookup(_)))
+        ) {
             return true;
         }
         let client = self.leases.records().client_hash(link, duid);
@@ -137,8 +185,13 @@ impl Handler<'_> {
 
     /// Holds a message. Returns whether there was room.
     pub(super) fn hold(&mut self, key: u64, waiting: WaitReason, packet: &Packet<'_>) -> bool {
-        self.trace.update(|event| trace_event::wait_reason(event, &waiting));
-        match self.exchange.hold_queue.hold(self.now, key, waiting, packet) {
+        self.trace
+            .update(|event| trace_event::wait_reason(event, &waiting));
+        match self
+            .exchange
+            .hold_queue
+            .hold(self.now, key, waiting, packet)
+        {
             HoldOutcome::Refused => return false,
             HoldOutcome::EvictedOldest => self.counters.held_dropped += 1,
             HoldOutcome::Stored => {}

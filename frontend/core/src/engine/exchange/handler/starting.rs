@@ -23,7 +23,8 @@ impl Handler<'_> {
         identity: &ClientIdentity<'_>,
         trigger: Trigger<'_>,
     ) -> Result<bool, Discard> {
-        if self.leases.fixed().requests_while_loading().is_none() && !self.leases.is_handing_over() {
+        if self.leases.fixed().requests_while_loading().is_none() && !self.leases.is_handing_over()
+        {
             return Ok(false);
         }
         let (message, is_new) = (sender.message, trigger == Trigger::Arrived);
@@ -32,8 +33,15 @@ impl Handler<'_> {
         if let Some(requests) = self.leases.fixed().requests_while_loading() {
             let keys = host::keys_of(self.leases, link, sender, identity.line);
             // A key's first byte and lengths delimit it.
-            let bytes: Vec<u8> = keys.iter().flat_map(|key| key.as_bytes()).copied().collect();
-            let tag = QueryTag { client: self.leases.records().client_hash(link.id, &bytes), message: key };
+            let bytes: Vec<u8> = keys
+                .iter()
+                .flat_map(|key| key.as_bytes())
+                .copied()
+                .collect();
+            let tag = QueryTag {
+                client: self.leases.records().client_hash(link.id, &bytes),
+                message: key,
+            };
             if !keys.is_empty() && !requests.is_answered(tag.client) {
                 will_follow = Some(is_new && self.leases.request_hosts(tag, keys));
             }
@@ -41,11 +49,15 @@ impl Handler<'_> {
         if will_follow.is_none() && self.leases.is_handing_over() {
             let duid = message.client_id.unwrap_or_default();
             let listed = message.ias.iter().flat_map(listed_prefixes);
-            will_follow = match self.leases.admit_during_handover(duid, listed, is_new.then_some(key)) {
-                HandoverState::Ready => None,
-                HandoverState::Soon => Some(true),
-                HandoverState::Later => Some(false),
-            };
+            will_follow =
+                match self
+                    .leases
+                    .admit_during_handover(duid, listed, is_new.then_some(key))
+                {
+                    HandoverState::Ready => None,
+                    HandoverState::Soon => Some(true),
+                    HandoverState::Later => Some(false),
+                };
         }
         match will_follow {
             None => Ok(false),

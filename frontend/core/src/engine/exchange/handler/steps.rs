@@ -27,20 +27,28 @@ impl<'e> Handler<'e> {
     }
 
     /// Handles a message and counts the outcome; `None` if it was discarded.
-    pub(super) fn process(&mut self, packet: &Packet<'_>, trigger: Trigger<'_>) -> Option<Disposition> {
+    pub(super) fn process(
+        &mut self,
+        packet: &Packet<'_>,
+        trigger: Trigger<'_>,
+    ) -> Option<Disposition> {
         if self.trace.is_enabled() {
             trace_event::start(self, packet, trace_event::trigger_code(&trigger));
         }
         match self.try_process(packet, trigger) {
             Ok(handled) => {
                 match handled {
-                    Disposition::Answered { message_type, cause, .. } => {
+                    Disposition::Answered {
+                        message_type,
+                        cause,
+                        ..
+                    } => {
                         self.counters.record_answer(message_type, cause);
                         self.trace.answered(message_type, cause);
                     }
-                    Disposition::MessageHeld | Disposition::AwaitingRange(_) | Disposition::ReplyPending => {
-                        self.trace.waiting()
-                    }
+                    Disposition::MessageHeld
+                    | Disposition::AwaitingRange(_)
+                    | Disposition::ReplyPending => self.trace.waiting(),
                 }
                 Some(handled)
             }
@@ -52,31 +60,52 @@ impl<'e> Handler<'e> {
         }
     }
 
-    fn try_process(&mut self, packet: &Packet<'_>, trigger: Trigger<'_>) -> Result<Disposition, Discard> {
+    fn try_process(
+        &mut self,
+        packet: &Packet<'_>,
+        trigger: Trigger<'_>,
+    ) -> Result<Disposition, Discard> {
         let decoded = decode(packet.bytes)?;
         if trigger == Trigger::Arrived {
             self.counters.record_received(&decoded);
         }
         let (message, relay) = (&decoded.message, decoded.relay.as_ref());
         let packet = match (relay, packet.link_layer) {
-            (None, None) => &Packet { link_layer: host::recorded_mac(self.leases, message), ..*packet },
+            (None, None) => &Packet {
+                link_layer: host::recorded_mac(self.leases, message),
+                ..*packet
+            },
             _ => packet,
         };
-        let sender = Sender { message, relay, packet };
+        let sender = Sender {
+            message,
+            relay,
+            packet,
+        };
         if relay.is_none() && !packet.destination.is_multicast() {
             return self.answer_unicast(sender, trigger);
         }
         validate(message)?;
-        validate_sender(message, relay.map_or(packet.source, RelayChain::client_address))?;
+        validate_sender(
+            message,
+            relay.map_or(packet.source, RelayChain::client_address),
+        )?;
         let location = self.locate(sender, trigger)?;
-        let line =
-            location.link().identify_by.as_deref().and_then(|setting| line::of_sender(setting, sender));
+        let line = location
+            .link()
+            .identify_by
+            .as_deref()
+            .and_then(|setting| line::of_sender(setting, sender));
         let mut identity = ClientIdentity::new(message, relay, packet, |client| {
-            self.leases.records().client_hash(location.link().id, client)
+            self.leases
+                .records()
+                .client_hash(location.link().id, client)
         });
         identity.line = line.as_ref();
         if trigger == Trigger::Arrived {
-            self.exchange.unanswered.record_order(identity.hash, message, self.now);
+            self.exchange
+                .unanswered
+                .record_order(identity.hash, message, self.now);
         }
         let Some(profile) = self.admit(location, sender, &identity, trigger)? else {
             return Ok(Disposition::MessageHeld);
@@ -99,7 +128,9 @@ impl<'e> Handler<'e> {
             }
             Err(Discard::OtherServer) => {}
             _ if trigger == Trigger::Arrived => {
-                self.exchange.unanswered.record(identity.hash, message, self.now)
+                self.exchange
+                    .unanswered
+                    .record(identity.hash, message, self.now)
             }
             _ => {}
         }
@@ -107,8 +138,16 @@ impl<'e> Handler<'e> {
     }
 
     /// Finds the link from which a message came. A relayed message must come from an accepted relay.
-    fn locate(&mut self, sender: Sender<'_, '_>, trigger: Trigger<'_>) -> Result<Location<'e>, Discard> {
-        let Sender { message, relay, packet } = sender;
+    fn locate(
+        &mut self,
+        sender: Sender<'_, '_>,
+        trigger: Trigger<'_>,
+    ) -> Result<Location<'e>, Discard> {
+        let Sender {
+            message,
+            relay,
+            packet,
+        } = sender;
         let local = self.local;
         let topology = local.topology().ok_or(Discard::NoConfiguration)?;
         if relay.is_some() {
@@ -125,9 +164,12 @@ impl<'e> Handler<'e> {
         let received_on = local.link_of(packet.interface_index);
         let (link, by) = locate::choose(topology, received_on, packet, relay).ok_or(no_link)?;
         let location = Location { topology, link };
-        self.trace.update(|event| trace_event::link(event, location.link(), by));
+        self.trace
+            .update(|event| trace_event::link(event, location.link(), by));
         if trigger == Trigger::Arrived {
-            self.exchange.link_traffic.count_received(location.link().id);
+            self.exchange
+                .link_traffic
+                .count_received(location.link().id);
         }
         Ok(location)
     }
@@ -147,19 +189,29 @@ impl<'e> Handler<'e> {
         let topology = location.topology;
         let iaids = sender.message.ias.iter().map(|ia| ia.iaid);
         let host = host::find(self.leases, location.link(), sender, iaids)?;
-        let (host, listed, query) = match self.apply_lookup(location, sender, identity, host, trigger)? {
-            Admission::Serve(host, listed) => (host, listed, None),
-            Admission::Ask(tag) => (None, &[][..], Some(tag)),
-        };
+        let (host, listed, query) =
+            match self.apply_lookup(location, sender, identity, host, trigger)? {
+                Admission::Serve(host, listed) => (host, listed, None),
+                Admission::Ask(tag) => (None, &[][..], Some(tag)),
+            };
         if let Some(host) = &host {
-            self.trace.update(|event| trace_event::host(event, &host.name));
+            self.trace
+                .update(|event| trace_event::host(event, &host.name));
         }
-        let (network, link, interfaces) = (topology.network(), location.link(), self.local.interfaces());
-        let environment =
-            Environment { network, interfaces, link, host: host.as_deref(), listed, leased: None };
+        let (network, link, interfaces) =
+            (topology.network(), location.link(), self.local.interfaces());
+        let environment = Environment {
+            network,
+            interfaces,
+            link,
+            host: host.as_deref(),
+            listed,
+            leased: None,
+        };
         let classes = classify(&topology.classes, sender, environment, self.trace.event())?;
         let limits = limits_of(network, link, &classes);
-        self.trace.update(|event| trace_event::classes(event, network, &classes));
+        self.trace
+            .update(|event| trace_event::classes(event, network, &classes));
         // The answer may add the class that the link requires.
         if query.is_none() {
             access::check_client(topology, location.link, &classes, sender.message)?;
@@ -179,11 +231,23 @@ impl<'e> Handler<'e> {
             let describe = || lookup::query(network, link, sender, &classes);
             let is_held = self.exchange.queries.ask(self.now, link.id, tag, describe)
                 && self.hold(tag.message, WaitReason::Answer, sender.packet);
-            return if is_held { Ok(None) } else { Err(Discard::LookupPending) };
+            return if is_held {
+                Ok(None)
+            } else {
+                Err(Discard::LookupPending)
+            };
         }
-        let line =
-            identity.line.map(|line| line::find_leases(self.leases, link, sender, line)).transpose()?;
-        Ok(Some(ClientProfile { line, host, classes, limits, client_hash: identity.hash }))
+        let line = identity
+            .line
+            .map(|line| line::find_leases(self.leases, link, sender, line))
+            .transpose()?;
+        Ok(Some(ClientProfile {
+            line,
+            host,
+            classes,
+            limits,
+            client_hash: identity.hash,
+        }))
     }
 
     /// Applies the link's lookup, unless the client has a reservation or addresses another server.
@@ -197,16 +261,30 @@ impl<'e> Handler<'e> {
         trigger: Trigger<'_>,
     ) -> Result<Admission<'t>, Discard> {
         let link = topology.link(link);
-        let (Some(lookup), None) = (&link.lookup, &host) else { return Ok(Admission::Serve(host, &[])) };
-        if sender.message.server_id.is_some_and(|duid| topology.own_server_with_duid(duid).is_none()) {
+        let (Some(lookup), None) = (&link.lookup, &host) else {
+            return Ok(Admission::Serve(host, &[]));
+        };
+        if sender
+            .message
+            .server_id
+            .is_some_and(|duid| topology.own_server_with_duid(duid).is_none())
+        {
             return Ok(Admission::Serve(None, &[]));
         }
         let key = message_key(identity.hash, sender.message);
-        let client =
-            lookup::Client { link, sender, line: identity.line, key, is_new: trigger == Trigger::Arrived };
-        self.exchange.queries.admit(self.now, self.leases, lookup, &client, |outcome, reason| {
-            self.trace.note(|| trace_event::lookup_note(&lookup.name, outcome, reason));
-        })
+        let client = lookup::Client {
+            link,
+            sender,
+            line: identity.line,
+            key,
+            is_new: trigger == Trigger::Arrived,
+        };
+        self.exchange
+            .queries
+            .admit(self.now, self.leases, lookup, &client, |outcome, reason| {
+                self.trace
+                    .note(|| trace_event::lookup_note(&lookup.name, outcome, reason));
+            })
     }
 
     /// Drops a unicast message or answers it with UseMulticast (SV-134, SV-135). The usual admission checks apply.
@@ -215,22 +293,33 @@ impl<'e> Handler<'e> {
         sender: Sender<'_, '_>,
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
-        let Sender { message, packet, .. } = sender;
+        let Sender {
+            message, packet, ..
+        } = sender;
         let topology = self.local.topology().ok_or(Discard::UnicastDestination)?;
         let server_duid = legacy::unicast_server_duid(topology, message)?;
         let received_on = self.local.link_of(packet.interface_index);
-        let (link, by) = locate::choose(topology, received_on, packet, None).ok_or(Discard::NoLink)?;
+        let (link, by) =
+            locate::choose(topology, received_on, packet, None).ok_or(Discard::NoLink)?;
         let location = Location { topology, link };
-        self.trace.update(|event| trace_event::link(event, location.link(), by));
+        self.trace
+            .update(|event| trace_event::link(event, location.link(), by));
         let identity = ClientIdentity::new(message, None, packet, |client| {
-            self.leases.records().client_hash(location.link().id, client)
+            self.leases
+                .records()
+                .client_hash(location.link().id, client)
         });
         if self.admit(location, sender, &identity, trigger)?.is_none() {
             return Ok(Disposition::MessageHeld);
         }
         let mut out = Writer::new(self.replies.begin(), encode::PAYLOAD_LEN_MAX);
-        legacy::write_use_multicast(message, server_duid, &mut out).map_err(|_| Discard::ReplyTooLong)?;
+        legacy::write_use_multicast(message, server_duid, &mut out)
+            .map_err(|_| Discard::ReplyTooLong)?;
         self.replies.commit(encode::reply_to(packet, None));
-        Ok(Disposition::Answered { message_type: msg::REPLY, cause: None, refuses: false })
+        Ok(Disposition::Answered {
+            message_type: msg::REPLY,
+            cause: None,
+            refuses: false,
+        })
     }
 }

@@ -25,14 +25,26 @@ use leasehold_proto::v1::LookupOutcome;
 use leasehold_proto::v1::{self, TraceEvent};
 
 /// Options that have dedicated event fields, and are omitted from the list of codes.
-const STRUCTURAL_OPTIONS: [u16; 6] =
-    [opt::CLIENT_ID, opt::SERVER_ID, opt::IA_NA, opt::IA_PD, opt::STATUS_CODE, opt::RAPID_COMMIT];
+const STRUCTURAL_OPTIONS: [u16; 6] = [
+    opt::CLIENT_ID,
+    opt::SERVER_ID,
+    opt::IA_NA,
+    opt::IA_PD,
+    opt::STATUS_CODE,
+    opt::RAPID_COMMIT,
+];
 
 /// Starts the event for a message if its client is traced.
 pub(super) fn start(handler: &mut Handler<'_>, packet: &Packet<'_>, trigger: &'static str) {
     let cluster_at_most = handler.leases.session().cluster_time_at_most(handler.now);
     let interfaces = handler.local.interfaces();
-    handler.trace.begin(TracedMessage { now: handler.now, packet, interfaces, cluster_at_most, trigger });
+    handler.trace.begin(TracedMessage {
+        now: handler.now,
+        packet,
+        interfaces,
+        cluster_at_most,
+        trigger,
+    });
 }
 
 /// The trace code for a trigger.
@@ -76,7 +88,10 @@ pub(super) fn link(event: &mut TraceEvent, link: &Link, by: LinkSource) {
 /// Records the matching host reservation.
 pub(super) fn host(event: &mut TraceEvent, name: &str) {
     name.clone_into(&mut event.host);
-    add_note(event, format!("the client matches host reservation `{name}`"));
+    add_note(
+        event,
+        format!("the client matches host reservation `{name}`"),
+    );
 }
 
 /// Records the client's classes.
@@ -94,26 +109,40 @@ pub(super) fn server(event: &mut TraceEvent, relationship: &Relationship) {
 /// Records why a message waits. Shown only if it ends up held.
 pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
     let (reason, text) = match waiting {
-        WaitReason::Partner(Deferral { hold: Hold::Standby, partner: Some(partner), .. }) => {
-            ("partner", format!("waiting up to two seconds for partner {partner} to respond"))
-        }
-        WaitReason::Lookup(_) => {
-            ("look-up", "leases are still loading; looking up this client in the store".to_owned())
-        }
-        WaitReason::Store => {
-            ("lookup", "waiting for the store, because the frontend is starting or recovering".to_owned())
-        }
+        WaitReason::Partner(Deferral {
+            hold: Hold::Standby,
+            partner: Some(partner),
+            ..
+        }) => (
+            "partner",
+            format!("waiting up to two seconds for partner {partner} to respond"),
+        ),
+        WaitReason::Lookup(_) => (
+            "look-up",
+            "leases are still loading; looking up this client in the store".to_owned(),
+        ),
+        WaitReason::Store => (
+            "lookup",
+            "waiting for the store, because the frontend is starting or recovering".to_owned(),
+        ),
         WaitReason::Answer => ("outside-system", "waiting for the link's lookup".to_owned()),
         WaitReason::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
-        WaitReason::Partner(Deferral { hold: Hold::Contested, partner: Some(partner), .. }) => {
-            ("sign", format!("retransmission; waiting for a binding update in case {partner} has responded"))
-        }
-        WaitReason::Partner(_) => {
-            ("catch-up", "this frontend has reconnected and is catching up on missed updates".to_owned())
-        }
-        WaitReason::Range { .. } => {
-            ("range", "waiting for the store to grant more addresses or prefixes".to_owned())
-        }
+        WaitReason::Partner(Deferral {
+            hold: Hold::Contested,
+            partner: Some(partner),
+            ..
+        }) => (
+            "sign",
+            format!("retransmission; waiting for a binding update in case {partner} has responded"),
+        ),
+        WaitReason::Partner(_) => (
+            "catch-up",
+            "this frontend has reconnected and is catching up on missed updates".to_owned(),
+        ),
+        WaitReason::Range { .. } => (
+            "range",
+            "waiting for the store to grant more addresses or prefixes".to_owned(),
+        ),
     };
     (event.reason, event.text) = (reason.to_owned(), text);
 }
@@ -135,7 +164,11 @@ pub(super) struct LeasesBefore(Vec<(Prefix, LeaseState)>);
 
 /// Snapshots the client's leases before planning.
 pub(super) fn before(cx: &Context<'_, '_>, leases: &Leases) -> LeasesBefore {
-    let known = cx.message.ias.iter().flat_map(|ia| known_leases(leases, cx.ia_ref(ia)));
+    let known = cx
+        .message
+        .ias
+        .iter()
+        .flat_map(|ia| known_leases(leases, cx.ia_ref(ia)));
     LeasesBefore(known.map(|known| (known.prefix, known.state)).collect())
 }
 
@@ -150,16 +183,26 @@ pub(super) fn answer(
 ) {
     event.status = plan.status.map(status);
     event.rapid_reply = plan.rapid_commit;
-    event.answered = plan.ias.iter().map(|ia| trace_ia(ia, plan, cx, leases, before)).collect();
+    event.answered = plan
+        .ias
+        .iter()
+        .map(|ia| trace_ia(ia, plan, cx, leases, before))
+        .collect();
     event.options_left_out = omitted.iter().map(|code| u32::from(*code)).collect();
     event.options_sent = options_of(reply, cx.relay.is_some());
     for ia in &plan.ias {
         if let Some(refusal) = ia.refusal {
-            add_note(event, format!("IAID {}: {}", ia.iaid, refusal_text(refusal)));
+            add_note(
+                event,
+                format!("IAID {}: {}", ia.iaid, refusal_text(refusal)),
+            );
         }
     }
     for (prefix, state) in &before.0 {
-        let Some((_, now)) = leases.records().binding_and_state(*prefix).filter(|(_, now)| now != state)
+        let Some((_, now)) = leases
+            .records()
+            .binding_and_state(*prefix)
+            .filter(|(_, now)| now != state)
         else {
             continue;
         };
@@ -171,15 +214,30 @@ pub(super) fn answer(
             }
             _ => "",
         };
-        add_note(event, format!("{rule}{prefix} changed from {} to {}", state.name(), now.name()));
+        add_note(
+            event,
+            format!(
+                "{rule}{prefix} changed from {} to {}",
+                state.name(),
+                now.name()
+            ),
+        );
     }
-    for entry in plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.extended) {
+    for entry in plan
+        .ias
+        .iter()
+        .flat_map(|ia| &ia.entries)
+        .filter(|entry| entry.extended)
+    {
         if plan.message_type == msg::REPLY
             && let Owner::Partner(owner) = leases.owner_of(entry.prefix)
         {
             add_note(
                 event,
-                format!("{} was extended on behalf of {owner}, which owns the range", entry.prefix),
+                format!(
+                    "{} was extended on behalf of {owner}, which owns the range",
+                    entry.prefix
+                ),
             );
         }
     }
@@ -195,7 +253,9 @@ const fn refusal_text(refusal: NoLease) -> &'static str {
         NoLease::TooMany => {
             "the client, its port or the link has reached a lease limit set in the link's [limits]"
         }
-        NoLease::Unavailable => "this frontend's ranges have nothing available; the store may grant more",
+        NoLease::Unavailable => {
+            "this frontend's ranges have nothing available; the store may grant more"
+        }
     }
 }
 
@@ -206,9 +266,16 @@ fn trace_ia(
     leases: &Leases,
     before: &LeasesBefore,
 ) -> v1::TraceIa {
-    let timers = if ia.entries.is_empty() { Default::default() } else { plan.timers() };
+    let timers = if ia.entries.is_empty() {
+        Default::default()
+    } else {
+        plan.timers()
+    };
     let lease = |entry: &LeaseEntry| {
-        let pool = cx.topology.pool_of(entry.prefix).filter(|pool| pool.kind == ia.kind);
+        let pool = cx
+            .topology
+            .pool_of(entry.prefix)
+            .filter(|pool| pool.kind == ia.kind);
         v1::TraceLease {
             prefix: Some(entry.prefix.into()),
             preferred_secs: entry.preferred.to_wire(),
@@ -224,7 +291,10 @@ fn trace_ia(
         }
     };
     v1::TraceIa {
-        refusal: ia.refusal.map(|refusal| refusal_text(refusal).to_string()).unwrap_or_default(),
+        refusal: ia
+            .refusal
+            .map(|refusal| refusal_text(refusal).to_string())
+            .unwrap_or_default(),
         kind: v1::IaKind::from(ia.kind).into(),
         iaid: ia.iaid,
         leases: ia.entries.iter().map(lease).collect(),
@@ -235,7 +305,11 @@ fn trace_ia(
 }
 
 fn change_label(entry: &LeaseEntry, plan: &Plan, before: &LeasesBefore) -> &'static str {
-    let was = before.0.iter().find(|(prefix, _)| *prefix == entry.prefix).map(|(_, state)| *state);
+    let was = before
+        .0
+        .iter()
+        .find(|(prefix, _)| *prefix == entry.prefix)
+        .map(|(_, state)| *state);
     match (entry.valid > Lifetime::ZERO, entry.extended, was) {
         (false, ..) => "withdrawn",
         (true, false, _) => "left",
@@ -247,17 +321,27 @@ fn change_label(entry: &LeaseEntry, plan: &Plan, before: &LeasesBefore) -> &'sta
 }
 
 fn status(status: Status) -> v1::TraceStatus {
-    v1::TraceStatus { code: u32::from(status.code), text: status.text.to_owned() }
+    v1::TraceStatus {
+        code: u32::from(status.code),
+        text: status.text.to_owned(),
+    }
 }
 
 /// The option codes in a response, except [`STRUCTURAL_OPTIONS`]. Values are omitted because they may be secret
 /// (SEC-07).
 fn options_of(reply: &[u8], is_relayed: bool) -> Vec<u32> {
     let payload = match is_relayed {
-        true => unwrap_relay_reply(reply).map(|levels| levels.payload).unwrap_or_default(),
+        true => unwrap_relay_reply(reply)
+            .map(|levels| levels.payload)
+            .unwrap_or_default(),
         false => reply,
     };
-    let Ok(message) = ServerMessage::decode(payload) else { return Vec::new() };
+    let Ok(message) = ServerMessage::decode(payload) else {
+        return Vec::new();
+    };
     let codes = message.options.iter().map(|option| option.code);
-    codes.filter(|code| !STRUCTURAL_OPTIONS.contains(code)).map(u32::from).collect()
+    codes
+        .filter(|code| !STRUCTURAL_OPTIONS.contains(code))
+        .map(u32::from)
+        .collect()
 }

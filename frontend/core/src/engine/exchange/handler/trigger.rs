@@ -48,7 +48,11 @@ impl Trigger<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disposition {
     /// A reply is in the sink. `refuses` is set if the client does not get every lease that it asked for.
-    Answered { message_type: u8, cause: Option<Cause>, refuses: bool },
+    Answered {
+        message_type: u8,
+        cause: Option<Cause>,
+        refuses: bool,
+    },
     /// The message, or an earlier copy of it, is held.
     MessageHeld,
     /// Like `MessageHeld`, until a range of this address pool or prefix pool is granted.

@@ -8,7 +8,9 @@ use super::Handler;
 use super::trigger::{Disposition, Trigger};
 use crate::codec::Discard;
 use crate::engine::exchange::reply::pending::PendingReply;
-use crate::engine::exchange::responder::hold_queue::{HeldMessage, WAKEUPS_PER_TICK, WaitReason, Wakeup};
+use crate::engine::exchange::responder::hold_queue::{
+    HeldMessage, WAKEUPS_PER_TICK, WaitReason, Wakeup,
+};
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
 use leasehold_proto::v1;
 
@@ -41,8 +43,14 @@ impl Handler<'_> {
     pub(crate) fn on_query_results(&mut self, results: Vec<v1::QueryResult>) {
         let was_idle = self.exchange.wakeups.is_empty();
         for result in results {
-            if let Some(serial) = self.exchange.hold_queue.serial_of(result.tag.unwrap_or_default().message) {
-                self.exchange.wakeups.push_back((Wakeup::Answers, serial..serial + 1));
+            if let Some(serial) = self
+                .exchange
+                .hold_queue
+                .serial_of(result.tag.unwrap_or_default().message)
+            {
+                self.exchange
+                    .wakeups
+                    .push_back((Wakeup::Answers, serial..serial + 1));
             }
             self.exchange.queries.record(self.now, result);
         }
@@ -56,13 +64,18 @@ impl Handler<'_> {
         if let Some((_, WaitReason::Store)) = self.exchange.hold_queue.find(message)
             && let Some(serial) = self.exchange.hold_queue.serial_of(message)
         {
-            self.exchange.wakeups.push_back((Wakeup::Answers, serial..serial + 1));
+            self.exchange
+                .wakeups
+                .push_back((Wakeup::Answers, serial..serial + 1));
         }
     }
 
     /// Re-evaluates deferred messages, because a new configuration may change the responder.
     pub(crate) fn on_network_change(&mut self) {
-        self.wake(Wakeup::Deferred { partner: None, link: None });
+        self.wake(Wakeup::Deferred {
+            partner: None,
+            link: None,
+        });
     }
 
     /// Answers the messages waiting for a range of this pool, after a grant or an exhaustion report.
@@ -82,7 +95,11 @@ impl Handler<'_> {
 
     fn answer_waiting(&mut self, reason: &WaitReason, trigger: Trigger<'_>) {
         for serial in self.exchange.hold_queue.serials() {
-            if let Some(message) = self.exchange.hold_queue.take_if(serial, |waiting| waiting == reason) {
+            if let Some(message) = self
+                .exchange
+                .hold_queue
+                .take_if(serial, |waiting| waiting == reason)
+            {
                 self.resume(message, trigger);
             }
         }
@@ -104,7 +121,10 @@ impl Handler<'_> {
             && let Some(message) = self.exchange.hold_queue.take_due(self.now)
         {
             let trigger = match message.waiting {
-                WaitReason::Partner(ref deferral) => Trigger::Deferred { deferral, expired: true },
+                WaitReason::Partner(ref deferral) => Trigger::Deferred {
+                    deferral,
+                    expired: true,
+                },
                 WaitReason::Lookup(_) => Trigger::LookedUp,
                 WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
                 WaitReason::Decision(_) => Trigger::Undecided,
@@ -123,7 +143,8 @@ impl Handler<'_> {
         }
         let mut at = 0;
         for _ in 0..WAKEUPS_PER_TICK {
-            let Some((next, reply)) = self.exchange.pending.take_due(self.now, self.leases, at) else {
+            let Some((next, reply)) = self.exchange.pending.take_due(self.now, self.leases, at)
+            else {
                 return self.exchange.pending.scanned(self.leases, true);
             };
             at = next;
@@ -137,12 +158,21 @@ impl Handler<'_> {
     fn send_pending(&mut self, reply: &PendingReply) {
         let meta = &reply.meta;
         let is_committed = self.leases.session().is_committed(&meta.waits_for);
-        if !self.leases.session_mut().may_release(self.now, meta.computed, &meta.waits_for) {
-            self.trace.record_outcome(self.now, meta.traced.as_deref(), Err(Discard::SentTooLate));
+        if !self
+            .leases
+            .session_mut()
+            .may_release(self.now, meta.computed, &meta.waits_for)
+        {
+            self.trace
+                .record_outcome(self.now, meta.traced.as_deref(), Err(Discard::SentTooLate));
             return self.counters.record_discard(Discard::SentTooLate);
         }
         if !meta.is_valid(self.leases) {
-            self.trace.record_outcome(self.now, meta.traced.as_deref(), Err(Discard::PromiseRefused));
+            self.trace.record_outcome(
+                self.now,
+                meta.traced.as_deref(),
+                Err(Discard::PromiseRefused),
+            );
             return self.counters.record_discard(Discard::PromiseRefused);
         }
         let out = self.replies.begin();
@@ -156,7 +186,8 @@ impl Handler<'_> {
             self.counters.commit_waits_timed_out += 1;
             ("waited-out", "timed out waiting for the commit")
         };
-        self.trace.record_outcome(self.now, meta.traced.as_deref(), Ok(why));
+        self.trace
+            .record_outcome(self.now, meta.traced.as_deref(), Ok(why));
     }
 
     /// Queues a wakeup for the messages that are held now. Answering them may hold new ones, which are excluded.
@@ -182,16 +213,25 @@ impl Handler<'_> {
                 Wakeup::Ranges(pool) => Some(pool),
                 _ => None,
             };
-            while let Some(serial) = if awaited.is_some() { serials.next() } else { serials.next_back() } {
-                if let Some(message) =
-                    self.exchange.hold_queue.take_if(serial, |waiting| wakeup.matches(waiting))
+            while let Some(serial) = if awaited.is_some() {
+                serials.next()
+            } else {
+                serials.next_back()
+            } {
+                if let Some(message) = self
+                    .exchange
+                    .hold_queue
+                    .take_if(serial, |waiting| wakeup.matches(waiting))
                 {
                     let waiting = message.waiting.clone();
                     let trigger = match &waiting {
-                        WaitReason::Partner(deferral) => Trigger::Deferred { deferral, expired: false },
-                        WaitReason::Range { is_decided, .. } => {
-                            Trigger::RangeGranted { is_decided: *is_decided }
-                        }
+                        WaitReason::Partner(deferral) => Trigger::Deferred {
+                            deferral,
+                            expired: false,
+                        },
+                        WaitReason::Range { is_decided, .. } => Trigger::RangeGranted {
+                            is_decided: *is_decided,
+                        },
                         WaitReason::Lookup(_) => Trigger::LookedUp,
                         WaitReason::Answer | WaitReason::Store => Trigger::Admitted,
                         WaitReason::Decision(_) => Trigger::RetryClaims,
@@ -220,7 +260,10 @@ impl Handler<'_> {
     fn resume(&mut self, message: HeldMessage, trigger: Trigger<'_>) -> Option<Disposition> {
         let next_serial = self.exchange.hold_queue.serials().end;
         let outcome = self.reprocess(&message, trigger);
-        let is_held = matches!(outcome, Some(Disposition::MessageHeld | Disposition::AwaitingRange(_)));
+        let is_held = matches!(
+            outcome,
+            Some(Disposition::MessageHeld | Disposition::AwaitingRange(_))
+        );
         // A newly held copy replaces it, even under another key: the key depends on the link id.
         if is_held && self.exchange.hold_queue.serials().end == next_serial {
             self.exchange.hold_queue.put_back(message);
@@ -233,7 +276,10 @@ impl Handler<'_> {
     /// Answers a held message if possible.
     fn reprocess(&mut self, message: &HeldMessage, trigger: Trigger<'_>) -> Option<Disposition> {
         let outcome = self.process(&message.packet(), trigger);
-        if matches!(outcome, Some(Disposition::Answered { .. } | Disposition::ReplyPending)) {
+        if matches!(
+            outcome,
+            Some(Disposition::Answered { .. } | Disposition::ReplyPending)
+        ) {
             self.counters.held_answered += 1;
         }
         outcome

@@ -60,7 +60,9 @@ impl Clients {
 
     /// Whether the client is outstanding for this request or a later one.
     pub(crate) fn is_outstanding_since(&self, key: u64, replay: u64) -> bool {
-        self.by_key.get(&key).is_some_and(|(_, target)| target.replay >= replay)
+        self.by_key
+            .get(&key)
+            .is_some_and(|(_, target)| target.replay >= replay)
     }
 
     /// Adds a client, replacing any outstanding Reconfigure for it.
@@ -71,7 +73,10 @@ impl Clients {
 
     /// Removes the client and returns true if `msg_type` is what its Reconfigure asked for.
     pub(crate) fn on_message(&mut self, key: u64, msg_type: u8) -> bool {
-        let answers = self.by_key.get(&key).is_some_and(|(_, target)| target.message.msg_type() == msg_type);
+        let answers = self
+            .by_key
+            .get(&key)
+            .is_some_and(|(_, target)| target.message.msg_type() == msg_type);
         if answers {
             self.remove(key);
         }

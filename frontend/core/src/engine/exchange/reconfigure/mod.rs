@@ -72,7 +72,12 @@ impl Reconfigures {
         if self.jobs.len() >= REQUESTS_MAX {
             return false;
         }
-        self.jobs.push_back(Job { request, at: 0, epoch, contacted: HashSet::new() });
+        self.jobs.push_back(Job {
+            request,
+            at: 0,
+            epoch,
+            contacted: HashSet::new(),
+        });
         true
     }
 
@@ -88,8 +93,13 @@ impl Reconfigures {
         if self.clients.is_empty() {
             return false;
         }
-        let Some(duid) = message.client_id else { return false };
-        self.clients.on_message(key_of_client(hash, relationship, link, duid), message.kind.to_wire())
+        let Some(duid) = message.client_id else {
+            return false;
+        };
+        self.clients.on_message(
+            key_of_client(hash, relationship, link, duid),
+            message.kind.to_wire(),
+        )
     }
 
     /// When the next step is due.
@@ -98,7 +108,12 @@ impl Reconfigures {
             return Some(self.next_step);
         }
         let deferred = self.deferred.front().map(|(due, ..)| *due);
-        self.clients.next_due().into_iter().chain(deferred).min().map(|due| due.max(self.next_step))
+        self.clients
+            .next_due()
+            .into_iter()
+            .chain(deferred)
+            .min()
+            .map(|due| due.max(self.next_step))
     }
 
     /// The Reconfigure options for a response. No key is sent if cluster time is unknown, because the replay value
@@ -111,9 +126,12 @@ impl Reconfigures {
         incarnation: u16,
         now: impl FnOnce() -> Option<ClusterTime>,
     ) -> Offer {
-        let (true, true, Some(client), Some(keys)) =
-            (link.reconfigure, message.reconfigure_accept, message.client_id, &self.keys)
-        else {
+        let (true, true, Some(client), Some(keys)) = (
+            link.reconfigure,
+            message.reconfigure_accept,
+            message.client_id,
+            &self.keys,
+        ) else {
             return Offer::Nothing;
         };
         let includes_key = match message.kind {
@@ -124,9 +142,14 @@ impl Reconfigures {
         if !includes_key {
             return Offer::Accept;
         }
-        let Some(now) = now() else { return Offer::Nothing };
+        let Some(now) = now() else {
+            return Offer::Nothing;
+        };
         let key = keys.of_client(relationship.server_duid.as_bytes(), client);
-        Offer::Key { key, replay: replay_for_key(incarnation, self.requests_seen, now) }
+        Offer::Key {
+            key,
+            replay: replay_for_key(incarnation, self.requests_seen, now),
+        }
     }
 }
 

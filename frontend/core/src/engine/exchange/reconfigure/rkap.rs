@@ -86,7 +86,10 @@ pub(crate) fn write_reconfigure(
     writer.option(opt::CLIENT_ID, target.duid.as_bytes())?;
     writer.option_u8(opt::RECONF_MSG, target.message.msg_type())?;
     // Written last, so that the digest ends the message. It is zero while being computed.
-    writer.option(opt::AUTH, &option(target.replay, TYPE_DIGEST, &[0; KEY_LEN]))?;
+    writer.option(
+        opt::AUTH,
+        &option(target.replay, TYPE_DIGEST, &[0; KEY_LEN]),
+    )?;
     writer.finish()?;
     let digest = digest(key, out);
     let digest_at = out.len() - KEY_LEN;
@@ -127,15 +130,27 @@ mod tests {
     #[test]
     fn sv_404_hmac_md5_matches_rfc_2202_vectors() {
         let of = |key: [u8; 16], data: &[u8]| hex(&digest(&ClientKey(key), data));
-        assert_eq!(of([0x0b; 16], b"Hi There"), "9294727a3638bb1c13f48ef8158bfc9d");
-        assert_eq!(of([0xaa; 16], &[0xdd; 50]), "56be34521d144c88dbb8c733f0e8b3f6");
-        assert_eq!(of([0x0c; 16], b"Test With Truncation"), "56461ef2342edc00f9bab995690efd4c");
+        assert_eq!(
+            of([0x0b; 16], b"Hi There"),
+            "9294727a3638bb1c13f48ef8158bfc9d"
+        );
+        assert_eq!(
+            of([0xaa; 16], &[0xdd; 50]),
+            "56be34521d144c88dbb8c733f0e8b3f6"
+        );
+        assert_eq!(
+            of([0x0c; 16], b"Test With Truncation"),
+            "56461ef2342edc00f9bab995690efd4c"
+        );
         let other = |key: &[u8], data: &[u8]| {
             let mut mac: Hmac<Md5> = keyed(key);
             mac.update(data);
             hex(&mac.finalize().into_bytes())
         };
-        assert_eq!(other(b"Jefe", b"what do ya want for nothing?"), "750c783e6ab0b503eaa86e310a5db738");
+        assert_eq!(
+            other(b"Jefe", b"what do ya want for nothing?"),
+            "750c783e6ab0b503eaa86e310a5db738"
+        );
         let key: Vec<u8> = (1..=25).collect();
         assert_eq!(other(&key, &[0xcd; 50]), "697eaf0aca3a3aea3a75164746ffaa79");
         let data = b"Test Using Larger Than Block-Size Key and Larger Than One Block-Size Data";
@@ -149,17 +164,32 @@ mod tests {
         let keys = Keys::new(&ReconfigureSecret::new([7; 32]));
         let key = keys.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1]);
         assert_eq!(hex(&key.0), "fa8848d68d355000e049c3b9bb66083f");
-        assert_ne!(key, keys.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 2]));
-        assert_ne!(key, keys.of_client(&[0, 2, 0, 0, 0, 1, 2], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1]));
-        assert_ne!(keys.of_client(b"aaab", b"bbb"), keys.of_client(b"aaa", b"bbbb"));
+        assert_ne!(
+            key,
+            keys.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 2])
+        );
+        assert_ne!(
+            key,
+            keys.of_client(&[0, 2, 0, 0, 0, 1, 2], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1])
+        );
+        assert_ne!(
+            keys.of_client(b"aaab", b"bbb"),
+            keys.of_client(b"aaa", b"bbbb")
+        );
         let others = Keys::new(&ReconfigureSecret::new([8; 32]));
-        assert_ne!(key, others.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1]));
+        assert_ne!(
+            key,
+            others.of_client(&[0, 2, 0, 0, 0, 1, 1], &[0, 3, 0, 1, 2, 0, 0, 0, 0, 1])
+        );
     }
 
     #[test]
     fn sec_07_keys_are_not_shown() {
         let keys = Keys::new(&ReconfigureSecret::new([0xab; 32]));
         let key = ClientKey([0xcd; KEY_LEN]);
-        assert_eq!(format!("{keys:?} {key:?}"), "Keys(not shown) ClientKey(not shown)");
+        assert_eq!(
+            format!("{keys:?} {key:?}"),
+            "Keys(not shown) ClientKey(not shown)"
+        );
     }
 }

@@ -6,7 +6,8 @@
 use super::legacy;
 use crate::codec::wire::{CLIENT_PORT, msg, opt};
 use crate::codec::{
-    EncodeError, IaKind, LeaseTimes, MessageKind, RawOption, RelayChain, Timers, Writer, encode_relay_reply,
+    EncodeError, IaKind, LeaseTimes, MessageKind, RawOption, RelayChain, Timers, Writer,
+    encode_relay_reply,
 };
 use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::exclude;
@@ -61,13 +62,19 @@ pub(crate) fn has_room(cx: &Context<'_, '_>, message_len: usize, out: &mut Vec<u
     if message_len + OWN_LEN_MAX + cx.message.ias.len() * IA_LEN_MAX <= PAYLOAD_LEN_MAX {
         return true;
     }
-    let entry = LeaseEntry { extended: true, ..LeaseEntry::withdrawn(Prefix::address(0)) };
+    let entry = LeaseEntry {
+        extended: true,
+        ..LeaseEntry::withdrawn(Prefix::address(0))
+    };
     let with_a_lease = |ia| {
         let mut answer = IaAnswer::new(ia);
         answer.entries.push(entry);
         answer
     };
-    let minimal = Plan { ias: cx.message.ias.iter().map(with_a_lease).collect(), ..Plan::reply() };
+    let minimal = Plan {
+        ias: cx.message.ias.iter().map(with_a_lease).collect(),
+        ..Plan::reply()
+    };
     write(&minimal, cx, &[], out).is_ok()
 }
 
@@ -94,7 +101,11 @@ pub(crate) fn reply_to(packet: &Packet<'_>, relay: Option<&RelayChain<'_>>) -> R
         address: packet.source,
         port: relay.map_or(CLIENT_PORT, |chain| chain.reply_port(packet.source_port)),
         // Answer a neighbour through the receiving interface. Use the routing table for other senders.
-        interface_index: if comes_from_neighbour(packet) { packet.interface_index } else { 0 },
+        interface_index: if comes_from_neighbour(packet) {
+            packet.interface_index
+        } else {
+            0
+        },
         source: (!packet.destination.is_multicast()).then_some(packet.destination),
     }
 }
@@ -142,11 +153,17 @@ fn write_ia(
     out: &mut Writer<'_>,
 ) -> Result<(), EncodeError> {
     // An IA with a status alone leaves the timing to the client (SV-215).
-    let timers = if ia.entries.is_empty() { Timers::default() } else { timers };
+    let timers = if ia.entries.is_empty() {
+        Timers::default()
+    } else {
+        timers
+    };
     out.begin_ia(ia.kind, ia.iaid, timers)?;
     for entry in &ia.entries {
-        let times =
-            LeaseTimes { preferred_secs: entry.preferred.to_wire(), valid_secs: entry.valid.to_wire() };
+        let times = LeaseTimes {
+            preferred_secs: entry.preferred.to_wire(),
+            valid_secs: entry.valid.to_wire(),
+        };
         match ia.kind {
             IaKind::Na => out.ia_address(entry.prefix.bits(), times)?,
             IaKind::Pd => {
@@ -174,7 +191,10 @@ fn write_options(
 ) -> Result<(), EncodeError> {
     let kind = cx.message.kind;
     // Answers to these messages carry a status and no other options (RFC 9915 §18.3.3, §18.3.7, §18.3.8).
-    if matches!(kind, MessageKind::Confirm | MessageKind::Release | MessageKind::Decline) {
+    if matches!(
+        kind,
+        MessageKind::Confirm | MessageKind::Release | MessageKind::Decline
+    ) {
         return Ok(());
     }
     let limit = usize::from(cx.topology.network().answer_bytes) - HEADERS_LEN;
@@ -190,7 +210,12 @@ fn write_options(
     if may_register(cx) {
         send(opt::ADDR_REG_ENABLE, &[])?;
     }
-    for_each_selected(options, cx.topology.network().merges_vendor_options(), cx.message.oro, &mut send)?;
+    for_each_selected(
+        options,
+        cx.topology.network().merges_vendor_options(),
+        cx.message.oro,
+        &mut send,
+    )?;
     if let Some(name) = crate::engine::exchange::allocate::names::fqdn_option(cx) {
         send(opt::CLIENT_FQDN, &name)?;
     }
@@ -204,15 +229,24 @@ fn write_options(
 
 /// Whether to advertise address registration to the client.
 fn may_register(cx: &Context<'_, '_>) -> bool {
-    let is_requested =
-        cx.message.kind == MessageKind::InformationRequest || cx.message.oro.contains(opt::ADDR_REG_ENABLE);
+    let is_requested = cx.message.kind == MessageKind::InformationRequest
+        || cx.message.oro.contains(opt::ADDR_REG_ENABLE);
     cx.link.register_addresses && is_requested
 }
 
 /// Writes the configured architectures that the client also listed (OP-04).
-fn write_architectures(cx: &Context<'_, '_>, ours: &[u8], out: &mut Writer<'_>) -> Result<(), EncodeError> {
+fn write_architectures(
+    cx: &Context<'_, '_>,
+    ours: &[u8],
+    out: &mut Writer<'_>,
+) -> Result<(), EncodeError> {
     let listed = cx.message.architectures();
-    let mut common = ours.as_chunks::<2>().0.iter().filter(|kind| listed.contains(kind)).peekable();
+    let mut common = ours
+        .as_chunks::<2>()
+        .0
+        .iter()
+        .filter(|kind| listed.contains(kind))
+        .peekable();
     if common.peek().is_none() {
         return Ok(());
     }
@@ -233,18 +267,42 @@ fn supplied_by_relays<'a>(
     own: &'a [&'a OptionSet],
 ) -> impl Iterator<Item = (u16, &'a [u8])> {
     let levels = cx.relay.map(RelayChain::levels).unwrap_or_default();
-    levels.iter().enumerate().rev().flat_map(move |(at, level)| {
-        level.supplied.iter().enumerate().filter_map(move |(position, option)| {
-            let code = option.code;
-            let is_repeat = || level.supplied.iter().take(position).any(|before| excludes(before, option));
-            let is_allowed = cx.topology.network().relay_supplied.binary_search(&code).is_ok()
-                && cx.message.oro.contains(code)
-                && is_requestable(code);
-            let is_shadowed = || levels[at + 1..].iter().any(|inner| inner.supplied.first(code).is_some());
-            let has_own = || own.iter().any(|set| set.has_code(code));
-            (is_allowed && !is_shadowed() && !has_own() && !is_repeat()).then_some((code, option.data))
+    levels
+        .iter()
+        .enumerate()
+        .rev()
+        .flat_map(move |(at, level)| {
+            level
+                .supplied
+                .iter()
+                .enumerate()
+                .filter_map(move |(position, option)| {
+                    let code = option.code;
+                    let is_repeat = || {
+                        level
+                            .supplied
+                            .iter()
+                            .take(position)
+                            .any(|before| excludes(before, option))
+                    };
+                    let is_allowed = cx
+                        .topology
+                        .network()
+                        .relay_supplied
+                        .binary_search(&code)
+                        .is_ok()
+                        && cx.message.oro.contains(code)
+                        && is_requestable(code);
+                    let is_shadowed = || {
+                        levels[at + 1..]
+                            .iter()
+                            .any(|inner| inner.supplied.first(code).is_some())
+                    };
+                    let has_own = || own.iter().any(|set| set.has_code(code));
+                    (is_allowed && !is_shadowed() && !has_own() && !is_repeat())
+                        .then_some((code, option.data))
+                })
         })
-    })
 }
 
 /// Writes the body of an Addr-reg-reply: an exact copy of the client's option.

@@ -4,7 +4,9 @@
 //! Temporary addresses are never leased, and clients may not use unicast without the server's permission.
 
 use crate::codec::wire::{msg, opt};
-use crate::codec::{ClientMessage, Discard, EncodeError, IaKind, MessageKind, TemporaryIa, Writer, validate};
+use crate::codec::{
+    ClientMessage, Discard, EncodeError, IaKind, MessageKind, TemporaryIa, Writer, validate,
+};
 use crate::engine::exchange::allocate::context::Context;
 use crate::engine::exchange::allocate::plan::Status;
 use crate::engine::exchange::config::topology::Topology;
@@ -25,7 +27,9 @@ pub(crate) fn temporary_ias<'m>(
 pub(crate) fn write(cx: &Context<'_, '_>, out: &mut Writer<'_>) -> Result<(), EncodeError> {
     let status = match cx.message.kind {
         MessageKind::Release | MessageKind::Decline => Status::NO_BINDING,
-        MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => return Ok(()),
+        MessageKind::Confirm | MessageKind::InformationRequest | MessageKind::AddrRegInform => {
+            return Ok(());
+        }
         _ => Status::none_available(IaKind::Na),
     };
     for ia in cx.temporary {
@@ -48,8 +52,10 @@ pub(crate) fn unicast_server_duid<'t>(
         _ => return Err(Discard::UnicastDestination),
     }
     validate(message)?;
-    let server =
-        message.server_id.and_then(|duid| topology.own_server_with_duid(duid)).ok_or(Discard::OtherServer)?;
+    let server = message
+        .server_id
+        .and_then(|duid| topology.own_server_with_duid(duid))
+        .ok_or(Discard::OtherServer)?;
     Ok(topology.relationship(server).server_duid.as_bytes())
 }
 

@@ -50,7 +50,11 @@ impl ReplyMeta {
         client: &[u8],
         cause: Option<Cause>,
     ) -> Self {
-        let promised = plan.ias.iter().flat_map(|ia| &ia.entries).filter(|entry| entry.extended);
+        let promised = plan
+            .ias
+            .iter()
+            .flat_map(|ia| &ia.entries)
+            .filter(|entry| entry.extended);
         Self {
             to,
             computed: now,
@@ -68,9 +72,13 @@ impl ReplyMeta {
         self.promised.iter().all(|prefix| {
             // The store never refuses a fixed lease.
             leases.records().is_reserved(*prefix)
-                || leases.records().binding_and_state(*prefix).is_some_and(|(binding, state)| {
-                    state == LeaseState::Active && binding.duid.as_bytes() == self.client.as_slice()
-                })
+                || leases
+                    .records()
+                    .binding_and_state(*prefix)
+                    .is_some_and(|(binding, state)| {
+                        state == LeaseState::Active
+                            && binding.duid.as_bytes() == self.client.as_slice()
+                    })
         })
     }
 
@@ -115,7 +123,10 @@ impl PendingReplies {
         from: usize,
     ) -> Option<(usize, PendingReply)> {
         let at = (from..self.ring.len()).find(|at| {
-            self.ring[*at].meta.due() <= now || leases.session().is_committed(&self.ring[*at].meta.waits_for)
+            self.ring[*at].meta.due() <= now
+                || leases
+                    .session()
+                    .is_committed(&self.ring[*at].meta.waits_for)
         })?;
         self.ring.remove(at).map(|reply| (at, reply))
     }
@@ -123,7 +134,8 @@ impl PendingReplies {
     /// Whether a wait has timed out or the commit position has changed.
     pub(crate) fn needs_scan(&self, now: LocalTime, leases: &Leases) -> bool {
         !self.ring.is_empty()
-            && (self.scanned != leases.session().committed() || self.next_due().is_some_and(|due| due <= now))
+            && (self.scanned != leases.session().committed()
+                || self.next_due().is_some_and(|due| due <= now))
     }
 
     /// Records a complete or partial scan.
@@ -137,7 +149,11 @@ impl PendingReplies {
     /// When to scan even if nothing is committed.
     pub(crate) fn next_due(&self) -> Option<LocalTime> {
         let next = self.ring.iter().map(|reply| reply.meta.due()).min();
-        if self.more { next.map(|_| LocalTime::ZERO) } else { next }
+        if self.more {
+            next.map(|_| LocalTime::ZERO)
+        } else {
+            next
+        }
     }
 
     /// Keeps a Reply's buffer for reuse.

@@ -33,7 +33,8 @@ impl Attempt {
     }
 
     pub(super) fn waited(self) -> Duration {
-        self.observed.max(Duration::from_millis(self.elapsed_ms.into()))
+        self.observed
+            .max(Duration::from_millis(self.elapsed_ms.into()))
     }
 }
 
@@ -56,11 +57,17 @@ impl Unanswered {
         message: &ClientMessage<'_>,
         arrived: Option<LocalTime>,
     ) -> Attempt {
-        let observed = self.arrivals.get_mut(key).map_or(Duration::ZERO, |(first, latest)| {
-            *latest = arrived.unwrap_or(*latest);
-            latest.saturating_since(*first)
-        });
-        Attempt { elapsed_ms: message.elapsed_ms(), observed }
+        let observed = self
+            .arrivals
+            .get_mut(key)
+            .map_or(Duration::ZERO, |(first, latest)| {
+                *latest = arrived.unwrap_or(*latest);
+                latest.saturating_since(*first)
+            });
+        Attempt {
+            elapsed_ms: message.elapsed_ms(),
+            observed,
+        }
     }
 
     /// Forgets a message that either partner has answered, so that a stray copy gets no second answer.
@@ -79,13 +86,21 @@ impl Unanswered {
     }
 
     /// Call this for every message that arrives.
-    pub(crate) fn record_order(&mut self, client: u64, message: &ClientMessage<'_>, now: LocalTime) {
+    pub(crate) fn record_order(
+        &mut self,
+        client: u64,
+        message: &ClientMessage<'_>,
+        now: LocalTime,
+    ) {
         match message.kind {
             MessageKind::Release => {
                 self.releases.insert(client, now);
                 self.latest.insert(client, message_key(client, message));
             }
-            MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind => {
+            MessageKind::Solicit
+            | MessageKind::Request
+            | MessageKind::Renew
+            | MessageKind::Rebind => {
                 if let Some(latest) = self.latest.get_mut(client) {
                     *latest = message_key(client, message);
                 }
@@ -96,7 +111,12 @@ impl Unanswered {
 
     /// Whether answering a held message would undo a later one of its client. A late Release would free a lease that the
     /// client has requested again, and a Request that was deferred to the partner would restore an old relay.
-    pub(crate) fn is_obsolete(&self, client: u64, message: &ClientMessage<'_>, is_deferred: bool) -> bool {
+    pub(crate) fn is_obsolete(
+        &self,
+        client: u64,
+        message: &ClientMessage<'_>,
+        is_deferred: bool,
+    ) -> bool {
         let (key, latest) = (message_key(client, message), self.latest.get(client));
         match message.kind {
             MessageKind::Release => return latest != Some(&key),

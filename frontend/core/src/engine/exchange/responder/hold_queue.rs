@@ -226,7 +226,13 @@ impl HoldQueue {
         };
         let index = self.index(self.tail);
         if index == self.slots.len() {
-            self.slots.push(Slot { waiting: None, key, since: now, bytes: Vec::new(), origin });
+            self.slots.push(Slot {
+                waiting: None,
+                key,
+                since: now,
+                bytes: Vec::new(),
+                origin,
+            });
         }
         self.track_deadline(now, &waiting, self.tail);
         let slot = &mut self.slots[index];
@@ -255,7 +261,12 @@ impl HoldQueue {
 
     /// Takes a message whose wait has timed out.
     pub(crate) fn take_due(&mut self, now: LocalTime) -> Option<HeldMessage> {
-        if let Some((_, serial)) = self.due_early.first().copied().filter(|(due, _)| *due <= now) {
+        if let Some((_, serial)) = self
+            .due_early
+            .first()
+            .copied()
+            .filter(|(due, _)| *due <= now)
+        {
             return self.take(serial);
         }
         while self.head < self.tail {
@@ -280,10 +291,17 @@ impl HoldQueue {
             return None;
         }
         let Slot { since, waiting, .. } = &self.slots[self.index(self.head)];
-        let slack =
-            if matches!(waiting, Some(WaitReason::Partner(_))) { STANDBY_SLACK } else { Duration::ZERO };
+        let slack = if matches!(waiting, Some(WaitReason::Partner(_))) {
+            STANDBY_SLACK
+        } else {
+            Duration::ZERO
+        };
         let oldest = *since + HOLD_TIMEOUT + slack;
-        Some(self.due_early.first().map_or(oldest, |(due, _)| oldest.min(*due)))
+        Some(
+            self.due_early
+                .first()
+                .map_or(oldest, |(due, _)| oldest.min(*due)),
+        )
     }
 
     /// The serial numbers in the ring, oldest first, for [`HoldQueue::take_if`].
@@ -301,7 +319,11 @@ impl HoldQueue {
             return None;
         }
         let index = self.index(serial);
-        if self.slots[index].waiting.as_ref().is_some_and(predicate) { self.take(serial) } else { None }
+        if self.slots[index].waiting.as_ref().is_some_and(predicate) {
+            self.take(serial)
+        } else {
+            None
+        }
     }
 
     /// Returns a message's buffer to its slot for reuse.
@@ -317,8 +339,14 @@ impl HoldQueue {
     /// Returns a message to its slot. Drops it if the slot has been reused or a newer copy is held.
     pub(crate) fn put_back(&mut self, message: HeldMessage) {
         let index = self.index(message.serial);
-        let is_free = self.slots.get(index).is_some_and(|slot| slot.waiting.is_none());
-        if !is_free || !self.serials().contains(&message.serial) || self.by_key.contains_key(&message.key) {
+        let is_free = self
+            .slots
+            .get(index)
+            .is_some_and(|slot| slot.waiting.is_none());
+        if !is_free
+            || !self.serials().contains(&message.serial)
+            || self.by_key.contains_key(&message.key)
+        {
             self.recycle(message);
             return;
         }
@@ -335,7 +363,14 @@ impl HoldQueue {
         let waiting = self.clear(index)?;
         let slot = &mut self.slots[index];
         let bytes = std::mem::take(&mut slot.bytes);
-        Some(HeldMessage { serial, key: slot.key, since: slot.since, bytes, origin: slot.origin, waiting })
+        Some(HeldMessage {
+            serial,
+            key: slot.key,
+            since: slot.since,
+            bytes,
+            origin: slot.origin,
+            waiting,
+        })
     }
 
     fn clear(&mut self, index: usize) -> Option<WaitReason> {
@@ -344,7 +379,8 @@ impl HoldQueue {
         if let Some(serial) = self.by_key.remove(&slot.key)
             && waiting.timeout() < HOLD_TIMEOUT
         {
-            self.due_early.remove(&(slot.since + waiting.timeout(), serial));
+            self.due_early
+                .remove(&(slot.since + waiting.timeout(), serial));
         }
         self.waiting_count -= 1;
         Some(waiting)
@@ -378,12 +414,28 @@ mod tests {
     #[test]
     fn full_queue_evicts_oldest() {
         let mut queue = HoldQueue::new(2);
-        assert_eq!(queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")), HoldOutcome::Stored);
-        assert_eq!(queue.hold(at(1), 2, WaitReason::Lookup(2), &packet(b"b")), HoldOutcome::Stored);
-        assert_eq!(queue.hold(at(2), 3, WaitReason::Lookup(3), &packet(b"c")), HoldOutcome::EvictedOldest);
+        assert_eq!(
+            queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")),
+            HoldOutcome::Stored
+        );
+        assert_eq!(
+            queue.hold(at(1), 2, WaitReason::Lookup(2), &packet(b"b")),
+            HoldOutcome::Stored
+        );
+        assert_eq!(
+            queue.hold(at(2), 3, WaitReason::Lookup(3), &packet(b"c")),
+            HoldOutcome::EvictedOldest
+        );
         assert!(queue.find(1).is_none());
         assert_eq!(queue.len(), 2);
-        assert_eq!(queue.take_due(at(2001)).expect("kept for two seconds").packet().bytes, b"b");
+        assert_eq!(
+            queue
+                .take_due(at(2001))
+                .expect("kept for two seconds")
+                .packet()
+                .bytes,
+            b"b"
+        );
         assert!(queue.take_due(at(2001)).is_none());
         assert_eq!(queue.next_due(), Some(at(2002)));
     }
@@ -391,15 +443,24 @@ mod tests {
     #[test]
     fn standby_holds_share_a_wake_up_and_shorter_holds_end_on_time() {
         let mut queue = HoldQueue::new(64);
-        let deferred =
-            |hold| WaitReason::Partner(Deferral { hold, partner: None, link: LinkId(1), read: LogIndex(0) });
+        let deferred = |hold| {
+            WaitReason::Partner(Deferral {
+                hold,
+                partner: None,
+                link: LinkId(1),
+                read: LogIndex(0),
+            })
+        };
         for n in 0..22 {
             queue.hold(at(10 * n), n, deferred(Hold::Standby), &packet(b"a"));
         }
         queue.hold(at(300), 99, deferred(Hold::Contested), &packet(b"b"));
         for (due, count) in [(500, 1), (2100, 11), (2210, 11)] {
             assert_eq!(queue.next_due(), Some(at(due)));
-            assert_eq!(std::iter::from_fn(|| queue.take_due(at(due))).count(), count);
+            assert_eq!(
+                std::iter::from_fn(|| queue.take_due(at(due))).count(),
+                count
+            );
         }
     }
 
@@ -409,7 +470,14 @@ mod tests {
         queue.hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a"));
         queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(b"b"));
         queue.remove(1);
-        assert_eq!(queue.take_due(at(5000)).expect("one is left").packet().bytes, b"b");
+        assert_eq!(
+            queue
+                .take_due(at(5000))
+                .expect("one is left")
+                .packet()
+                .bytes,
+            b"b"
+        );
         assert!(queue.take_due(at(5000)).is_none());
         assert_eq!(queue.next_due(), None);
     }
@@ -421,7 +489,10 @@ mod tests {
         let message = queue.take_if(0, |_| true).expect("held");
         queue.recycle(message);
         assert!(queue.slots[0].bytes.capacity() >= 100);
-        assert_eq!(queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(&[0; 4000])), HoldOutcome::Refused);
+        assert_eq!(
+            queue.hold(at(0), 2, WaitReason::Lookup(2), &packet(&[0; 4000])),
+            HoldOutcome::Refused
+        );
         assert_eq!(
             HoldQueue::new(0).hold(at(0), 1, WaitReason::Lookup(1), &packet(b"a")),
             HoldOutcome::Refused
@@ -435,15 +506,25 @@ mod tests {
         queue.hold(at(5), 2, WaitReason::Lookup(2), &packet(b"b"));
         let first = queue.take_if(0, |_| true).expect("held");
         queue.put_back(first);
-        assert_eq!((queue.len(), queue.find(1).map(|(since, _)| since)), (2, Some(at(0))));
+        assert_eq!(
+            (queue.len(), queue.find(1).map(|(since, _)| since)),
+            (2, Some(at(0)))
+        );
         let first = queue.take_if(0, |_| true).expect("held again");
         queue.hold(at(9), 3, WaitReason::Lookup(3), &packet(b"c"));
         queue.put_back(first);
-        assert!(queue.find(1).is_none() && queue.find(3).is_some(), "its slot was reused");
+        assert!(
+            queue.find(1).is_none() && queue.find(3).is_some(),
+            "its slot was reused"
+        );
         let second = queue.take_if(1, |_| true).expect("held");
         queue.hold(at(10), 2, WaitReason::Lookup(7), &packet(b"b"));
         queue.put_back(second);
-        assert_eq!(queue.find(2), Some((at(10), &WaitReason::Lookup(7))), "the newer copy wins");
+        assert_eq!(
+            queue.find(2),
+            Some((at(10), &WaitReason::Lookup(7))),
+            "the newer copy wins"
+        );
         assert_eq!(queue.len(), queue.by_key.len());
     }
 

@@ -77,7 +77,8 @@ impl PartnerOffers {
             if offered == Some(OfferedBy::Partner) && is_first {
                 return true;
             }
-            return chose_partner && !ias_of(at.link_id(), message).any(|ia| leases.records().has_lease(ia));
+            return chose_partner
+                && !ias_of(at.link_id(), message).any(|ia| leases.records().has_lease(ia));
         }
         let may_be_partitioned = is_first && leases.session().was_recently_disconnected(now);
         if offered == Some(OfferedBy::Partner)
@@ -91,19 +92,30 @@ impl PartnerOffers {
 
     /// Drops a relationship's clients once communication is restored, unless a Request may still be held.
     fn clear(&mut self, now: LocalTime, relationship: RelationshipId) {
-        if self.0.get(&relationship).is_some_and(|clients| now >= clients.held_until) {
+        if self
+            .0
+            .get(&relationship)
+            .is_some_and(|clients| now >= clients.held_until)
+        {
             self.0.remove(&relationship);
         }
     }
 
     /// Whether a client has requested one of the partner's addresses since it last solicited.
     fn chose_partner(&self, relationship: RelationshipId, client: u64) -> bool {
-        self.0.get(&relationship).and_then(|all| all.requested.get(client)).is_some_and(Option::is_some)
+        self.0
+            .get(&relationship)
+            .and_then(|all| all.requested.get(client))
+            .is_some_and(Option::is_some)
     }
 
     /// Records a Solicit received during an interruption.
     fn record_solicit(&mut self, relationship: RelationshipId, client: u64) {
-        self.0.entry(relationship).or_default().requested.insert(client, None);
+        self.0
+            .entry(relationship)
+            .or_default()
+            .requested
+            .insert(client, None);
     }
 
     /// Whether to defer a Request for one of the partner's addresses. `since` is the start of the interruption.
@@ -142,25 +154,35 @@ pub(crate) fn offered_by(
 ) -> Option<OfferedBy> {
     let partner = partner?;
     let is_request = message.kind == MessageKind::Request;
-    if !(is_request || message.kind == MessageKind::Solicit) || at.relationship().answering == Answering::Any
+    if !(is_request || message.kind == MessageKind::Solicit)
+        || at.relationship().answering == Answering::Any
     {
         return None;
     }
     if is_request && !leases.session().is_connected() {
         let mut listed = listed_by_ia(at.link_id(), message);
         if listed.any(|(ia, prefix)| {
-            leases.records().has_ended_in_store(IaRef { line, ..ia }, prefix)
+            leases
+                .records()
+                .has_ended_in_store(IaRef { line, ..ia }, prefix)
                 && !leases.records().is_reserved(prefix)
         }) {
             return Some(OfferedBy::Partner);
         }
     }
-    let requested = message.ias.iter().flat_map(|ia| ia.leases()).filter_map(|lease| listed_prefix(&lease));
+    let requested = message
+        .ias
+        .iter()
+        .flat_map(|ia| ia.leases())
+        .filter_map(|lease| listed_prefix(&lease));
     // Either partner may assign a fixed lease, so the owner of its range is irrelevant.
     let requested = requested.filter(|prefix| !leases.records().is_reserved(*prefix));
     // Ignore free leases: only one partner may know their previous client, and both must reach the same decision.
     let is_held = |prefix| {
-        leases.records().binding_and_state(prefix).is_some_and(|(_, state)| state != LeaseState::Free)
+        leases
+            .records()
+            .binding_and_state(prefix)
+            .is_some_and(|(_, state)| state != LeaseState::Free)
     };
     // A Solicit lists the client's previous leases. Either partner can offer those that it still holds.
     let requested = requested.filter(|prefix| is_request || !is_held(*prefix));
@@ -179,7 +201,11 @@ pub(crate) fn offered_by(
     };
     let mut owners = requested.clone().filter_map(owner_of);
     let Some(first) = owners.next() else {
-        return if is_request { None } else { owner_of(previous_lease(leases, at, message, line)?) };
+        return if is_request {
+            None
+        } else {
+            owner_of(previous_lease(leases, at, message, line)?)
+        };
     };
     if owners.all(|owner| owner == first) {
         return Some(first);
@@ -197,11 +223,18 @@ fn previous_lease(
     message: &ClientMessage<'_>,
     line: Option<&ClientLine>,
 ) -> Option<Prefix> {
-    let freed =
-        ias_of(at.link_id(), message).filter_map(|ia| leases.records().last_freed(IaRef { line, ..ia }));
-    let is_ours = |pool| at.topology.pool(pool).is_some_and(|pool| pool.relationship == at.relationship().id);
-    let usable = freed.filter(|lease| is_ours(lease.pool) && !leases.records().is_reserved(lease.prefix));
-    usable.max_by_key(|lease| lease.kind).map(|lease| lease.prefix)
+    let freed = ias_of(at.link_id(), message)
+        .filter_map(|ia| leases.records().last_freed(IaRef { line, ..ia }));
+    let is_ours = |pool| {
+        at.topology
+            .pool(pool)
+            .is_some_and(|pool| pool.relationship == at.relationship().id)
+    };
+    let usable =
+        freed.filter(|lease| is_ours(lease.pool) && !leases.records().is_reserved(lease.prefix));
+    usable
+        .max_by_key(|lease| lease.kind)
+        .map(|lease| lease.prefix)
 }
 
 /// Whether this frontend can offer an IA its previous lease. Reviving an ended lease requires the store, and a free
@@ -223,7 +256,10 @@ mod tests {
         let mut should_defer =
             |now, relationship, client| offers.should_defer(at(now), at(0), relationship, client);
         assert!(!should_defer(10, one, 7), "it solicited before");
-        assert!(should_defer(4000, one, 8), "its Solicit was lost on the way here");
+        assert!(
+            should_defer(4000, one, 8),
+            "its Solicit was lost on the way here"
+        );
         assert!(should_defer(8900, one, 8) && !should_defer(9000, one, 8));
         offers.record_solicit(one, 7);
         let mut should_defer =
@@ -231,8 +267,13 @@ mod tests {
         assert!(should_defer(20, one, 7) && !should_defer(20, other, 7));
         assert!(should_defer(3100, one, 7) && !should_defer(7100, one, 7));
         offers.record_solicit(one, 7);
-        assert!(offers.should_defer(at(8000), at(7900), one, 7), "a new Solicit restarts the delay");
+        assert!(
+            offers.should_defer(at(8000), at(7900), one, 7),
+            "a new Solicit restarts the delay"
+        );
         offers.clear(at(13_000), one);
-        assert!(!offers.chose_partner(one, 7) && !offers.should_defer(at(13_000), at(12_900), one, 7));
+        assert!(
+            !offers.chose_partner(one, 7) && !offers.should_defer(at(13_000), at(12_900), one, 7)
+        );
     }
 }

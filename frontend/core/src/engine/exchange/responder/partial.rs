@@ -45,7 +45,9 @@ impl DeferredClients {
         let timeout = match message.kind {
             MessageKind::Solicit => SOLICIT_DEFERRAL,
             // Without the store, the partner's status is unknown, and the client has a lease to lose.
-            MessageKind::Renew | MessageKind::Rebind if leases.session().is_connected() => RENEWAL_DEFERRAL,
+            MessageKind::Renew | MessageKind::Rebind if leases.session().is_connected() => {
+                RENEWAL_DEFERRAL
+            }
             _ => return false,
         };
         selection.partner.is_some()
@@ -61,11 +63,19 @@ impl DeferredClients {
         // leases.
         if message.kind == MessageKind::Solicit && message.elapsed_ms() > 0 {
             self.since.remove(&client);
-            client ^= message.transaction_id.0.iter().fold(1, |id, byte| id << 8 | u64::from(*byte));
+            client ^= message
+                .transaction_id
+                .0
+                .iter()
+                .fold(1, |id, byte| id << 8 | u64::from(*byte));
         }
         if now >= self.next_sweep {
-            #[expect(clippy::disallowed_methods, reason = "the result does not depend on the order")]
-            self.since.retain(|_, since| now < *since + DEFERRAL_COOLDOWN);
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the result does not depend on the order"
+            )]
+            self.since
+                .retain(|_, since| now < *since + DEFERRAL_COOLDOWN);
             self.next_sweep = now + RENEWAL_DEFERRAL;
         }
         if self.since.len() >= CLIENTS_MAX && !self.since.contains_key(&client) {

@@ -17,7 +17,9 @@ impl<V> RecentMap<V> {
     }
 
     pub(super) fn get_mut(&mut self, key: u64) -> Option<&mut V> {
-        self.newer.get_mut(&key).or_else(|| self.older.get_mut(&key))
+        self.newer
+            .get_mut(&key)
+            .or_else(|| self.older.get_mut(&key))
     }
 
     pub(super) fn remove(&mut self, key: u64) {

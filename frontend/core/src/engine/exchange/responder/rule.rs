@@ -80,16 +80,24 @@ impl Rule<'_, '_> {
         // The partner has handled this Release, and the client may have requested the lease again since.
         if self.message.kind == MessageKind::Release
             && let Some(held) = held
-            && self.leases.records().has_changed_since(ias_of(self.at.link_id(), self.message), held.read)
+            && self
+                .leases
+                .records()
+                .has_changed_since(ias_of(self.at.link_id(), self.message), held.read)
         {
             return Verdict::Drop;
         }
         match expired_deferral {
             // A client that needs a new lease would have retransmitted by now.
             Some(held) if held.hold == Hold::Standby => {
-                let answers =
-                    !self.may_get_two_leases() && self.receives_updates() && self.is_unchanged(Some(held));
-                return if answers { Verdict::Answer(Cause::Unhandled) } else { Verdict::Drop };
+                let answers = !self.may_get_two_leases()
+                    && self.receives_updates()
+                    && self.is_unchanged(Some(held));
+                return if answers {
+                    Verdict::Answer(Cause::Unhandled)
+                } else {
+                    Verdict::Drop
+                };
             }
             Some(_) if self.selection.is_line_ambiguous => {}
             Some(held) if held.hold == Hold::Contested && !self.is_unchanged(Some(held)) => {
@@ -117,7 +125,9 @@ impl Rule<'_, '_> {
         // A copy that can be answered replaces the held one.
         let awaits_other_relay =
             self.selection.is_line_ambiguous && self.assigns() && ended != Some(Hold::Contested);
-        if is_contested && self.receives_updates() || awaits_other_relay && ended != Some(Hold::CatchUp) {
+        if is_contested && self.receives_updates()
+            || awaits_other_relay && ended != Some(Hold::CatchUp)
+        {
             Verdict::Delay(Hold::Contested, cause)
         } else if self.leases.session().is_catching_up(self.now)
             && ended != Some(Hold::CatchUp)
@@ -136,11 +146,16 @@ impl Rule<'_, '_> {
             // Elapsed Time is weak evidence: some clients always send the maximum, and a client that addresses no
             // server may have started before it was on this link.
             Cause::Elapsed | Cause::Retransmitted => {
-                let trusts_elapsed = self.message.server_id.is_some() && attempt.elapsed_ms < ELAPSED_MS_MAX;
-                (attempt.was_seen_before() || trusts_elapsed) && self.selection.partner_status.sees_relay
+                let trusts_elapsed =
+                    self.message.server_id.is_some() && attempt.elapsed_ms < ELAPSED_MS_MAX;
+                (attempt.was_seen_before() || trusts_elapsed)
+                    && self.selection.partner_status.sees_relay
             }
             // A slow store makes every renewal look unhandled.
-            Cause::Unhandled => matches!(self.message.kind, MessageKind::Release | MessageKind::Decline),
+            Cause::Unhandled => matches!(
+                self.message.kind,
+                MessageKind::Release | MessageKind::Decline
+            ),
             _ => false,
         }
     }
@@ -149,13 +164,19 @@ impl Rule<'_, '_> {
     /// since the next rebalancing step may remove this frontend.
     fn is_renewal_for_joining_partner(&self) -> bool {
         matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind)
-            && self.selection.partner.is_some_and(|name| self.leases.session().is_joining(self.now, name))
+            && self
+                .selection
+                .partner
+                .is_some_and(|name| self.leases.session().is_joining(self.now, name))
             && !self.may_get_two_leases()
     }
 
     /// Whether the partner's binding updates reach this frontend. If not, an unchanged binding proves nothing.
     fn receives_updates(&self) -> bool {
-        self.leases.session().interrupted_since(self.now, self.selection.partner).is_none()
+        self.leases
+            .session()
+            .interrupted_since(self.now, self.selection.partner)
+            .is_none()
     }
 
     /// Whether an answer from the partner would change the binding, and no such change has arrived.
@@ -167,15 +188,24 @@ impl Rule<'_, '_> {
             MessageKind::Renew | MessageKind::Rebind if !self.at.topology.has_caches => true,
             _ => return false,
         };
-        let (session, records, link) = (self.leases.session(), self.leases.records(), self.at.link_id());
+        let (session, records, link) = (
+            self.leases.session(),
+            self.leases.records(),
+            self.at.link_id(),
+        );
         // The partner may have renewed the lease for an earlier or faster copy.
         let age = Duration::from_millis(session.timing().packet_delay_ms.into())
             + self.selection.attempt.waited()
             + held.map_or(Duration::ZERO, |held| held.hold.duration());
-        let predates_exchange =
-            |contact| session.cluster_time_at_most(self.now).is_some_and(|now| contact + age < now);
+        let predates_exchange = |contact| {
+            session
+                .cluster_time_at_most(self.now)
+                .is_some_and(|now| contact + age < now)
+        };
         session.is_replay_complete()
-            && !held.is_some_and(|held| records.has_changed_since(ias_of(link, self.message), held.read))
+            && !held.is_some_and(|held| {
+                records.has_changed_since(ias_of(link, self.message), held.read)
+            })
             && listed_by_ia(link, self.message)
                 .filter_map(|(ia, prefix)| records.last_contact(ia, prefix))
                 .max()
@@ -187,7 +217,12 @@ impl Rule<'_, '_> {
     /// Limitation: partners receive a change of link or liveness status milliseconds apart. Both may answer a new
     /// client in that window, and R9 releases the second lease.
     fn partner_may_answer(&self, cause: Cause) -> bool {
-        let Selection { attempt, relationship, offered, .. } = self.selection;
+        let Selection {
+            attempt,
+            relationship,
+            offered,
+            ..
+        } = self.selection;
         match cause {
             // The partner holds this one. If both did, both would answer.
             _ if attempt.is_retransmission(relationship) => false,
@@ -218,7 +253,8 @@ impl Rule<'_, '_> {
         self.assigns()
             && ias.any(|(ia, sent)| {
                 !self.leases.records().has_lease(ia)
-                    && !listed_prefixes(sent).any(|prefix| self.leases.records().has_fixed(ia, prefix))
+                    && !listed_prefixes(sent)
+                        .any(|prefix| self.leases.records().has_fixed(ia, prefix))
             })
     }
 
@@ -232,7 +268,13 @@ impl Rule<'_, '_> {
             MessageKind::Solicit | MessageKind::Request | MessageKind::Renew | MessageKind::Rebind
         );
         // An Advertise triggers an immediate Request, and the partner may not yet know that this frontend is back.
-        has_one_responder && (self.message.kind == MessageKind::Solicit || self.may_get_two_leases())
-            || wants_leases && self.leases.session().cluster_time_at_most(self.now).is_none()
+        has_one_responder
+            && (self.message.kind == MessageKind::Solicit || self.may_get_two_leases())
+            || wants_leases
+                && self
+                    .leases
+                    .session()
+                    .cluster_time_at_most(self.now)
+                    .is_none()
     }
 }

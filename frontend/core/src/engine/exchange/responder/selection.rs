@@ -48,7 +48,12 @@ impl<'a> ClientIdentity<'a> {
         hash: impl FnOnce(&[u8]) -> u64,
     ) -> Self {
         let address = relay.map_or(packet.source, |chain| chain.innermost().header.peer_address);
-        let mut identity = Self { line: None, duid: message.client_id, address: address.octets(), hash: 0 };
+        let mut identity = Self {
+            line: None,
+            duid: message.client_id,
+            address: address.octets(),
+            hash: 0,
+        };
         identity.hash = hash(identity.bytes());
         identity
     }
@@ -74,27 +79,44 @@ pub(crate) fn choose_server(
     is_reserved: impl Fn(Prefix) -> bool,
 ) -> Result<RelationshipAt, Discard> {
     if let Some(server_duid) = message.server_id {
-        return topology.own_server_with_duid(server_duid).ok_or(Discard::OtherServer);
+        return topology
+            .own_server_with_duid(server_duid)
+            .ok_or(Discard::OtherServer);
     }
     let count = topology.relationships_on(link);
     if message.kind == MessageKind::Rebind && count > 1 {
         // Leases from another link do not count: the client's server on this link withdraws them.
         let is_on_link = |pool: &&Pool| pool.link == topology.link(link).id;
         // Nor do reserved ones, which any server may have assigned.
-        let listed = message.ias.iter().flat_map(listed_prefixes).filter(|prefix| !is_reserved(*prefix));
-        let mut pools = listed.filter_map(|prefix| topology.pool_of(prefix)).filter(is_on_link).peekable();
+        let listed = message
+            .ias
+            .iter()
+            .flat_map(listed_prefixes)
+            .filter(|prefix| !is_reserved(*prefix));
+        let mut pools = listed
+            .filter_map(|prefix| topology.pool_of(prefix))
+            .filter(is_on_link)
+            .peekable();
         if pools.peek().is_some() {
             // Only the server that assigned the leases answers this Rebind.
-            return pools.find_map(|pool| topology.own_server_of_pool(pool.id)).ok_or(Discard::NotOurs);
+            return pools
+                .find_map(|pool| topology.own_server_of_pool(pool.id))
+                .ok_or(Discard::NotOurs);
         }
     }
     let first = spread(identity.bytes(), count);
     for rank in 0..count {
-        let Some(at) = topology.relationship_on(link, (first + rank) % count) else { continue };
+        let Some(at) = topology.relationship_on(link, (first + rank) % count) else {
+            continue;
+        };
         if topology.is_own(at) {
             // Relationships share no binding updates, so joining on a merely delayed copy would cause second leases.
             let waited = attempt.is_late(topology.relationship(at));
-            return if rank == 0 || waited { Ok(at) } else { Err(Discard::NotOurs) };
+            return if rank == 0 || waited {
+                Ok(at)
+            } else {
+                Err(Discard::NotOurs)
+            };
         }
     }
     Err(Discard::NotOurs)
@@ -105,7 +127,11 @@ pub(crate) fn choose_server(
 /// Limitation: this ignores existing leases. A client that solicits after its pool moved to another relationship is
 /// offered a new lease, and the old one expires. Relationships do not exchange binding updates either, so a Rapid
 /// Commit client whose Elapsed Time is always large gets a lease from each.
-pub(crate) fn first_server(topology: &Topology, link: LinkAt, client: &[u8]) -> Option<RelationshipAt> {
+pub(crate) fn first_server(
+    topology: &Topology,
+    link: LinkAt,
+    client: &[u8],
+) -> Option<RelationshipAt> {
     topology.relationship_on(link, spread(client, topology.relationships_on(link)))
 }
 
@@ -116,14 +142,19 @@ pub(crate) fn other_servers(
     server: RelationshipAt,
 ) -> impl Iterator<Item = RelationshipAt> {
     let count = topology.relationships_on(link);
-    let own = (0..count).position(|n| topology.relationship_on(link, n) == Some(server)).unwrap_or(0);
-    let after = (1..count).filter_map(move |offset| topology.relationship_on(link, (own + offset) % count));
+    let own = (0..count)
+        .position(|n| topology.relationship_on(link, n) == Some(server))
+        .unwrap_or(0);
+    let after =
+        (1..count).filter_map(move |offset| topology.relationship_on(link, (own + offset) % count));
     after.filter(|at| topology.is_own(*at))
 }
 
 /// Which of `count` relationships of a link serves a client first; 0 when there is at most one.
 fn spread(client: &[u8], count: usize) -> usize {
-    let Ok(count) = u64::try_from(count) else { return 0 };
+    let Ok(count) = u64::try_from(count) else {
+        return 0;
+    };
     if count < 2 {
         return 0;
     }
@@ -171,7 +202,12 @@ pub(crate) struct Selection<'a> {
 impl<'a> Selection<'a> {
     /// The inputs to responder selection that do not depend on the message. `relay` is the datagram's source address
     /// if it was relayed.
-    pub(crate) fn new(leases: &Leases, at: LinkAndServer<'a>, client: &[u8], relay: Option<u128>) -> Self {
+    pub(crate) fn new(
+        leases: &Leases,
+        at: LinkAndServer<'a>,
+        client: &[u8],
+        relay: Option<u128>,
+    ) -> Self {
         let (relationship, link) = (at.relationship(), at.link_id());
         let partner = relationship.partner_of(leases.session().frontend());
         // In hot standby the primary owns all buckets, so skip the hash.
@@ -180,9 +216,14 @@ impl<'a> Selection<'a> {
             relationship,
             partner,
             own_status: leases.session().own_service(link, relay),
-            partner_status: partner
-                .map_or(ServiceStatus::HEALTHY, |partner| leases.session().service_of(partner, link, relay)),
-            bucket: if needs_bucket { at.topology.bucket_key(at.server).bucket(client) } else { 0 },
+            partner_status: partner.map_or(ServiceStatus::HEALTHY, |partner| {
+                leases.session().service_of(partner, link, relay)
+            }),
+            bucket: if needs_bucket {
+                at.topology.bucket_key(at.server).bucket(client)
+            } else {
+                0
+            },
             offered: None,
             offered_while_interrupted: false,
             is_line_ambiguous: false,

@@ -13,7 +13,14 @@ use std::collections::BTreeMap;
 
 const HINTS: [&[&str]; 2] = [
     &["2001:db8:1::1042", "2001:db8:1::1043", "2001:db8:1::1810"],
-    &["::/48", "::/56", "::/60", "::/64", "2001:db8:8000:700::/56", "2001:db8:4001::/48"],
+    &[
+        "::/48",
+        "::/56",
+        "::/60",
+        "::/64",
+        "2001:db8:8000:700::/56",
+        "2001:db8:4001::/48",
+    ],
 ];
 
 /// The leases of each IA, as text.
@@ -30,24 +37,35 @@ struct IaRequest {
 
 fn ia_request() -> impl Strategy<Value = IaRequest> {
     let hints = prop::collection::vec(0usize..12, 0..3);
-    (any::<bool>(), 0u32..3, any::<bool>(), hints).prop_map(|(is_pd, iaid, lists_own, hints)| IaRequest {
-        is_pd,
-        iaid,
-        lists_own,
-        hints,
+    (any::<bool>(), 0u32..3, any::<bool>(), hints).prop_map(|(is_pd, iaid, lists_own, hints)| {
+        IaRequest {
+            is_pd,
+            iaid,
+            lists_own,
+            hints,
+        }
     })
 }
 
 fn with_ias(message: Msg, ias: &Leases) -> Msg {
-    ias.iter().fold(message, |message, ((is_pd, iaid), leases)| {
-        let leases: Vec<_> = leases.iter().map(String::as_str).collect();
-        if *is_pd { message.pd(*iaid, &leases) } else { message.na(*iaid, &leases) }
-    })
+    ias.iter()
+        .fold(message, |message, ((is_pd, iaid), leases)| {
+            let leases: Vec<_> = leases.iter().map(String::as_str).collect();
+            if *is_pd {
+                message.pd(*iaid, &leases)
+            } else {
+                message.na(*iaid, &leases)
+            }
+        })
 }
 
 fn leases_in(answer: &Response) -> Leases {
     let live = answer.ias.iter().map(|ia| {
-        let leases = ia.leases.iter().filter(|lease| lease.2 > 0).map(|lease| lease.0.to_string());
+        let leases = ia
+            .leases
+            .iter()
+            .filter(|lease| lease.2 > 0)
+            .map(|lease| lease.0.to_string());
         ((ia.kind == IaKind::Pd, ia.iaid), leases.collect())
     });
     live.collect()
@@ -63,9 +81,25 @@ fn answer(fx: &mut Fixture, message: &Msg) -> Option<Response> {
 
 fn fixture() -> Fixture {
     let mut wire = network();
-    wire.pools.push(pool("p48", "lan", v1::IaKind::Pd, ("2001:db8:4000::", "2001:db8:400f::"), 48, 4));
-    wire.pools.push(pool("p60", "lan", v1::IaKind::Pd, ("2001:db8:6000::", "2001:db8:6000:ff0::"), 60, 8));
-    wire.relationships[0].pools.extend(["p48".into(), "p60".into()]);
+    wire.pools.push(pool(
+        "p48",
+        "lan",
+        v1::IaKind::Pd,
+        ("2001:db8:4000::", "2001:db8:400f::"),
+        48,
+        4,
+    ));
+    wire.pools.push(pool(
+        "p60",
+        "lan",
+        v1::IaKind::Pd,
+        ("2001:db8:6000::", "2001:db8:6000:ff0::"),
+        60,
+        8,
+    ));
+    wire.relationships[0]
+        .pools
+        .extend(["p48".into(), "p60".into()]);
     let mut fx = Fixture::with("fe-a", wire);
     fx.grant(PoolId(3), 0);
     fx.grant(PoolId(4), 0);

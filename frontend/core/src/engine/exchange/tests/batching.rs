@@ -18,7 +18,14 @@ fn fixture(commit_wait_ms: u32, updates_per_batch_max: usize) -> Fixture {
         messages_per_client: Some(0),
         ..Default::default()
     });
-    let mut fx = Fixture::with_limits("fe-a", wire, Limits { updates_per_batch_max, ..Limits::production() });
+    let mut fx = Fixture::with_limits(
+        "fe-a",
+        wire,
+        Limits {
+            updates_per_batch_max,
+            ..Limits::production()
+        },
+    );
     fx.wait(200);
     fx.commit();
     fx.wait(200);
@@ -33,18 +40,26 @@ fn request(fx: &mut Fixture, iaids: std::ops::Range<u32>) {
 
 /// The number of updates in each unacknowledged batch.
 fn batch_sizes(fx: &Fixture) -> Vec<usize> {
-    let sent_batches = fx
-        .to_store
-        .iter()
-        .filter_map(|sent| if let ToStore::Batch(batch) = sent { Some(batch) } else { None });
-    sent_batches.map(|batch| batch.updates.len() + batch.fixed.len()).collect()
+    let sent_batches = fx.to_store.iter().filter_map(|sent| {
+        if let ToStore::Batch(batch) = sent {
+            Some(batch)
+        } else {
+            None
+        }
+    });
+    sent_batches
+        .map(|batch| batch.updates.len() + batch.fixed.len())
+        .collect()
 }
 
 #[test]
 fn first_updates_are_sent_immediately_and_later_ones_within_50_ms() {
     let mut fx = fixture(0, 1024);
     request(&mut fx, 0..7);
-    assert_eq!(fx.engine.next_deadline(), Some(fx.now + Duration::from_millis(50)));
+    assert_eq!(
+        fx.engine.next_deadline(),
+        Some(fx.now + Duration::from_millis(50))
+    );
     fx.wait(49);
     assert_eq!(batch_sizes(&fx), [1, 1, 1, 1]);
     fx.wait(1);
@@ -78,7 +93,10 @@ fn steady_updates_and_acknowledgements_share_20_batches_a_second() {
         }
         sent_at.retain(|ms| *ms >= 500);
         assert_eq!(sent_at.len(), 20, "{sent_at:?}");
-        assert!(sent_at.windows(2).all(|pair| pair[1] - pair[0] == 50), "{sent_at:?}");
+        assert!(
+            sent_at.windows(2).all(|pair| pair[1] - pair[0] == 50),
+            "{sent_at:?}"
+        );
     }
 }
 
@@ -105,7 +123,12 @@ fn updates_are_flushed_when_partner_may_take_over() {
 #[test]
 fn a_draining_frontend_reports_renewals_without_delay() {
     let mut fx = fixture(0, 1024);
-    let address = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    let address = fx
+        .send(Msg::request().na(1, &[]))
+        .expect("a Reply")
+        .na()
+        .one()
+        .to_string();
     fx.liveness("fe-b", false);
     fx.event(StoreEvent::Draining { on: true });
     for _ in 0..8 {

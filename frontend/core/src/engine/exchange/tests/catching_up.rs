@@ -26,7 +26,10 @@ fn stall(fx: &mut Fixture, ms: u64) {
 fn assert_gets_partner_lease(mut fx: Fixture) {
     fx.lease(PARTNER_ADDR, DUID, 1, LeaseState::Active);
     let replies = fx.commit();
-    assert_eq!((replies.len(), replies[0].na().one()), (1, prefix(PARTNER_ADDR)));
+    assert_eq!(
+        (replies.len(), replies[0].na().one()),
+        (1, prefix(PARTNER_ADDR))
+    );
 }
 
 #[test]
@@ -59,7 +62,13 @@ fn no_second_lease_if_partner_answered_just_before_frontend_recovery() {
     assert!(fx.report_liveness("fe-b", true, &[], Some(&[])).is_empty());
     fx.lease(PARTNER_ADDR, DUID, 1, LeaseState::Active);
     assert!(fx.wait(2000).is_empty());
-    assert_eq!(fx.send(request()).expect("a Reply to the next copy").na().one(), prefix(PARTNER_ADDR));
+    assert_eq!(
+        fx.send(request())
+            .expect("a Reply to the next copy")
+            .na()
+            .one(),
+        prefix(PARTNER_ADDR)
+    );
 }
 
 #[test]
@@ -78,7 +87,13 @@ fn short_stall_or_known_client_needs_no_catch_up() {
     stall(&mut fx, 600);
     assert_eq!(fx.send(request()).expect("a Reply").na().one(), prefix(OWN));
     stall(&mut fx, 2000);
-    assert_eq!(fx.send(Msg::renew().na(1, &[OWN])).expect("a Reply").na().one(), prefix(OWN));
+    assert_eq!(
+        fx.send(Msg::renew().na(1, &[OWN]))
+            .expect("a Reply")
+            .na()
+            .one(),
+        prefix(OWN)
+    );
 }
 
 #[test]
@@ -87,7 +102,15 @@ fn fo_904_unresponsive_store_delays_replies_by_300_ms_without_loss() {
     stall(&mut fx, 2000);
     for client in 0..300_u16 {
         let duid = [DUID, &client.to_be_bytes()].concat();
-        assert!(fx.send(Msg::bare(msg::REQUEST).client(&duid).server(SERVER_DUID).na(1, &[])).is_none());
+        assert!(
+            fx.send(
+                Msg::bare(msg::REQUEST)
+                    .client(&duid)
+                    .server(SERVER_DUID)
+                    .na(1, &[])
+            )
+            .is_none()
+        );
     }
     assert!(fx.wait(299).is_empty());
     // Reply batches are bounded, so this takes several ticks.
@@ -96,8 +119,11 @@ fn fo_904_unresponsive_store_delays_replies_by_300_ms_without_loss() {
 
 #[test]
 fn clock_step_causes_failover_only_if_store_is_slow() {
-    let stopped_serving =
-        |fx: &Fixture| fx.to_store.iter().any(|m| matches!(m, ToStore::Heartbeat(h) if !h.serving));
+    let stopped_serving = |fx: &Fixture| {
+        fx.to_store
+            .iter()
+            .any(|m| matches!(m, ToStore::Heartbeat(h) if !h.serving))
+    };
     let mut fx = Fixture::new();
     fx.engine.clock_jumped(fx.now, Duration::MAX);
     assert!(fx.send(request()).is_none());
@@ -112,7 +138,10 @@ fn clock_step_causes_failover_only_if_store_is_slow() {
 #[test]
 fn binding_update_received_during_stall_is_applied_first() {
     let mut fx = Fixture::new();
-    assert!(fx.send(Msg::request().na(1, &[PARTNER_ADDR]).elapsed_ms(1500)).is_none());
+    assert!(
+        fx.send(Msg::request().na(1, &[PARTNER_ADDR]).elapsed_ms(1500))
+            .is_none()
+    );
     stall(&mut fx, 1000);
     assert!(fx.wait(0).is_empty());
     assert_gets_partner_lease(fx);
@@ -130,12 +159,28 @@ fn the_renewal_of_a_fixed_lease_does_not_wait() {
         confirmation: Default::default(),
         since: LogIndex(5),
         bounds: FixedBounds::from_wire(100_000, 4000),
-        lease: Some(fx.lease_record(prefix(OWN), PoolId(0), IaKind::Na, DUID, 1, LeaseState::Active).into()),
+        lease: Some(
+            fx.lease_record(
+                prefix(OWN),
+                PoolId(0),
+                IaKind::Na,
+                DUID,
+                1,
+                LeaseState::Active,
+            )
+            .into(),
+        ),
     };
     fx.event(StoreEvent::Host(HostEvent::Reservation(reservation.into())));
     fx.commit();
     stall(&mut fx, 2000);
-    assert_eq!(fx.send(Msg::renew().na(1, &[OWN])).expect("a Reply").na().one(), prefix(OWN));
+    assert_eq!(
+        fx.send(Msg::renew().na(1, &[OWN]))
+            .expect("a Reply")
+            .na()
+            .one(),
+        prefix(OWN)
+    );
 }
 
 #[test]
@@ -160,13 +205,20 @@ fn held_message_is_answered_once_after_link_id_changes() {
     let mut fx = Fixture::new();
     stall(&mut fx, 2000);
     let request = Msg::request().na(1, &[PARTNER_ADDR]).elapsed_ms(1500);
-    assert!(fx.send_relayed(&relayed("2001:db8:1::1", &[], request)).is_none());
+    assert!(
+        fx.send_relayed(&relayed("2001:db8:1::1", &[], request))
+            .is_none()
+    );
     let mut wire = network();
     wire.version = 2;
     (wire.links[0].id, wire.links[1].id) = (7, 8);
     fx.event(StoreEvent::Network(validated(wire)));
     let mut answers = fx.commit().len();
-    assert_eq!(fx.engine.status(fx.now).held_messages, 1, "awaiting a binding update");
+    assert_eq!(
+        fx.engine.status(fx.now).held_messages,
+        1,
+        "awaiting a binding update"
+    );
     for _ in 0..30 {
         answers += fx.wait(100).len();
     }
@@ -190,21 +242,41 @@ fn disconnected_frontend_defers_first_transmission_if_data_may_be_stale() {
     let added = "2001:db8:77::1";
     let messages: [&dyn Fn() -> Msg; 4] = [
         &|| Msg::renew().na(1, &[OWN]).na(2, &[PARTNER_ADDR]),
-        &|| Msg::bare(msg::REBIND).client(DUID).na(1, &[OWN]).na(2, &[PARTNER_ADDR]),
+        &|| {
+            Msg::bare(msg::REBIND)
+                .client(DUID)
+                .na(1, &[OWN])
+                .na(2, &[PARTNER_ADDR])
+        },
         &|| Msg::bare(msg::CONFIRM).client(DUID).na(1, &[added]),
         &|| Msg::request().xid([7, 7, 7]).na(1, &[added]),
     ];
     // Some clients always send an Elapsed Time of 0.
-    for ((number, message), elapsed) in messages.into_iter().enumerate().flat_map(|m| [(m, 1000), (m, 0)]) {
+    for ((number, message), elapsed) in messages
+        .into_iter()
+        .enumerate()
+        .flat_map(|m| [(m, 1000), (m, 0)])
+    {
         let mut fx = Fixture::new();
         fx.send(request()).expect("a Reply");
         fx.engine.disconnected(fx.now);
-        assert!(fx.send(message()).is_none() && fx.wait(1000).is_empty(), "message {number}");
         assert!(
-            fx.send(if elapsed > 0 { message().elapsed_ms(elapsed) } else { message() }).is_some(),
+            fx.send(message()).is_none() && fx.wait(1000).is_empty(),
+            "message {number}"
+        );
+        assert!(
+            fx.send(if elapsed > 0 {
+                message().elapsed_ms(elapsed)
+            } else {
+                message()
+            })
+            .is_some(),
             "message {number}, retransmitted"
         );
-        assert!(fx.wait(2000).is_empty(), "message {number} is answered once");
+        assert!(
+            fx.wait(2000).is_empty(),
+            "message {number} is answered once"
+        );
     }
 }
 
@@ -215,13 +287,25 @@ fn disconnected_frontend_defers_any_number_of_first_transmissions() {
     for client in 0..17_000_u16 {
         let duid = [DUID, &client.to_be_bytes()].concat();
         assert!(
-            fx.send(Msg::bare(msg::CONFIRM).client(&duid).na(1, &["2001:db8:77::1"])).is_none(),
+            fx.send(
+                Msg::bare(msg::CONFIRM)
+                    .client(&duid)
+                    .na(1, &["2001:db8:77::1"])
+            )
+            .is_none(),
             "{client}"
         );
     }
-    let confirm = || Msg::bare(msg::CONFIRM).client(DUID).na(1, &["2001:db8:77::1"]);
+    let confirm = || {
+        Msg::bare(msg::CONFIRM)
+            .client(DUID)
+            .na(1, &["2001:db8:77::1"])
+    };
     assert!(fx.send(confirm()).is_none() && fx.wait(1000).is_empty());
-    assert!(fx.send(confirm()).is_some(), "the second copy of a client whose Elapsed Time stays 0");
+    assert!(
+        fx.send(confirm()).is_some(),
+        "the second copy of a client whose Elapsed Time stays 0"
+    );
 }
 
 /// The partner served the client while disconnected from the store. This frontend reads its socket before it learns
@@ -235,7 +319,14 @@ fn messages_queued_during_stall_are_deferred_to_disconnected_partner() {
         fx.range(ADDRESSES, 8, Some("fe-b"), false);
         stall(&mut fx, 2000);
         let solicit = Msg::solicit().na(1, &[]);
-        assert!(fx.send(if rapid_commit { solicit.opt(opt::RAPID_COMMIT, &[]) } else { solicit }).is_none());
+        assert!(
+            fx.send(if rapid_commit {
+                solicit.opt(opt::RAPID_COMMIT, &[])
+            } else {
+                solicit
+            })
+            .is_none()
+        );
         assert!(fx.send(Msg::request().na(1, &[PARTNER_ADDR])).is_none());
         let mut answers = Vec::new();
         if loses_connection {
@@ -248,7 +339,8 @@ fn messages_queued_during_stall_are_deferred_to_disconnected_partner() {
         assert_eq!(answers.len(), 0, "{rapid_commit} {loses_connection}");
         fx.wait(5000);
         assert!(
-            fx.send(Msg::request().na(1, &[PARTNER_ADDR]).elapsed_ms(7000)).is_some(),
+            fx.send(Msg::request().na(1, &[PARTNER_ADDR]).elapsed_ms(7000))
+                .is_some(),
             "the partner is dead"
         );
     }

@@ -4,7 +4,9 @@ use super::fixture::{ADDRESSES, LAN, network, prefix};
 use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::Discard;
-use leasehold_model::session::{BatchOutcome, FromStore, StoreEvent, ToStore, UpdateOutcome, UpdateRefusal};
+use leasehold_model::session::{
+    BatchOutcome, FromStore, StoreEvent, ToStore, UpdateOutcome, UpdateRefusal,
+};
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{Duid, LogIndex};
 use leasehold_proto::v1;
@@ -13,7 +15,10 @@ use leasehold_proto::v1;
 fn fixture_with(change: impl FnOnce(&mut v1::Network)) -> Fixture {
     let mut wire = network();
     wire.pools[0].commit_wait_ms = 200;
-    wire.limits = Some(v1::Limits { messages_per_client: Some(0), ..v1::Limits::default() });
+    wire.limits = Some(v1::Limits {
+        messages_per_client: Some(0),
+        ..v1::Limits::default()
+    });
     change(&mut wire);
     let mut fx = Fixture::with("fe-a", wire);
     fx.commit();
@@ -28,9 +33,14 @@ fn fixture() -> Fixture {
 fn commit_batches(fx: &mut Fixture, refusal: Option<UpdateRefusal>) -> Vec<Response> {
     fx.drain();
     for message in std::mem::take(&mut fx.to_store) {
-        let ToStore::Batch(batch) = message else { continue };
+        let ToStore::Batch(batch) = message else {
+            continue;
+        };
         let refuse = |u: &leasehold_proto::lease::LeaseUpdate| {
-            refusal.map(|refusal| UpdateOutcome { prefix: u.prefix, refusal })
+            refusal.map(|refusal| UpdateOutcome {
+                prefix: u.prefix,
+                refusal,
+            })
         };
         let refused = batch.updates.iter().filter_map(refuse).collect();
         let (sequence, stamp) = (batch.sequence, fx.cluster_now());
@@ -80,12 +90,23 @@ fn fo_903_fo_106_reply_is_sent_on_commit_timeout() {
 #[test]
 fn fo_903_reply_without_commit_wait_lease_is_immediate() {
     let mut fx = fixture();
-    assert!(fx.send(Msg::solicit().na(1, &[])).is_some(), "an Advertise promises nothing");
+    assert!(
+        fx.send(Msg::solicit().na(1, &[])).is_some(),
+        "an Advertise promises nothing"
+    );
     assert!(fx.send(Msg::request().pd(1, &[])).is_some());
-    fx.lease("2001:db8:1::1810", super::message::DUID, 7, LeaseState::Active);
+    fx.lease(
+        "2001:db8:1::1810",
+        super::message::DUID,
+        7,
+        LeaseState::Active,
+    );
     let release = Msg::to_server(8).na(7, &["2001:db8:1::1810"]);
     assert!(fx.send(release).is_some());
-    assert!(fx.send(Msg::request().na(1, &[]).pd(1, &[])).is_none(), "one lease needs the commit");
+    assert!(
+        fx.send(Msg::request().na(1, &[]).pd(1, &[])).is_none(),
+        "one lease needs the commit"
+    );
 }
 
 #[test]
@@ -143,13 +164,24 @@ fn r4_clock_jump_drops_pending_replies() {
 #[test]
 fn fo_903_replies_are_immediate_when_queue_is_full() {
     let mut fx = fixture();
-    fx.lease("2001:db8:1::1810", super::message::DUID, 1, LeaseState::Active);
+    fx.lease(
+        "2001:db8:1::1810",
+        super::message::DUID,
+        1,
+        LeaseState::Active,
+    );
     let mut answered = 0;
     for n in 0..1100u32 {
         let [_, a, b, c] = n.to_be_bytes();
-        answered += usize::from(fx.send(Msg::renew().xid([a, b, c]).na(1, &["2001:db8:1::1810"])).is_some());
+        answered += usize::from(
+            fx.send(Msg::renew().xid([a, b, c]).na(1, &["2001:db8:1::1810"]))
+                .is_some(),
+        );
     }
-    assert_eq!((answered, fx.engine.counters().commit_waits_skipped), (76, 76));
+    assert_eq!(
+        (answered, fx.engine.counters().commit_waits_skipped),
+        (76, 76)
+    );
     // Due Replies are sent one batch at a time.
     let mut batch_sizes = Vec::new();
     while fx.engine.status(fx.now).pending_replies > 0 {
@@ -164,11 +196,19 @@ fn fo_903_r4_commit_wait_must_be_shorter_than_send_margin() {
         let mut wire = network();
         wire.pools[0].commit_wait_ms = wait_ms;
         leasehold_model::network::fill_defaults(&mut wire);
-        let errors = leasehold_model::network::Network::from_wire(&wire).err().unwrap_or_default();
-        errors.iter().map(|error| (error.item, error.field)).collect::<Vec<_>>()
+        let errors = leasehold_model::network::Network::from_wire(&wire)
+            .err()
+            .unwrap_or_default();
+        errors
+            .iter()
+            .map(|error| (error.item, error.field))
+            .collect::<Vec<_>>()
     };
     assert_eq!(refused(999), []);
-    assert_eq!(refused(1000), [(leasehold_model::network::Item::Pool(0), "commit_wait")]);
+    assert_eq!(
+        refused(1000),
+        [(leasehold_model::network::Item::Pool(0), "commit_wait")]
+    );
 }
 
 #[test]
@@ -183,7 +223,15 @@ fn fo_903_held_message_with_pending_reply_is_answered_once() {
     assert_eq!(fx.engine.status(fx.now).held_messages, 1);
     let duid = Duid::new(super::message::DUID).expect("a DUID");
     let index = LogIndex(fx.index);
-    assert!(fx.apply(FromStore::Lookup { link: LAN, duid, leases: vec![], index }).is_empty());
+    assert!(
+        fx.apply(FromStore::Lookup {
+            link: LAN,
+            duid,
+            leases: vec![],
+            index
+        })
+        .is_empty()
+    );
     let status = fx.engine.status(fx.now);
     assert_eq!((status.held_messages, status.pending_replies), (0, 1));
     assert_eq!(commit_batches(&mut fx, None).len(), 1);

@@ -14,21 +14,46 @@ fn confirm() -> Msg {
 #[test]
 fn sv_321_on_link_check_sets_top_level_status() {
     let mut fx = Fixture::new();
-    let on_link = fx.send(confirm().na(1, &["2001:db8:1::7", "2001:db8:11::7"]).na(2, &[])).expect("a Reply");
-    assert_eq!((on_link.status, on_link.ias.len()), (Some(status::SUCCESS), 0));
-    let off_link = fx.send(confirm().na(1, &["2001:db8:1::7"]).na(2, &["2001:db8:2::7"])).expect("a Reply");
-    assert_eq!((off_link.status, off_link.ias.len()), (Some(status::NOT_ON_LINK), 0));
+    let on_link = fx
+        .send(
+            confirm()
+                .na(1, &["2001:db8:1::7", "2001:db8:11::7"])
+                .na(2, &[]),
+        )
+        .expect("a Reply");
+    assert_eq!(
+        (on_link.status, on_link.ias.len()),
+        (Some(status::SUCCESS), 0)
+    );
+    let off_link = fx
+        .send(
+            confirm()
+                .na(1, &["2001:db8:1::7"])
+                .na(2, &["2001:db8:2::7"]),
+        )
+        .expect("a Reply");
+    assert_eq!(
+        (off_link.status, off_link.ias.len()),
+        (Some(status::NOT_ON_LINK), 0)
+    );
 }
 
 #[test]
 fn sv_322_trap_3_no_address_or_no_link_no_answer() {
     let mut fx = Fixture::new();
-    for silent in [confirm(), confirm().na(1, &[]), confirm().pd(1, &["2001:db8:8000::/56"])] {
+    for silent in [
+        confirm(),
+        confirm().na(1, &[]),
+        confirm().pd(1, &["2001:db8:8000::/56"]),
+    ] {
         assert!(fx.send(silent).is_none());
     }
     assert_eq!(fx.discarded(Discard::ConfirmWithoutAddress), 3);
     let message = confirm().na(1, &["2001:db8:1::7"]);
-    assert!(fx.send_on(3, CLIENT, 546, MULTICAST, message.as_ref()).is_none());
+    assert!(
+        fx.send_on(3, CLIENT, 546, MULTICAST, message.as_ref())
+            .is_none()
+    );
     assert_eq!(fx.discarded(Discard::UnknownLinkConfirm), 1);
 }
 
@@ -36,14 +61,22 @@ fn sv_322_trap_3_no_address_or_no_link_no_answer() {
 fn sv_323_another_clients_address_is_on_link() {
     let mut fx = Fixture::new();
     fx.lease("2001:db8:1::1810", OTHER_DUID, 1, LeaseState::Active);
-    let reply = fx.send(confirm().na(1, &["2001:db8:1::1810"])).expect("a Reply");
+    let reply = fx
+        .send(confirm().na(1, &["2001:db8:1::1810"]))
+        .expect("a Reply");
     assert_eq!((reply.status, reply.ias.len()), (Some(status::SUCCESS), 0));
 }
 
 #[test]
 fn sv_324_an_ia_pd_in_a_confirm_is_ignored() {
     let mut fx = Fixture::new();
-    let reply = fx.send(confirm().na(1, &["2001:db8:1::7"]).pd(1, &["2001:db8:77::/56"])).expect("a Reply");
+    let reply = fx
+        .send(
+            confirm()
+                .na(1, &["2001:db8:1::7"])
+                .pd(1, &["2001:db8:77::/56"]),
+        )
+        .expect("a Reply");
     assert_eq!(reply.status, Some(status::SUCCESS));
 }
 
@@ -52,11 +85,20 @@ fn sv_351_configuration_without_leases_with_or_without_a_client_id() {
     let mut fx = Fixture::new();
     for (message, client_id) in [
         (Msg::bare(msg::INFORMATION_REQUEST), None),
-        (Msg::of(msg::INFORMATION_REQUEST), Some(super::message::DUID.to_vec())),
-        (Msg::to_server(msg::INFORMATION_REQUEST), Some(super::message::DUID.to_vec())),
+        (
+            Msg::of(msg::INFORMATION_REQUEST),
+            Some(super::message::DUID.to_vec()),
+        ),
+        (
+            Msg::to_server(msg::INFORMATION_REQUEST),
+            Some(super::message::DUID.to_vec()),
+        ),
     ] {
         let reply = fx.send(message.oro(&[opt::DNS_SERVERS])).expect("a Reply");
-        assert_eq!((reply.client_id.clone(), reply.status, reply.ias.len()), (client_id, None, 0));
+        assert_eq!(
+            (reply.client_id.clone(), reply.status, reply.ias.len()),
+            (client_id, None, 0)
+        );
         assert!(reply.option(opt::DNS_SERVERS).is_some());
     }
 }

@@ -32,7 +32,10 @@ fn message_for(kind: u8, duid: &[u8], address: &str) -> Msg {
 /// The leases in `answer` with a non-zero valid lifetime.
 fn valid_leases(answer: &Response) -> Vec<String> {
     let leases = answer.ias.iter().flat_map(|ia| &ia.leases);
-    leases.filter(|(_, _, valid)| *valid > 0).map(|(prefix, _, _)| prefix.to_string()).collect()
+    leases
+        .filter(|(_, _, valid)| *valid > 0)
+        .map(|(prefix, _, _)| prefix.to_string())
+        .collect()
 }
 
 fn apply_network(fx: &mut Fixture, mut wire: v1::Network, version: u64) {
@@ -44,7 +47,9 @@ fn apply_network(fx: &mut Fixture, mut wire: v1::Network, version: u64) {
 fn r7_quarantined_lease_is_withdrawn_only_within_autonomy() {
     let (mut fx, address) = (unlimited_fixture(), "2001:db8:1::1010");
     fx.lease(address, DUID, 1, LeaseState::Abandoned);
-    let reply = fx.send(message_for(msg::RENEW, DUID, address)).expect("a Reply");
+    let reply = fx
+        .send(message_for(msg::RENEW, DUID, address))
+        .expect("a Reply");
     assert!(reply.na().leases.contains(&(prefix(address), 0, 0)));
     fx.wait(30 * 86_400_000);
     let reply = fx.send_and_wait(message_for(msg::RENEW, DUID, address).xid([9, 9, 9]));
@@ -56,9 +61,15 @@ fn sv_371_declined_address_is_never_assigned() {
     for state in [None, Some(LeaseState::Abandoned), Some(LeaseState::Reset)] {
         for committed in [false, true] {
             let mut fx = unlimited_fixture();
-            let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+            let leased = fx
+                .send(Msg::request().na(1, &[]))
+                .expect("a Reply")
+                .na()
+                .one()
+                .to_string();
             fx.commit();
-            send_checked(&mut fx, message_for(msg::DECLINE, DUID, &leased).as_ref()).expect("a Reply");
+            send_checked(&mut fx, message_for(msg::DECLINE, DUID, &leased).as_ref())
+                .expect("a Reply");
             if committed {
                 fx.commit();
             }
@@ -66,11 +77,20 @@ fn sv_371_declined_address_is_never_assigned() {
                 fx.lease(&leased, DUID, 1, state);
             }
             for (round, duid) in [DUID, OTHER_DUID, DUID].into_iter().enumerate() {
-                for kind in KINDS.into_iter().filter(|kind| *kind != msg::INFORMATION_REQUEST) {
-                    let message =
-                        message_for(kind, duid, &leased).xid([9, u8::try_from(round).unwrap_or(9), kind]);
+                for kind in KINDS
+                    .into_iter()
+                    .filter(|kind| *kind != msg::INFORMATION_REQUEST)
+                {
+                    let message = message_for(kind, duid, &leased).xid([
+                        9,
+                        u8::try_from(round).unwrap_or(9),
+                        kind,
+                    ]);
                     if let Some(answer) = send_checked(&mut fx, message.as_ref()) {
-                        assert!(!valid_leases(&answer).contains(&leased), "type {kind}: {answer:?}");
+                        assert!(
+                            !valid_leases(&answer).contains(&leased),
+                            "type {kind}: {answer:?}"
+                        );
                     }
                 }
                 fx.wait(3000);
@@ -95,13 +115,18 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
         apply_network(&mut fx, wire, 2);
         fx.wait(100_000);
         fx.commit();
-        for kind in KINDS.into_iter().filter(|kind| *kind != msg::INFORMATION_REQUEST) {
+        for kind in KINDS
+            .into_iter()
+            .filter(|kind| *kind != msg::INFORMATION_REQUEST)
+        {
             let message = message_for(kind, DUID, &leased);
             let bytes = match relayed_by {
                 None => message.as_ref().to_vec(),
                 Some(link) => relayed(link, &[(opt::INTERFACE_ID, b"x")], message),
             };
-            let Some(answer) = send_checked(&mut fx, &bytes) else { continue };
+            let Some(answer) = send_checked(&mut fx, &bytes) else {
+                continue;
+            };
             for ia in &answer.ias {
                 for (address, _, remaining) in &ia.leases {
                     assert!(
@@ -112,8 +137,11 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
             }
         }
         // A new client gets `NoAddrsAvail`.
-        let answer =
-            send_checked(&mut fx, message_for(msg::REQUEST, OTHER_DUID, &leased).as_ref()).expect("a Reply");
+        let answer = send_checked(
+            &mut fx,
+            message_for(msg::REQUEST, OTHER_DUID, &leased).as_ref(),
+        )
+        .expect("a Reply");
         assert_eq!(answer.na().status, Some(status::NO_ADDRS_AVAIL));
     }
 }
@@ -121,7 +149,9 @@ fn fo_113_lease_of_removed_pool_is_never_extended() {
 #[test]
 fn fo_113_sv_155_messages_from_removed_link_are_dropped() {
     let mut fx = unlimited_fixture();
-    let leased = fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
+    let leased = fx
+        .send(Msg::request().na(1, &[]).pd(1, &[]))
+        .expect("a Reply");
     let (address, delegated) = (leased.na().one().to_string(), leased.pd().one().to_string());
     fx.commit();
     let mut wire = unlimited_network();
@@ -133,10 +163,18 @@ fn fo_113_sv_155_messages_from_removed_link_are_dropped() {
     for kind in KINDS {
         let message = match kind {
             msg::INFORMATION_REQUEST => minimal_message(kind),
-            _ => minimal_message(kind).na(1, &[&address]).pd(1, &[&delegated]),
+            _ => minimal_message(kind)
+                .na(1, &[&address])
+                .pd(1, &[&delegated]),
         };
-        assert!(send_checked(&mut fx, message.as_ref()).is_none(), "type {kind}");
-        assert!(send_checked(&mut fx, &relayed("2001:db8:1::1", &[], message)).is_none(), "type {kind}");
+        assert!(
+            send_checked(&mut fx, message.as_ref()).is_none(),
+            "type {kind}"
+        );
+        assert!(
+            send_checked(&mut fx, &relayed("2001:db8:1::1", &[], message)).is_none(),
+            "type {kind}"
+        );
     }
     let dropped = fx.discarded(Discard::NoLink) + fx.discarded(Discard::UnknownLinkConfirm);
     assert_eq!(dropped, 2 * KINDS.len() as u64);
@@ -148,11 +186,19 @@ fn fo_113_sv_155_messages_from_removed_link_are_dropped() {
 
 #[test]
 fn pd_02_pd_04_prefixes_of_every_length_in_every_message() {
-    for kind in KINDS.into_iter().filter(|kind| *kind != msg::INFORMATION_REQUEST) {
+    for kind in KINDS
+        .into_iter()
+        .filter(|kind| *kind != msg::INFORMATION_REQUEST)
+    {
         let mut fx = unlimited_fixture();
         for length in 0..=u8::MAX {
             let before = fx.discarded(Discard::BadPrefixLength);
-            for address in ["::", "2001:db8:8000:100::", "2001:db8:8000:ffff:ffff:ffff:ffff:ffff", "ffff::"] {
+            for address in [
+                "::",
+                "2001:db8:8000:100::",
+                "2001:db8:8000:ffff:ffff:ffff:ffff:ffff",
+                "ffff::",
+            ] {
                 let data = [
                     &[0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0][..],
                     &[0, 26, 0, 25, 0, 0, 0, 1, 0, 0, 0, 2, length],
@@ -160,11 +206,16 @@ fn pd_02_pd_04_prefixes_of_every_length_in_every_message() {
                 ]
                 .concat();
                 let message = minimal_message(kind).opt(opt::IA_PD, &data);
-                let Some(answer) = send_checked(&mut fx, message.as_ref()) else { continue };
+                let Some(answer) = send_checked(&mut fx, message.as_ref()) else {
+                    continue;
+                };
                 assert!(length <= 128);
                 for ia in answer.ias.iter().filter(|ia| ia.kind == IaKind::Pd) {
                     for (assigned, _, valid) in &ia.leases {
-                        assert!(*valid == 0 || assigned.len_bits() == 56, "/{length}: {assigned}");
+                        assert!(
+                            *valid == 0 || assigned.len_bits() == 56,
+                            "/{length}: {assigned}"
+                        );
                     }
                 }
             }
@@ -178,12 +229,17 @@ fn pd_02_pd_04_prefixes_of_every_length_in_every_message() {
 #[test]
 fn sv_109_sv_110_all_repeated_options_are_counted() {
     let mut fx = unlimited_fixture();
-    let repeated = (0..250).fold(Msg::solicit(), |message, _| message.elapsed_ms(1)).na(1, &[]);
+    let repeated = (0..250)
+        .fold(Msg::solicit(), |message, _| message.elapsed_ms(1))
+        .na(1, &[]);
     send_checked(&mut fx, repeated.as_ref()).expect("an Advertise");
     let ias = (0..250).fold(Msg::solicit(), |message, _| message.na(1, &[]));
     send_checked(&mut fx, ias.as_ref()).expect("an Advertise");
     let counters = fx.engine.counters();
-    assert_eq!((counters.repeated_options, counters.repeated_iaids), (249, 249));
+    assert_eq!(
+        (counters.repeated_options, counters.repeated_iaids),
+        (249, 249)
+    );
 }
 
 #[test]
@@ -191,8 +247,13 @@ fn sv_115_sv_131_extreme_values_do_not_wrap() {
     for elapsed in [0, 1, 0x7fff, 0x8000, u16::MAX] {
         let mut fx = unlimited_fixture();
         for (iaid, xid) in [(0, [0; 3]), (u32::MAX, [0xff; 3]), (1 << 31, [0x80, 0, 0])] {
-            for kind in KINDS.into_iter().filter(|kind| *kind != msg::INFORMATION_REQUEST) {
-                let message = minimal_message(kind).xid(xid).opt(opt::ELAPSED_TIME, &elapsed.to_be_bytes());
+            for kind in KINDS
+                .into_iter()
+                .filter(|kind| *kind != msg::INFORMATION_REQUEST)
+            {
+                let message = minimal_message(kind)
+                    .xid(xid)
+                    .opt(opt::ELAPSED_TIME, &elapsed.to_be_bytes());
                 let answer = send_checked(&mut fx, message.na(iaid, &[]).pd(iaid, &[]).as_ref());
                 if kind == msg::REQUEST {
                     assert_eq!(answer.expect("a Reply").na().iaid, iaid);
@@ -261,7 +322,9 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
         for round in 0..20u64 {
             engine.drain(now, &mut to_store);
             for message in std::mem::take(&mut to_store) {
-                let ToStore::Batch(batch) = message else { continue };
+                let ToStore::Batch(batch) = message else {
+                    continue;
+                };
                 let outcome = BatchOutcome {
                     sequence: batch.sequence,
                     unseen: Default::default(),
@@ -270,11 +333,15 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
                     refused: vec![],
                 };
                 let index = LogIndex(u64::MAX - 99 + round);
-                let entry =
-                    leasehold_model::session::StreamEntry { index, events: vec![StoreEvent::Batch(outcome)] };
+                let entry = leasehold_model::session::StreamEntry {
+                    index,
+                    events: vec![StoreEvent::Batch(outcome)],
+                };
                 engine.apply(now, FromStore::Entry(entry), &mut sink);
             }
-            let message = Msg::request().xid([1, 1, u8::try_from(round).unwrap_or(0)]).na(1, &[]);
+            let message = Msg::request()
+                .xid([1, 1, u8::try_from(round).unwrap_or(0)])
+                .na(1, &[]);
             let packet = Packet {
                 bytes: message.as_ref(),
                 source: ip("fe80::c"),
@@ -289,7 +356,11 @@ fn fo_909_clocks_and_indexes_near_maximum_do_not_wrap() {
             now = now + Duration::from_secs(1);
         }
         assert_eq!(engine.counters().packets, 20);
-        let _ = (engine.status(now), engine.survival_budget(now), engine.next_deadline());
+        let _ = (
+            engine.status(now),
+            engine.survival_budget(now),
+            engine.next_deadline(),
+        );
     }
 }
 
@@ -309,7 +380,11 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
         let mut fx = unlimited_fixture();
         fx.to_store.clear();
         let name = [&[1, u8::try_from(text.len()).unwrap_or(0)][..], text, &[0]].concat();
-        let class = [&[0, 0, 0, 9, 0, u8::try_from(text.len()).unwrap_or(0)][..], text].concat();
+        let class = [
+            &[0, 0, 0, 9, 0, u8::try_from(text.len()).unwrap_or(0)][..],
+            text,
+        ]
+        .concat();
         let relay_id = [&[0, 2][..], text].concat();
         let message = Msg::bare(msg::REQUEST)
             .client(text)
@@ -331,13 +406,18 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
         // Logs, the status socket and metrics are written from these.
         let now = fx.now;
         let mut outputs = vec![
-            format!("{:?} {:?}", fx.engine.status(now), fx.engine.survival_budget(now)),
+            format!(
+                "{:?} {:?}",
+                fx.engine.status(now),
+                fx.engine.survival_budget(now)
+            ),
             format!("{:?} {:?}", fx.engine.notifications(), fx.engine.counters()),
         ];
         // The store receives the letters and digits of the name.
         let reported = format!("{:?}", fx.to_store);
         let (before, rest) = reported.split_once("fqdn: \"").unwrap_or((&reported, "\""));
-        let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "-.".contains(c));
+        let after =
+            rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || "-.".contains(c));
         assert!(after.starts_with('"'), "{text:?} got into {reported}");
         outputs.push([before, after].concat());
         let duid = Duid::new(text).expect("valid length");
@@ -345,7 +425,10 @@ fn sv_106_sec_09_client_and_relay_strings_are_never_printed_raw() {
         for output in &outputs {
             let is_plain = |c: char| c == ' ' || c.is_ascii_graphic();
             assert!(output.chars().all(is_plain), "{text:?} got into {output:?}");
-            assert!(!output.contains("h4x") && !output.contains("forged"), "{text:?} got into {output}");
+            assert!(
+                !output.contains("h4x") && !output.contains("forged"),
+                "{text:?} got into {output}"
+            );
         }
     }
 }
@@ -358,8 +441,17 @@ fn sv_311_a_delegated_prefix_of_length_128_is_not_off_link() {
     let mut fx = Fixture::with("fe-a", wire);
     let offered = fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one();
     for message in [Msg::request(), Msg::renew(), Msg::rebind()] {
-        assert_eq!(fx.send(message.pd(1, &[&format!("{offered}/128")])).unwrap().pd().one(), offered);
+        assert_eq!(
+            fx.send(message.pd(1, &[&format!("{offered}/128")]))
+                .unwrap()
+                .pd()
+                .one(),
+            offered
+        );
         fx.commit();
     }
-    assert_eq!(fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one(), offered);
+    assert_eq!(
+        fx.send(Msg::solicit().pd(1, &[])).unwrap().pd().one(),
+        offered
+    );
 }

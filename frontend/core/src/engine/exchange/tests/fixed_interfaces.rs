@@ -24,27 +24,48 @@ type Client = (&'static [u8], u32, &'static str, Option<&'static [u8]>);
 
 /// Whether the client gets the fixed address. `None` if its message is held.
 fn gets_fixed(fx: &mut Fixture, (duid, iaid, peer, mac): Client) -> Option<bool> {
-    let request = Msg::bare(msg::REQUEST).client(duid).server(SERVER_DUID).na(iaid, &[]);
-    let mut packet = relayed("2001:db8:1::1", mac.map(|mac| (79, mac)).as_slice(), request);
+    let request = Msg::bare(msg::REQUEST)
+        .client(duid)
+        .server(SERVER_DUID)
+        .na(iaid, &[]);
+    let mut packet = relayed(
+        "2001:db8:1::1",
+        mac.map(|mac| (79, mac)).as_slice(),
+        request,
+    );
     packet[18..34].copy_from_slice(&prefix(peer).ip().octets());
     Some(fx.send_relayed(&packet)?.na().one() == prefix(FIXED))
 }
 
 fn direct(bytes: &[u8]) -> Packet<'_> {
     let (source, destination) = (ip("fe80::1"), ip("ff02::1:2"));
-    Packet { bytes, source, source_port: 546, destination, interface_index: 1, link_layer: None }
+    Packet {
+        bytes,
+        source,
+        source_port: 546,
+        destination,
+        interface_index: 1,
+        link_layer: None,
+    }
 }
 
 fn by_mac(others: &[&[u8]]) -> v1::Host {
     let other_link_layers = others.iter().map(|mac| mac.to_vec()).collect();
-    v1::Host { link_layer: WIRED.to_vec(), other_link_layers, ..host(&[], &[FIXED]) }
+    v1::Host {
+        link_layer: WIRED.to_vec(),
+        other_link_layers,
+        ..host(&[], &[FIXED])
+    }
 }
 
 #[test]
 fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
     let (duid, mac, macs) = (host(DUID, &[FIXED]), by_mac(&[]), by_mac(&[WIRELESS]));
     let (opaque, firmware) = ((DUID, 1, "fe80::1", None), (DUID, 1, WIRED_EUI, None));
-    let (wired, wireless) = ((WIRED_DUID, 1, WIRED_EUI, None), (WIRED_DUID, 2, "fe80::ff:fe00:b", None));
+    let (wired, wireless) = (
+        (WIRED_DUID, 1, WIRED_EUI, None),
+        (WIRED_DUID, 2, "fe80::ff:fe00:b", None),
+    );
     let cases: [(&v1::Host, Client, Client, bool); 14] = [
         (&duid, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), true),
         (&macs, firmware, (DUID, 1, "fe80::2", Some(WIRELESS)), false),
@@ -56,9 +77,24 @@ fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
         (&duid, firmware, (DUID, 2, "fe80::2", None), true),
         (&duid, firmware, (DUID, 2, "fe80::2", Some(WIRED)), true),
         (&duid, firmware, (DUID, 2, "fe80::2", Some(WIRELESS)), false),
-        (&mac, firmware, (OTHER_DUID, 2, "fe80::2", Some(WIRED)), true),
-        (&macs, firmware, (OTHER_DUID, 2, "fe80::2", Some(WIRED)), true),
-        (&macs, firmware, (OTHER_DUID, 1, "fe80::2", Some(WIRELESS)), false),
+        (
+            &mac,
+            firmware,
+            (OTHER_DUID, 2, "fe80::2", Some(WIRED)),
+            true,
+        ),
+        (
+            &macs,
+            firmware,
+            (OTHER_DUID, 2, "fe80::2", Some(WIRED)),
+            true,
+        ),
+        (
+            &macs,
+            firmware,
+            (OTHER_DUID, 1, "fe80::2", Some(WIRELESS)),
+            false,
+        ),
         (&macs, (DUID, 2, "fe80::2", Some(WIRELESS)), firmware, false),
     ];
     for (host, first, second, is_same) in cases {
@@ -66,7 +102,11 @@ fn r10_a_fixed_lease_follows_reboots_but_stays_on_its_interface() {
         reserve(&mut fx, host, &Access::Open);
         assert_eq!(gets_fixed(&mut fx, first), Some(true), "{first:?}");
         fx.engine.disconnected(fx.now);
-        assert_eq!(gets_fixed(&mut fx, second), Some(is_same), "{second:?} after {first:?}");
+        assert_eq!(
+            gets_fixed(&mut fx, second),
+            Some(is_same),
+            "{second:?} after {first:?}"
+        );
     }
 }
 
@@ -75,7 +115,14 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
     for has_ended in [false, true] {
         let (mut fx, host) = (Fixture::new(), host(DUID, &[FIXED]));
         reserve(&mut fx, &host, &Access::Open);
-        let lease = fx.lease_record(prefix(FIXED), PoolId(0), IaKind::Na, DUID, 1, LeaseState::Active);
+        let lease = fx.lease_record(
+            prefix(FIXED),
+            PoolId(0),
+            IaKind::Na,
+            DUID,
+            1,
+            LeaseState::Active,
+        );
         let leased = Reservation {
             prefix: prefix(FIXED),
             host: Some(Host::try_from(&host).unwrap().key),
@@ -83,7 +130,13 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
             confirmation: Default::default(),
             since: LogIndex(5),
             bounds: FixedBounds::from_wire(100_000, 4000),
-            lease: Some(Lease { extra: LeaseExtra::with_interface(None, 1), ..lease }.into()),
+            lease: Some(
+                Lease {
+                    extra: LeaseExtra::with_interface(None, 1),
+                    ..lease
+                }
+                .into(),
+            ),
         };
         fx.event(StoreEvent::Host(HostEvent::Reservation(leased.into())));
         assert_eq!(gets_fixed(&mut fx, (DUID, 2, "fe80::2", None)), None);
@@ -99,8 +152,14 @@ fn r10_a_disconnected_frontend_starts_only_with_the_first_hardware_address() {
     let mut fx = Fixture::new();
     reserve(&mut fx, &by_mac(&[WIRELESS]), &Access::Open);
     fx.engine.disconnected(fx.now);
-    assert_eq!(gets_fixed(&mut fx, (DUID, 2, "fe80::2", Some(WIRELESS))), Some(false));
-    assert_eq!(gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))), Some(true));
+    assert_eq!(
+        gets_fixed(&mut fx, (DUID, 2, "fe80::2", Some(WIRELESS))),
+        Some(false)
+    );
+    assert_eq!(
+        gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))),
+        Some(true)
+    );
 }
 
 #[test]
@@ -108,7 +167,11 @@ fn r10_a_pool_lease_that_becomes_reserved_stays_on_its_interface() {
     let (mut fx, reserved, other) = (Fixture::new(), "2001:db8:1::1005", "2001:db8:1::1006");
     fx.lease(reserved, DUID, 1, LeaseState::Active);
     fx.lease(other, DUID, 2, LeaseState::Active);
-    reserve(&mut fx, &host(DUID, &[reserved]), &Access::Only(Duid::new(DUID).unwrap()));
+    reserve(
+        &mut fx,
+        &host(DUID, &[reserved]),
+        &Access::Only(Duid::new(DUID).unwrap()),
+    );
     assert!(fx.send(Msg::renew().na(2, &[other])).is_none());
     assert_eq!(fx.commit()[0].na().one(), prefix(other));
 }
@@ -119,10 +182,22 @@ fn each_ia_gets_the_host_with_its_iaid_or_else_the_one_without() {
     for (iaid, address) in [Some(0), Some(2), None].into_iter().zip(addresses) {
         let offer = fx.send(Msg::solicit().na(3, &[])).unwrap();
         assert!(!addresses.map(prefix).contains(&offer.na().one()));
-        reserve(&mut fx, &v1::Host { iaid, ..host(DUID, &[address]) }, &Access::Open);
+        reserve(
+            &mut fx,
+            &v1::Host {
+                iaid,
+                ..host(DUID, &[address])
+            },
+            &Access::Open,
+        );
     }
-    let reply = fx.send(Msg::request().na(0, &[]).na(2, &[]).na(3, &[])).unwrap();
-    assert_eq!(Vec::from_iter(reply.ias.iter().map(|ia| ia.one())), addresses.map(prefix));
+    let reply = fx
+        .send(Msg::request().na(0, &[]).na(2, &[]).na(3, &[]))
+        .unwrap();
+    assert_eq!(
+        Vec::from_iter(reply.ias.iter().map(|ia| ia.one())),
+        addresses.map(prefix)
+    );
 }
 
 #[test]
@@ -130,26 +205,46 @@ fn r10_a_direct_clients_interface_is_its_mac_address() {
     for (mac, is_same) in [(WIRED, true), (WIRELESS, false)] {
         let (mut fx, request) = (Fixture::new(), Msg::request().na(1, &[]));
         reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
-        let packet = Packet { link_layer: mac[2..].try_into().ok(), ..direct(request.as_ref()) };
+        let packet = Packet {
+            link_layer: mac[2..].try_into().ok(),
+            ..direct(request.as_ref())
+        };
         fx.engine.begin_batch(fx.now);
         fx.engine.handle(fx.now, &packet, &mut Sink::default());
         fx.engine.disconnected(fx.now);
-        assert_eq!(gets_fixed(&mut fx, (DUID, 2, WIRED_EUI, None)), Some(is_same));
+        assert_eq!(
+            gets_fixed(&mut fx, (DUID, 2, WIRED_EUI, None)),
+            Some(is_same)
+        );
     }
 }
 
 #[test]
 fn a_direct_clients_pool_lease_records_its_mac_address() {
-    let (mut fx, request) =
-        (Fixture::new(), Msg::bare(msg::REQUEST).client(DUID).server(SERVER_DUID).na(1, &[]));
-    let packet = Packet { link_layer: Some([2, 0, 0, 0, 0, 0xb]), ..direct(request.as_ref()) };
+    let (mut fx, request) = (
+        Fixture::new(),
+        Msg::bare(msg::REQUEST)
+            .client(DUID)
+            .server(SERVER_DUID)
+            .na(1, &[]),
+    );
+    let packet = Packet {
+        link_layer: Some([2, 0, 0, 0, 0, 0xb]),
+        ..direct(request.as_ref())
+    };
     assert!(fx.engine.needs_link_layer(&packet));
     fx.engine.begin_batch(fx.now);
     fx.engine.handle(fx.now, &packet, &mut Sink::default());
     // A later message without the address must not clear it.
     let lease = fx.send(request).unwrap().na().one();
     assert_eq!(
-        LeaseExtra::interface(fx.engine.leases.extra_of(lease).map(|extra| extra.unpack()).as_ref()),
+        LeaseExtra::interface(
+            fx.engine
+                .leases
+                .extra_of(lease)
+                .map(|extra| extra.unpack())
+                .as_ref()
+        ),
         0xff_fe00_000b
     );
 }
@@ -158,11 +253,20 @@ fn a_direct_clients_pool_lease_records_its_mac_address() {
 fn a_failed_mac_lookup_does_not_withdraw_a_fixed_lease() {
     let mut fx = Fixture::new();
     reserve(&mut fx, &by_mac(&[]), &Access::Open);
-    assert_eq!(gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))), Some(true));
+    assert_eq!(
+        gets_fixed(&mut fx, (DUID, 1, "fe80::1", Some(WIRED))),
+        Some(true)
+    );
     for _ in 0..2 {
-        assert_eq!(fx.send(Msg::renew().na(1, &[FIXED])).unwrap().na().one(), prefix(FIXED));
+        assert_eq!(
+            fx.send(Msg::renew().na(1, &[FIXED])).unwrap().na().one(),
+            prefix(FIXED)
+        );
     }
-    let stranger = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(SERVER_DUID).na(1, &[FIXED]);
+    let stranger = Msg::bare(msg::REQUEST)
+        .client(OTHER_DUID)
+        .server(SERVER_DUID)
+        .na(1, &[FIXED]);
     assert_ne!(fx.send(stranger).unwrap().na().one(), prefix(FIXED));
 }
 
@@ -171,7 +275,10 @@ fn only_valid_messages_on_served_links_need_a_mac_lookup() {
     let (mut fx, valid) = (Fixture::new(), Msg::solicit().na(1, &[]));
     reserve(&mut fx, &by_mac(&[]), &Access::Open);
     assert!(fx.engine.needs_link_layer(&direct(valid.as_ref())));
-    let unserved = Packet { interface_index: 99, ..direct(valid.as_ref()) };
+    let unserved = Packet {
+        interface_index: 99,
+        ..direct(valid.as_ref())
+    };
     for packet in [direct(b"junk"), direct(&[msg::SOLICIT, 0, 0, 1]), unserved] {
         assert!(!fx.engine.needs_link_layer(&packet));
     }
@@ -184,7 +291,10 @@ fn r10_a_renewal_reveals_a_second_interface_whose_mac_address_is_unknown() {
     reserve(&mut fx, &host(DUID, &[FIXED]), &Access::Open);
     assert_eq!(gets_fixed(&mut fx, (DUID, 1, WIRED_EUI, None)), Some(true));
     fx.engine.disconnected(fx.now);
-    assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
+    assert_eq!(
+        fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(),
+        prefix(other)
+    );
 }
 
 #[test]
@@ -196,7 +306,10 @@ fn r10_a_suffix_in_a_new_prefix_goes_to_the_interface_that_has_the_suffix() {
     fx.lease(other, DUID, 2, LeaseState::Active);
     reserve(&mut fx, &host(DUID, &[FIXED, added]), &Access::Open);
     fx.engine.disconnected(fx.now);
-    assert_eq!(fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(), prefix(other));
+    assert_eq!(
+        fx.send(Msg::renew().na(2, &[other])).unwrap().na().one(),
+        prefix(other)
+    );
 }
 
 #[test]
@@ -206,10 +319,14 @@ fn r10_one_load_balancing_partner_answers_all_interfaces_of_a_host() {
     let mut answered = ["fe-a", "fe-b"].map(|name| {
         let mut fx = Fixture::with(name, wire.clone());
         reserve(&mut fx, &by_mac(&[WIRELESS]), &Access::Open);
-        let answers = (0..16).zip([WIRED, WIRELESS].repeat(8)).filter_map(|(n, mac)| {
-            let solicit = Msg::bare(msg::SOLICIT).client(&[0, 4, 9, 9, 9, n]).na(1, &[]);
-            fx.send_relayed(&relayed("2001:db8:1::1", &[(79, mac)], solicit))
-        });
+        let answers = (0..16)
+            .zip([WIRED, WIRELESS].repeat(8))
+            .filter_map(|(n, mac)| {
+                let solicit = Msg::bare(msg::SOLICIT)
+                    .client(&[0, 4, 9, 9, 9, n])
+                    .na(1, &[]);
+                fx.send_relayed(&relayed("2001:db8:1::1", &[(79, mac)], solicit))
+            });
         answers.count()
     });
     answered.sort_unstable();

@@ -22,7 +22,10 @@ fn with_router(wire: v1::Network, fixed: &str, access: &Access) -> Fixture {
 fn sv_344_host_rebind_does_not_withdraw_foreign_lease() {
     let mut fx = with_router(network(), FIXED, &Access::Open);
     let reply = fx.send(Msg::rebind().pd(1, &[FOREIGN])).expect("a Reply");
-    assert_eq!((reply.pd().one(), reply.pd().lifetimes_of(FOREIGN)), (prefix(FIXED), None));
+    assert_eq!(
+        (reply.pd().one(), reply.pd().lifetimes_of(FOREIGN)),
+        (prefix(FIXED), None)
+    );
     let reply = fx.send(Msg::renew().pd(1, &[FOREIGN])).expect("a Reply");
     assert_eq!(
         reply.pd().lifetimes_of(FOREIGN),
@@ -38,8 +41,17 @@ fn sv_343_host_rebind_for_another_server_is_ignored() {
     let outside = "2001:db8:78::/56";
     let mut fx = with_router(wire, outside, &Access::Open);
     assert!(fx.send_and_wait(Msg::rebind().pd(1, &[FOREIGN])).is_none());
-    assert!(fx.send_and_wait(Msg::rebind().na(1, &["2001:db8:1::5"]).pd(1, &[])).is_none());
-    assert_eq!(fx.send(Msg::rebind().pd(1, &[outside])).expect("a Reply").pd().one(), prefix(outside));
+    assert!(
+        fx.send_and_wait(Msg::rebind().na(1, &["2001:db8:1::5"]).pd(1, &[]))
+            .is_none()
+    );
+    assert_eq!(
+        fx.send(Msg::rebind().pd(1, &[outside]))
+            .expect("a Reply")
+            .pd()
+            .one(),
+        prefix(outside)
+    );
 }
 
 #[test]
@@ -58,7 +70,10 @@ fn op_05_fixed_lease_gets_pool_options_from_any_relationship() {
     });
     let has_aftr = |fx: &mut Fixture, message: Msg| {
         let reply = fx.send(message.oro(&[opt::AFTR_NAME])).expect("a Reply");
-        reply.options.iter().any(|(code, _)| *code == opt::AFTR_NAME)
+        reply
+            .options
+            .iter()
+            .any(|(code, _)| *code == opt::AFTR_NAME)
     };
     for wire in [own, others] {
         for fixed in [FIXED, "2001:db8:8000::/52"] {
@@ -68,6 +83,9 @@ fn op_05_fixed_lease_gets_pool_options_from_any_relationship() {
             assert!(has_aftr(&mut fx, Msg::to_server(msg::INFORMATION_REQUEST)));
         }
         let mut waiting = with_router(wire, FIXED, &Access::Nobody);
-        assert!(!has_aftr(&mut waiting, Msg::to_server(msg::INFORMATION_REQUEST)));
+        assert!(!has_aftr(
+            &mut waiting,
+            Msg::to_server(msg::INFORMATION_REQUEST)
+        ));
     }
 }

@@ -9,8 +9,8 @@ use leasehold_model::session::{
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
-    UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+    RangeId, UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::net::Ipv6Addr;
@@ -70,16 +70,25 @@ pub(super) fn pool(
 
 /// Options that are sent only on request.
 pub(super) fn options(values: &[(u32, &[u8])]) -> Option<v1::DhcpOptions> {
-    let option =
-        |(code, data): &(u32, &[u8])| v1::DhcpOption { code: *code, data: data.to_vec(), forced: false };
-    Some(v1::DhcpOptions { options: values.iter().map(option).collect(), ..v1::DhcpOptions::default() })
+    let option = |(code, data): &(u32, &[u8])| v1::DhcpOption {
+        code: *code,
+        data: data.to_vec(),
+        forced: false,
+    };
+    Some(v1::DhcpOptions {
+        options: values.iter().map(option).collect(),
+        ..v1::DhcpOptions::default()
+    })
 }
 
 /// Links `lan` and `wan`; relationship `r1` of `fe-a` and `fe-b` with one pool of each kind on `lan`.
 pub(super) fn network() -> v1::Network {
     let on_link = |text: &str| {
         let p = prefix(text);
-        v1::Prefix { address: p.ip().octets().to_vec(), length_bits: u32::from(p.len_bits()) }
+        v1::Prefix {
+            address: p.ip().octets().to_vec(),
+            length_bits: u32::from(p.len_bits()),
+        }
     };
     v1::Network {
         version: 1,
@@ -101,8 +110,22 @@ pub(super) fn network() -> v1::Network {
             },
         ],
         pools: vec![
-            pool("a1", "lan", v1::IaKind::Na, ("2001:db8:1::1000", "2001:db8:1::1fff"), 128, 8),
-            pool("p1", "lan", v1::IaKind::Pd, ("2001:db8:8000::", "2001:db8:8000:ff00::"), 56, 4),
+            pool(
+                "a1",
+                "lan",
+                v1::IaKind::Na,
+                ("2001:db8:1::1000", "2001:db8:1::1fff"),
+                128,
+                8,
+            ),
+            pool(
+                "p1",
+                "lan",
+                v1::IaKind::Pd,
+                ("2001:db8:8000::", "2001:db8:8000:ff00::"),
+                56,
+                4,
+            ),
         ],
         relationships: vec![v1::Relationship {
             name: "r1".into(),
@@ -113,7 +136,10 @@ pub(super) fn network() -> v1::Network {
             ..v1::Relationship::default()
         }],
         options: options(&[
-            (23, &[ip("2001:db8::53").octets(), ip("2001:db8::54").octets()].concat()),
+            (
+                23,
+                &[ip("2001:db8::53").octets(), ip("2001:db8::54").octets()].concat(),
+            ),
             (24, b"\x07example\x03com\0"),
         ]),
         ..v1::Network::default()
@@ -174,7 +200,14 @@ impl Fixture {
 
     /// Like [`Self::with`], with a custom limit on held messages.
     pub(super) fn with_hold_limit(me: &str, wire: v1::Network, held_messages_max: usize) -> Self {
-        Self::with_limits(me, wire, Limits { held_messages_max, ..Limits::default() })
+        Self::with_limits(
+            me,
+            wire,
+            Limits {
+                held_messages_max,
+                ..Limits::default()
+            },
+        )
     }
 
     pub(super) fn with_limits(me: &str, wire: v1::Network, limits: Limits) -> Self {
@@ -193,13 +226,24 @@ impl Fixture {
 
     /// A frontend that has received its Welcome but has not loaded any leases.
     pub(super) fn loading(me: &str, wire: v1::Network) -> Self {
-        Self::loading_with(me, wire, Limits { held_messages_max: 16, ..Limits::default() })
+        Self::loading_with(
+            me,
+            wire,
+            Limits {
+                held_messages_max: 16,
+                ..Limits::default()
+            },
+        )
     }
 
     fn loading_with(me: &str, wire: v1::Network, limits: Limits) -> Self {
         let me = frontend(me);
         let mut fx = Self {
-            engine: Engine::new(Settings { frontend: me.clone(), hash_key: [9; 16], limits }),
+            engine: Engine::new(Settings {
+                frontend: me.clone(),
+                hash_key: [9; 16],
+                limits,
+            }),
             now: LocalTime::from_millis(100_000),
             index: 10,
             to_store: Vec::new(),
@@ -218,7 +262,10 @@ impl Fixture {
         ]);
         fx.engine.connected(fx.now);
         fx.drain();
-        fx.apply(FromStore::Welcome(Welcome { network: Some(validated(wire)), ..fx.welcome() }));
+        fx.apply(FromStore::Welcome(Welcome {
+            network: Some(validated(wire)),
+            ..fx.welcome()
+        }));
         fx
     }
 
@@ -244,7 +291,10 @@ impl Fixture {
     pub(super) fn resume(&mut self) -> Vec<Response> {
         self.engine.connected(self.now);
         self.drain();
-        self.apply(FromStore::Welcome(Welcome { resumed: true, ..self.welcome() }))
+        self.apply(FromStore::Welcome(Welcome {
+            resumed: true,
+            ..self.welcome()
+        }))
     }
 
     pub(super) fn load_done(&mut self) -> Vec<Response> {
@@ -280,17 +330,29 @@ impl Fixture {
 
     pub(super) fn event(&mut self, event: StoreEvent) -> Vec<Response> {
         self.index += 1;
-        self.apply(FromStore::Entry(StreamEntry { index: LogIndex(self.index), events: vec![event] }))
+        self.apply(FromStore::Entry(StreamEntry {
+            index: LogIndex(self.index),
+            events: vec![event],
+        }))
     }
 
-    pub(super) fn range(&mut self, pool: PoolId, range_index: u64, owner: Option<&str>, closed: bool) {
+    pub(super) fn range(
+        &mut self,
+        pool: PoolId,
+        range_index: u64,
+        owner: Option<&str>,
+        closed: bool,
+    ) {
         let owner = owner.map(frontend);
         let epoch = match &owner {
             Some(owner) if *owner == self.me => Epoch(EPOCH),
             Some(_) => Epoch(5),
             None => Epoch::NONE,
         };
-        let range = RangeId { pool, index: range_index };
+        let range = RangeId {
+            pool,
+            index: range_index,
+        };
         self.event(StoreEvent::Range(RangeRecord {
             range,
             owner: epoch,
@@ -351,7 +413,11 @@ impl Fixture {
     /// Delivers a lease event from another session.
     pub(super) fn lease(&mut self, address: &str, client: &[u8], iaid: u32, state: LeaseState) {
         let prefix = prefix(address);
-        let (pool, kind) = if prefix.is_address() { (ADDRESSES, IaKind::Na) } else { (PREFIXES, IaKind::Pd) };
+        let (pool, kind) = if prefix.is_address() {
+            (ADDRESSES, IaKind::Na)
+        } else {
+            (PREFIXES, IaKind::Pd)
+        };
         let lease = self.lease_record(prefix, pool, kind, client, iaid, state);
         self.event(StoreEvent::Lease(Arc::new(lease)));
     }
@@ -365,8 +431,12 @@ impl Fixture {
         iaid: u32,
         state: LeaseState,
     ) -> Lease {
-        let binding =
-            BindingKey { link: LAN, duid: Duid::new(client).expect("a DUID"), kind, iaid: Iaid(iaid) };
+        let binding = BindingKey {
+            link: LAN,
+            duid: Duid::new(client).expect("a DUID"),
+            kind,
+            iaid: Iaid(iaid),
+        };
         let until = self.cluster_now() + Duration::from_secs(1000);
         Lease {
             prefix,
@@ -404,12 +474,16 @@ impl Fixture {
             frontend: frontend(name),
             live,
             links_down: links_down.to_vec(),
-            relays_seen: relays_seen.map(|relays| relays.iter().map(|relay| ip(relay).to_bits()).collect()),
+            relays_seen: relays_seen
+                .map(|relays| relays.iter().map(|relay| ip(relay).to_bits()).collect()),
         }))
     }
 
     pub(super) fn pool_exhausted(&mut self, pool: PoolId) {
-        self.event(StoreEvent::PoolExhausted { pool, exhausted: true });
+        self.event(StoreEvent::PoolExhausted {
+            pool,
+            exhausted: true,
+        });
     }
 
     /// Sends a client's message by multicast on `lan`. Returns the answer, if there is one.
@@ -460,6 +534,9 @@ impl Fixture {
 
 impl Sink {
     pub(super) fn answers(&self) -> Vec<Response> {
-        self.sent.iter().map(|(to, bytes)| Response::decode(*to, bytes)).collect()
+        self.sent
+            .iter()
+            .map(|(to, bytes)| Response::decode(*to, bytes))
+            .collect()
     }
 }

@@ -6,8 +6,8 @@ use super::{Fixture, Msg};
 use crate::codec::wire::msg;
 use crate::engine::Limits;
 use leasehold_model::session::{
-    BatchOutcome, FromStore, Handover, LoadChunk, RangeRecord, RefusalReason, Refused, StoreEvent, ToStore,
-    Welcome,
+    BatchOutcome, FromStore, Handover, LoadChunk, RangeRecord, RefusalReason, Refused, StoreEvent,
+    ToStore, Welcome,
 };
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::{ClusterId, Epoch, LogIndex, RangeId};
@@ -23,27 +23,47 @@ fn address(client: u8) -> String {
 }
 
 fn renew(client: u8, lease_of: u8) -> Msg {
-    Msg::bare(msg::RENEW).client(&duid(client)).server(SERVER_DUID).na(1, &[&address(lease_of)])
+    Msg::bare(msg::RENEW)
+        .client(&duid(client))
+        .server(SERVER_DUID)
+        .na(1, &[&address(lease_of)])
 }
 
 /// Replaces the cluster, with another that has no leases.
 fn restore(fx: &mut Fixture, cluster: u64) {
-    let refused =
-        Refused { reason: RefusalReason::UnknownSession, detail: String::new(), leader_address: None };
+    let refused = Refused {
+        reason: RefusalReason::UnknownSession,
+        detail: String::new(),
+        leader_address: None,
+    };
     fx.apply(FromStore::Refused(refused));
     fx.engine.disconnected(fx.now);
     fx.engine.connected(fx.now);
     fx.drain();
     fx.to_store.clear();
     let (epoch, network) = (Epoch(EPOCH + cluster - 1), Some(validated(network())));
-    fx.apply(FromStore::Welcome(Welcome { cluster: ClusterId(cluster), epoch, network, ..fx.welcome() }));
-    fx.apply(FromStore::Load(LoadChunk { done: Some(LogIndex(fx.index)), ..Default::default() }));
+    fx.apply(FromStore::Welcome(Welcome {
+        cluster: ClusterId(cluster),
+        epoch,
+        network,
+        ..fx.welcome()
+    }));
+    fx.apply(FromStore::Load(LoadChunk {
+        done: Some(LogIndex(fx.index)),
+        ..Default::default()
+    }));
 }
 
 /// A frontend that has started to hand over one lease per part.
 fn handing_over() -> Fixture {
-    let mut fx =
-        Fixture::with_limits("fe-a", network(), Limits { updates_per_batch_max: 1, ..Limits::default() });
+    let mut fx = Fixture::with_limits(
+        "fe-a",
+        network(),
+        Limits {
+            updates_per_batch_max: 1,
+            ..Limits::default()
+        },
+    );
     for client in 1..=LEASES {
         fx.lease(&address(client), &duid(client), 1, LeaseState::Active);
     }
@@ -56,9 +76,16 @@ fn handing_over() -> Fixture {
 fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
     let mut answers = Vec::new();
     for message in std::mem::take(&mut fx.to_store) {
-        let ToStore::Batch(batch) = message else { continue };
+        let ToStore::Batch(batch) = message else {
+            continue;
+        };
         for lease in batch.handover.iter().flat_map(|part| &part.leases) {
-            fx.lease(&lease.prefix.to_string(), lease.binding.duid.as_bytes(), 1, LeaseState::Active);
+            fx.lease(
+                &lease.prefix.to_string(),
+                lease.binding.duid.as_bytes(),
+                1,
+                LeaseState::Active,
+            );
         }
         parts.extend(batch.handover.as_deref().cloned());
         let (sequence, stamp, unseen) = (batch.sequence, fx.cluster_now(), Default::default());
@@ -86,15 +113,27 @@ fn waiting_client_is_answered_once_its_lease_has_gone_ahead() {
     let (mut fx, mut parts) = (handing_over(), Vec::new());
     assert!(fx.send(renew(LEASES, LEASES)).is_none());
     let answers: Vec<_> = (0..3).flat_map(|_| round(&mut fx, &mut parts)).collect();
-    let [reply] = &answers[..] else { panic!("{} answers", answers.len()) };
+    let [reply] = &answers[..] else {
+        panic!("{} answers", answers.len())
+    };
     assert!(reply.na().lifetimes_of(&address(LEASES)).unwrap().1 > 0);
     assert!(parts.len() < 20);
-    assert!(fx.send(renew(1, 1)).is_some(), "this lease was among the first");
+    assert!(
+        fx.send(renew(1, 1)).is_some(),
+        "this lease was among the first"
+    );
 
     finish(&mut fx, &mut parts);
-    let mut sent: Vec<_> = parts.iter().flat_map(|part| &part.leases).map(|lease| lease.prefix).collect();
+    let mut sent: Vec<_> = parts
+        .iter()
+        .flat_map(|part| &part.leases)
+        .map(|lease| lease.prefix)
+        .collect();
     sent.sort_unstable();
-    assert_eq!(sent, Vec::from_iter((1..=LEASES).map(|client| prefix(&address(client)))));
+    assert_eq!(
+        sent,
+        Vec::from_iter((1..=LEASES).map(|client| prefix(&address(client))))
+    );
 }
 
 /// The handed-over lease would replace the restored record, and the store would then shorten the promise.
@@ -125,9 +164,15 @@ fn new_client_is_not_refused_during_a_handover() {
     let solicit = Msg::bare(msg::SOLICIT).client(&duid(200)).na(1, &[]);
     assert!(fx.send(&solicit).is_none());
     assert!(round(&mut fx, &mut parts).is_empty() && round(&mut fx, &mut parts).is_empty());
-    assert!(fx.wait(1500).is_empty(), "the store has granted nothing yet");
+    assert!(
+        fx.wait(1500).is_empty(),
+        "the store has granted nothing yet"
+    );
     let record = RangeRecord {
-        range: RangeId { pool: ADDRESSES, index: 14 },
+        range: RangeId {
+            pool: ADDRESSES,
+            index: 14,
+        },
         owner: Epoch(EPOCH + 1),
         frontend: Some(frontend("fe-a")),
         closed: false,

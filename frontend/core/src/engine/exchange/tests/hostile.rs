@@ -24,8 +24,14 @@ pub(super) const KINDS: [u8; 8] = [
 
 /// The default network without rate limits, which would drop messages before they test anything.
 pub(super) fn unlimited_network() -> v1::Network {
-    let limits = v1::Limits { messages_per_client: Some(0), ..v1::Limits::default() };
-    v1::Network { limits: Some(limits), ..network() }
+    let limits = v1::Limits {
+        messages_per_client: Some(0),
+        ..v1::Limits::default()
+    };
+    v1::Network {
+        limits: Some(limits),
+        ..network()
+    }
 }
 
 pub(super) fn unlimited_fixture() -> Fixture {
@@ -59,7 +65,9 @@ fn maximal_message(kind: u8) -> Msg {
     if kind == msg::INFORMATION_REQUEST {
         return message;
     }
-    message.na(1, &["2001:db8:1::1042", "2001:db8:1::1043"]).pd(1, &["2001:db8:8000:100::/56", "::/60"])
+    message
+        .na(1, &["2001:db8:1::1042", "2001:db8:1::1043"])
+        .pd(1, &["2001:db8:8000:100::/56", "::/60"])
 }
 
 /// The number of messages answered, discarded, held or awaiting a commit.
@@ -76,7 +84,11 @@ fn outcome_count(fx: &Fixture) -> u64 {
 pub(super) fn send_checked(fx: &mut Fixture, bytes: &[u8]) -> Option<Response> {
     let before = outcome_count(fx);
     let is_relayed = bytes.first() == Some(&msg::RELAY_FORWARD);
-    let answer = if is_relayed { fx.send_relayed(bytes) } else { fx.send(bytes) };
+    let answer = if is_relayed {
+        fx.send_relayed(bytes)
+    } else {
+        fx.send(bytes)
+    };
     assert_eq!(outcome_count(fx), before + 1, "one outcome per message");
     if let Some(answer) = &answer {
         let decoded = decode(bytes).expect("an answered message decodes");
@@ -114,14 +126,28 @@ fn sv_111_message_truncated_at_every_byte() {
             let answers = [
                 send_checked(&mut fx, cut),
                 // The enclosing Relay-forward is well formed.
-                send_checked(&mut fx, &relayed("2001:db8:1::1", &[(opt::INTERFACE_ID, b"if")], cut)),
+                send_checked(
+                    &mut fx,
+                    &relayed("2001:db8:1::1", &[(opt::INTERFACE_ID, b"if")], cut),
+                ),
             ];
-            let partial_option =
-                boundaries.iter().rfind(|start| **start <= len).map_or(&[][..], |start| &whole[*start..len]);
-            let critical =
-                [opt::CLIENT_ID, opt::SERVER_ID, opt::IA_NA, opt::IA_PD, opt::ORO, opt::RAPID_COMMIT];
+            let partial_option = boundaries
+                .iter()
+                .rfind(|start| **start <= len)
+                .map_or(&[][..], |start| &whole[*start..len]);
+            let critical = [
+                opt::CLIENT_ID,
+                opt::SERVER_ID,
+                opt::IA_NA,
+                opt::IA_PD,
+                opt::ORO,
+                opt::RAPID_COMMIT,
+            ];
             let is_cut = matches!(partial_option, [a, b, _, _, ..] if critical.contains(&u16::from_be_bytes([*a, *b])));
-            assert!(!is_cut || answers.iter().all(Option::is_none), "type {kind} cut at {len}");
+            assert!(
+                !is_cut || answers.iter().all(Option::is_none),
+                "type {kind} cut at {len}"
+            );
         }
     }
 }
@@ -129,10 +155,18 @@ fn sv_111_message_truncated_at_every_byte() {
 #[test]
 fn sv_111_relayed_message_truncated_at_every_byte() {
     let mut fx = unlimited_fixture();
-    let inner = relayed("2001:db8:1::1", &every_relay_option(), maximal_message(msg::REQUEST));
+    let inner = relayed(
+        "2001:db8:1::1",
+        &every_relay_option(),
+        maximal_message(msg::REQUEST),
+    );
     let whole = relayed("::", &every_relay_option(), inner);
     for len in 0..whole.len() {
-        assert!(send_checked(&mut fx, &whole[..len]).is_none(), "cut at {len} of {}", whole.len());
+        assert!(
+            send_checked(&mut fx, &whole[..len]).is_none(),
+            "cut at {len} of {}",
+            whole.len()
+        );
     }
     send_checked(&mut fx, &whole).expect("the complete message is answered");
 }
@@ -157,7 +191,10 @@ fn length_fields(bytes: &[u8], from: usize, to: usize, found: &mut Vec<usize>) {
     let mut at = from;
     while at + 4 <= to {
         let code = u16::from_be_bytes([bytes[at], bytes[at + 1]]);
-        let (data, end) = (at + 4, at + 4 + usize::from(u16::from_be_bytes([bytes[at + 2], bytes[at + 3]])));
+        let (data, end) = (
+            at + 4,
+            at + 4 + usize::from(u16::from_be_bytes([bytes[at + 2], bytes[at + 3]])),
+        );
         found.push(at + 2);
         match code {
             opt::IA_NA | opt::IA_PD => length_fields(bytes, data + 12, end, found),
@@ -167,7 +204,11 @@ fn length_fields(bytes: &[u8], from: usize, to: usize, found: &mut Vec<usize>) {
             opt::USER_CLASS => found.push(data),
             opt::VENDOR_CLASS => found.push(data + 4),
             opt::RELAY_MESSAGE => {
-                let header = if bytes[data] == msg::RELAY_FORWARD { 34 } else { 4 };
+                let header = if bytes[data] == msg::RELAY_FORWARD {
+                    34
+                } else {
+                    4
+                };
                 length_fields(bytes, data + header, end, found);
             }
             _ => {}
@@ -188,8 +229,16 @@ fn sv_111_every_length_field_shortened_lengthened_and_overflowing_into_its_sibli
             assert!(fields.len() > 13, "{} length fields", fields.len());
             for at in fields {
                 let actual = u16::from_be_bytes([whole[at], whole[at + 1]]);
-                let bad_lengths =
-                    [0, 1, actual / 2, actual.wrapping_sub(1), actual + 1, actual + 4, 0x7fff, 0xffff];
+                let bad_lengths = [
+                    0,
+                    1,
+                    actual / 2,
+                    actual.wrapping_sub(1),
+                    actual + 1,
+                    actual + 4,
+                    0x7fff,
+                    0xffff,
+                ];
                 for bad_length in bad_lengths {
                     let mut bytes = whole.clone();
                     bytes[at..at + 2].copy_from_slice(&bad_length.to_be_bytes());
@@ -203,21 +252,49 @@ fn sv_111_every_length_field_shortened_lengthened_and_overflowing_into_its_sibli
 #[test]
 fn sv_106_boundary_duid_lengths() {
     let mut fx = unlimited_fixture();
-    for len in [0usize, 1, 2, 3, 4, 127, 128, 129, 130, 131, 132, 255, 256, 1024, 65_000] {
+    for len in [
+        0usize, 1, 2, 3, 4, 127, 128, 129, 130, 131, 132, 255, 256, 1024, 65_000,
+    ] {
         let duid = vec![0x5a; len];
         let legal = (3..=130).contains(&len);
-        let answer = send_checked(&mut fx, Msg::bare(msg::SOLICIT).client(&duid).na(1, &[]).as_ref());
+        let answer = send_checked(
+            &mut fx,
+            Msg::bare(msg::SOLICIT).client(&duid).na(1, &[]).as_ref(),
+        );
         assert_eq!(answer.is_some(), legal, "a client's DUID of {len} bytes");
         assert!(answer.is_none_or(|answer| answer.client_id == Some(duid.clone())));
-        let before = (fx.discarded(Discard::OtherServer), fx.discarded(Discard::BadDuidLength));
-        assert!(send_checked(&mut fx, Msg::of(msg::RENEW).server(&duid).na(1, &[]).as_ref()).is_none());
-        let after = (fx.discarded(Discard::OtherServer), fx.discarded(Discard::BadDuidLength));
-        let expected = if legal { (before.0 + 1, before.1) } else { (before.0, before.1 + 1) };
+        let before = (
+            fx.discarded(Discard::OtherServer),
+            fx.discarded(Discard::BadDuidLength),
+        );
+        assert!(
+            send_checked(
+                &mut fx,
+                Msg::of(msg::RENEW).server(&duid).na(1, &[]).as_ref()
+            )
+            .is_none()
+        );
+        let after = (
+            fx.discarded(Discard::OtherServer),
+            fx.discarded(Discard::BadDuidLength),
+        );
+        let expected = if legal {
+            (before.0 + 1, before.1)
+        } else {
+            (before.0, before.1 + 1)
+        };
         assert_eq!(after, expected, "a server's DUID of {len} bytes");
         // A relay's DUID is opaque.
         if len <= 1024 {
-            let by_relay = relayed("2001:db8:1::1", &[(opt::RELAY_ID, &duid)], Msg::solicit().na(1, &[]));
-            assert!(send_checked(&mut fx, &by_relay).is_some(), "a relay's DUID of {len} bytes");
+            let by_relay = relayed(
+                "2001:db8:1::1",
+                &[(opt::RELAY_ID, &duid)],
+                Msg::solicit().na(1, &[]),
+            );
+            assert!(
+                send_checked(&mut fx, &by_relay).is_some(),
+                "a relay's DUID of {len} bytes"
+            );
         }
     }
     // An option of 65,535 bytes cannot fit in a datagram.
@@ -231,7 +308,14 @@ fn sv_106_boundary_duid_lengths() {
     // Another server's DUID, as long as ours.
     assert_eq!(OTHER_SERVER_DUID.len(), SERVER_DUID.len());
     assert!(
-        send_checked(&mut fx, Msg::of(msg::RENEW).server(OTHER_SERVER_DUID).na(1, &[]).as_ref()).is_none()
+        send_checked(
+            &mut fx,
+            Msg::of(msg::RENEW)
+                .server(OTHER_SERVER_DUID)
+                .na(1, &[])
+                .as_ref()
+        )
+        .is_none()
     );
 }
 
@@ -243,24 +327,39 @@ fn sv_111_everything_of_length_zero() {
         send_checked(&mut fx, &[kind, 0, 0, 0]);
         for code in (0..=200).chain([0xfff0, 0xffff]) {
             send_checked(&mut fx, Msg::bare(kind).opt(code, &[]).as_ref());
-            send_checked(&mut fx, minimal_message(kind).opt(code, &[]).na(1, &[]).as_ref());
+            send_checked(
+                &mut fx,
+                minimal_message(kind).opt(code, &[]).na(1, &[]).as_ref(),
+            );
             // Nested in an IA, nested in a lease, and repeated to fill a datagram.
             let empty = [code.to_be_bytes(), [0, 0]].concat();
             let ia = [&[0; 12][..], &empty].concat();
             send_checked(&mut fx, minimal_message(kind).opt(opt::IA_NA, &ia).as_ref());
             let lease = [&[0; 12][..], &[0, 5, 0, 28], &[0; 24], &empty].concat();
-            send_checked(&mut fx, minimal_message(kind).opt(opt::IA_NA, &lease).as_ref());
             send_checked(
                 &mut fx,
-                minimal_message(kind).opt(opt::VENDOR_OPTS, &[&[0; 4][..], &empty].concat()).as_ref(),
+                minimal_message(kind).opt(opt::IA_NA, &lease).as_ref(),
             );
             send_checked(
                 &mut fx,
-                &relayed("2001:db8:1::1", &[(code, &[])], minimal_message(kind).na(1, &[])),
+                minimal_message(kind)
+                    .opt(opt::VENDOR_OPTS, &[&[0; 4][..], &empty].concat())
+                    .as_ref(),
+            );
+            send_checked(
+                &mut fx,
+                &relayed(
+                    "2001:db8:1::1",
+                    &[(code, &[])],
+                    minimal_message(kind).na(1, &[]),
+                ),
             );
         }
         let zeros = [&[kind, 1, 2, 3][..], &vec![0; 65_531]].concat();
-        assert!(send_checked(&mut fx, &zeros).is_none(), "16,382 empty options");
+        assert!(
+            send_checked(&mut fx, &zeros).is_none(),
+            "16,382 empty options"
+        );
     }
     let mut fx = unlimited_fixture();
     assert!(send_checked(&mut fx, &[]).is_none());

@@ -36,7 +36,10 @@ fn sv_171_sv_175_nesting_of_0_to_40_levels() {
                 assert_eq!(answer.levels.len(), levels);
             }
         }
-        assert!(fx.engine.counters().replies + fx.engine.counters().advertises > 30, "type {kind}");
+        assert!(
+            fx.engine.counters().replies + fx.engine.counters().advertises > 30,
+            "type {kind}"
+        );
     }
 }
 
@@ -57,8 +60,12 @@ fn sv_111_a_relay_header_cut_at_every_byte_at_every_level() {
         let whole = nested(2, &message);
         for len in 0..34 {
             let before = fx.discarded(Discard::TruncatedHeader);
-            let bytes = (0..outer).fold(whole[..len].to_vec(), |inner, _| relayed("::", &[], inner));
-            assert!(send_checked(&mut fx, &bytes).is_none(), "{outer} levels around {len} bytes");
+            let bytes =
+                (0..outer).fold(whole[..len].to_vec(), |inner, _| relayed("::", &[], inner));
+            assert!(
+                send_checked(&mut fx, &bytes).is_none(),
+                "{outer} levels around {len} bytes"
+            );
             assert_eq!(fx.discarded(Discard::TruncatedHeader), before + 1);
         }
         // A relay header without a Relay Message.
@@ -73,11 +80,17 @@ fn sv_111_a_relay_header_cut_at_every_byte_at_every_level() {
 fn sv_152_sv_155_no_link_address_at_any_level() {
     for levels in 1..=RELAY_LEVELS_MAX {
         let mut fx = unlimited_fixture();
-        let bytes = (0..levels)
-            .fold(Msg::solicit().na(1, &[]).as_ref().to_vec(), |inner, _| relayed("::", &[], inner));
-        assert!(send_checked(&mut fx, &bytes).is_none(), "the interface has no link");
+        let bytes = (0..levels).fold(Msg::solicit().na(1, &[]).as_ref().to_vec(), |inner, _| {
+            relayed("::", &[], inner)
+        });
+        assert!(
+            send_checked(&mut fx, &bytes).is_none(),
+            "the interface has no link"
+        );
         assert_eq!(fx.discarded(Discard::NoLink), 1);
-        let answer = fx.send_on(1, "fe80::1d", 547, MULTICAST, &bytes).expect("the interface's link counts");
+        let answer = fx
+            .send_on(1, "fe80::1d", 547, MULTICAST, &bytes)
+            .expect("the interface's link counts");
         assert_eq!(answer.levels.len(), levels);
         answer.na().one();
     }
@@ -88,8 +101,14 @@ fn sv_177_invalid_message_types_are_dropped_when_relayed() {
     let mut fx = unlimited_fixture();
     for kind in (0..=u8::MAX).filter(|kind| !KINDS.contains(kind) && *kind != msg::RELAY_FORWARD) {
         let message = Msg::of(kind).na(1, &[]);
-        assert!(send_checked(&mut fx, &relayed("2001:db8:1::1", &[], &message)).is_none(), "type {kind}");
-        assert!(send_checked(&mut fx, message.as_ref()).is_none(), "type {kind}");
+        assert!(
+            send_checked(&mut fx, &relayed("2001:db8:1::1", &[], &message)).is_none(),
+            "type {kind}"
+        );
+        assert!(
+            send_checked(&mut fx, message.as_ref()).is_none(),
+            "type {kind}"
+        );
     }
 }
 
@@ -101,11 +120,18 @@ fn sv_174_an_echo_request_for_everything_is_bounded_by_the_answer() {
     for count in 1..=8 {
         let mut options: Vec<(u16, &[u8])> = vec![(opt::ECHO_REQUEST, &codes)];
         options.extend((0..count).map(|_| (opt::SUBSCRIBER_ID, &long[..1300 / count])));
-        send_checked(&mut fx, &relayed("2001:db8:1::1", &options, Msg::solicit().na(1, &[])));
+        send_checked(
+            &mut fx,
+            &relayed("2001:db8:1::1", &options, Msg::solicit().na(1, &[])),
+        );
     }
     // More codes than the decoder accepts.
     let codes: Vec<u8> = (0..257u16).flat_map(u16::to_be_bytes).collect();
-    let bytes = relayed("2001:db8:1::1", &[(opt::ECHO_REQUEST, &codes)], Msg::solicit().na(1, &[]));
+    let bytes = relayed(
+        "2001:db8:1::1",
+        &[(opt::ECHO_REQUEST, &codes)],
+        Msg::solicit().na(1, &[]),
+    );
     assert!(send_checked(&mut fx, &bytes).is_none());
 }
 
@@ -115,8 +141,13 @@ fn chain_lengths(fx: &Fixture) -> Vec<usize> {
         ToStore::Batch(batch) => Some(batch),
         _ => None,
     });
-    let extras = batches.flat_map(|batch| &batch.updates).filter_map(|update| update.extra.as_ref());
-    extras.filter_map(|extra| extra.relay()).map(|relay| relay.relay_chain.len()).collect()
+    let extras = batches
+        .flat_map(|batch| &batch.updates)
+        .filter_map(|update| update.extra.as_ref());
+    extras
+        .filter_map(|extra| extra.relay())
+        .map(|relay| relay.relay_chain.len())
+        .collect()
 }
 
 #[test]
@@ -131,25 +162,45 @@ fn lq_07_sec_06_stored_relay_chain_is_bounded() {
         (opt::RELAY_ID, &[0, 3, 0, 1, 2, 0, 0, 0, 0, 9]),
     ];
     let request = Msg::request().na(1, &[]).as_ref().to_vec();
-    let bytes = (0..9).fold(request.clone(), |inner, _| relayed("2001:db8:1::1", &relay_options, inner));
-    send_checked(&mut fx, &bytes).expect("a Relay-reply").na().one();
-    assert_eq!(chain_lengths(&fx), [bytes.len() - request.len() - 4], "stored verbatim");
+    let bytes = (0..9).fold(request.clone(), |inner, _| {
+        relayed("2001:db8:1::1", &relay_options, inner)
+    });
+    send_checked(&mut fx, &bytes)
+        .expect("a Relay-reply")
+        .na()
+        .one();
+    assert_eq!(
+        chain_lengths(&fx),
+        [bytes.len() - request.len() - 4],
+        "stored verbatim"
+    );
     // A relay option that fills a datagram. The store would refuse a batch with a thousand such leases.
     let mut fx = unlimited_fixture();
     fx.to_store.clear();
     let long = vec![7; 60_000];
-    send_checked(&mut fx, &relayed("2001:db8:1::1", &[(0xfff0, &long)], &request)).expect("still answered");
+    send_checked(
+        &mut fx,
+        &relayed("2001:db8:1::1", &[(0xfff0, &long)], &request),
+    )
+    .expect("still answered");
     assert_eq!(chain_lengths(&fx), [0], "the chain is not stored");
 }
 
 #[test]
 fn sv_171_answer_echoes_maximum_field_values() {
     let mut fx = unlimited_fixture();
-    let mut bytes = relayed("2001:db8:1::1", &[], Msg::solicit().xid([0xff; 3]).na(u32::MAX, &[]));
+    let mut bytes = relayed(
+        "2001:db8:1::1",
+        &[],
+        Msg::solicit().xid([0xff; 3]).na(u32::MAX, &[]),
+    );
     bytes[1] = u8::MAX;
     let answer = send_checked(&mut fx, &bytes).expect("an answer");
     assert_eq!(answer.levels[0].0.hop_count, u8::MAX);
-    assert_eq!((answer.transaction_id.0, answer.na().iaid), ([0xff; 3], u32::MAX));
+    assert_eq!(
+        (answer.transaction_id.0, answer.na().iaid),
+        ([0xff; 3], u32::MAX)
+    );
 }
 
 #[test]
@@ -158,10 +209,17 @@ fn sv_113_no_answer_is_longer_than_a_client_can_receive() {
     for length in (1200..1450).step_by(7) {
         let mut fx = unlimited_fixture();
         let id = vec![7; length];
-        let message = minimal_message(msg::REQUEST).na(1, &[]).pd(2, &[]).oro(&[23, 24]);
+        let message = minimal_message(msg::REQUEST)
+            .na(1, &[])
+            .pd(2, &[])
+            .oro(&[23, 24]);
         let bytes = relayed("2001:db8:1::1", &[(opt::INTERFACE_ID, &id)], message);
         let answer = send_checked(&mut fx, &bytes);
         let too_long = fx.discarded(Discard::ReplyTooLong);
-        assert_eq!(u64::from(answer.is_none()), too_long, "an Interface-Id of {length} bytes");
+        assert_eq!(
+            u64::from(answer.is_none()),
+            too_long,
+            "an Interface-Id of {length} bytes"
+        );
     }
 }

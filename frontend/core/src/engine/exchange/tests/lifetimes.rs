@@ -15,7 +15,11 @@ fn fixture() -> Fixture {
             field: v1::ClientField::UserClass.into(),
             values: values.iter().map(|value| value.to_vec()).collect(),
         }],
-        lifetimes: Some(v1::Lifetimes { preferred_secs, valid_secs, ..v1::Lifetimes::default() }),
+        lifetimes: Some(v1::Lifetimes {
+            preferred_secs,
+            valid_secs,
+            ..v1::Lifetimes::default()
+        }),
         ..v1::Class::default()
     };
     let mut wire = network();
@@ -46,7 +50,9 @@ fn of_class(message: Msg, class: &[u8]) -> Msg {
 fn a_class_sets_lifetimes_of_addresses_and_prefixes_alike() {
     let mut fx = fixture();
     for message in [Msg::solicit(), Msg::request()] {
-        let answer = fx.send(of_class(message.na(1, &[]).pd(2, &[]), b"short")).expect("an answer");
+        let answer = fx
+            .send(of_class(message.na(1, &[]).pd(2, &[]), b"short"))
+            .expect("an answer");
         for ia in [answer.na(), answer.pd()] {
             // The preferred lifetime comes from the first class that sets one, the valid lifetime from the next.
             assert_eq!(ia.leases[0].1, 1200);
@@ -59,23 +65,37 @@ fn a_class_sets_lifetimes_of_addresses_and_prefixes_alike() {
 #[test]
 fn class_lifetimes_are_clamped_to_pool_bounds() {
     let mut fx = fixture();
-    let reply = fx.send(of_class(Msg::request().na(1, &[]), b"long")).expect("a Reply");
-    assert_eq!((reply.na().leases[0].1, reply.na().leases[0].2), (3600, 5000));
+    let reply = fx
+        .send(of_class(Msg::request().na(1, &[]), b"long"))
+        .expect("a Reply");
+    assert_eq!(
+        (reply.na().leases[0].1, reply.na().leases[0].2),
+        (3600, 5000)
+    );
 }
 
 #[test]
 fn lifetimes_follow_current_class_membership() {
     let mut fx = fixture();
-    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::fixture::SERVER_DUID);
+    let other = Msg::bare(msg::REQUEST)
+        .client(OTHER_DUID)
+        .server(super::fixture::SERVER_DUID);
     let reply = fx.send(other.na(1, &[])).expect("a Reply");
-    assert_eq!((reply.na().leases[0].1, reply.na().leases[0].2), (3000, 4000));
+    assert_eq!(
+        (reply.na().leases[0].1, reply.na().leases[0].2),
+        (3000, 4000)
+    );
     // The same client, with and without the class.
-    let reply = fx.send(of_class(Msg::request().na(1, &[]), b"short")).expect("a Reply");
+    let reply = fx
+        .send(of_class(Msg::request().na(1, &[]), b"short"))
+        .expect("a Reply");
     let leased = reply.na().one().to_string();
     fx.commit();
     let renewed = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
     assert_eq!(renewed.na().lifetimes_of(&leased), Some((3000, 4000)));
-    let rebound = fx.send(of_class(Msg::rebind().na(1, &[&leased]), b"short")).expect("a Reply");
+    let rebound = fx
+        .send(of_class(Msg::rebind().na(1, &[&leased]), b"short"))
+        .expect("a Reply");
     assert_eq!(rebound.na().lifetimes_of(&leased), Some((1200, 2400)));
 }
 
@@ -83,22 +103,38 @@ fn lifetimes_follow_current_class_membership() {
 fn with_timers(addresses: (u32, u32), prefixes: (u32, u32)) -> Fixture {
     let mut wire = network();
     for (pool, (t1_permille, t2_permille)) in wire.pools.iter_mut().zip([addresses, prefixes]) {
-        pool.lifetimes = Some(v1::Lifetimes { t1_permille, t2_permille, ..v1::Lifetimes::default() });
+        pool.lifetimes = Some(v1::Lifetimes {
+            t1_permille,
+            t2_permille,
+            ..v1::Lifetimes::default()
+        });
     }
     Fixture::with("fe-a", wire)
 }
 
 #[test]
 fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
-    for (timers, expected) in [((0, 0), (1500, 2400)), ((100, 0), (300, 2400)), ((900, 1000), (2700, 3000))] {
+    for (timers, expected) in [
+        ((0, 0), (1500, 2400)),
+        ((100, 0), (300, 2400)),
+        ((900, 1000), (2700, 3000)),
+    ] {
         let mut fx = with_timers(timers, timers);
-        let leased = fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
+        let leased = fx
+            .send(Msg::request().na(1, &[]).pd(1, &[]))
+            .expect("a Reply");
         let (address, prefix) = (leased.na().one().to_string(), leased.pd().one().to_string());
         fx.commit();
-        for message in
-            [Msg::solicit(), Msg::solicit().rapid_commit(), Msg::request(), Msg::renew(), Msg::rebind()]
-        {
-            let answer = fx.send(message.na(1, &[&address]).pd(1, &[&prefix])).expect("an answer");
+        for message in [
+            Msg::solicit(),
+            Msg::solicit().rapid_commit(),
+            Msg::request(),
+            Msg::renew(),
+            Msg::rebind(),
+        ] {
+            let answer = fx
+                .send(message.na(1, &[&address]).pd(1, &[&prefix]))
+                .expect("an answer");
             for ia in [answer.na(), answer.pd()] {
                 assert_eq!((ia.t1, ia.t2), expected, "{timers:?}");
             }
@@ -109,7 +145,9 @@ fn sv_208_t1_and_t2_follow_the_pool_in_every_answer() {
 #[test]
 fn sv_207_all_ias_get_earliest_t1_and_t2() {
     let mut fx = with_timers((250, 900), (500, 600));
-    let reply = fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::request().na(1, &[]).pd(1, &[]))
+        .expect("a Reply");
     for ia in [reply.na(), reply.pd()] {
         assert_eq!((ia.t1, ia.t2), (750, 1800));
     }

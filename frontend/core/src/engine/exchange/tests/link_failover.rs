@@ -29,7 +29,11 @@ fn services() -> Vec<ServiceStatus> {
     let mut all = Vec::new();
     for is_live in bools {
         for is_link_up in bools {
-            all.extend(bools.map(|sees_relay| ServiceStatus { is_live, is_link_up, sees_relay }));
+            all.extend(bools.map(|sees_relay| ServiceStatus {
+                is_live,
+                is_link_up,
+                sees_relay,
+            }));
         }
     }
     all
@@ -49,9 +53,18 @@ fn fo_910_decision_table() {
             // There is no offer, or it is from `a`, or from `b`. The bucket belongs to `a`, the primary.
             for offered in [None, Some(true), Some(false)] {
                 let decide_for = |me_is_a: bool, elapsed_ms, retransmitted: bool| {
-                    let (partner, own_status, partner_status) =
-                        if me_is_a { (&b, status_a, status_b) } else { (&a, status_b, status_a) };
-                    let by_me = |by_a: bool| if by_a == me_is_a { OfferedBy::Me } else { OfferedBy::Partner };
+                    let (partner, own_status, partner_status) = if me_is_a {
+                        (&b, status_a, status_b)
+                    } else {
+                        (&a, status_b, status_a)
+                    };
+                    let by_me = |by_a: bool| {
+                        if by_a == me_is_a {
+                            OfferedBy::Me
+                        } else {
+                            OfferedBy::Partner
+                        }
+                    };
                     let offered = offered.map(by_me);
                     let turn = Selection {
                         relationship,
@@ -80,16 +93,31 @@ fn fo_910_decision_table() {
                 match (status_a.is_live, status_b.is_live) {
                     (true, true) => {
                         let by_a = reached.or(offered).unwrap_or(true);
-                        assert_eq!(answers, [by_a, !by_a], "{status_a:?} {status_b:?} {offered:?}");
+                        assert_eq!(
+                            answers,
+                            [by_a, !by_a],
+                            "{status_a:?} {status_b:?} {offered:?}"
+                        );
                     }
                     (true, false) => {
-                        assert_eq!(answers, [true, reached == Some(false)], "{status_a:?} {status_b:?}")
+                        assert_eq!(
+                            answers,
+                            [true, reached == Some(false)],
+                            "{status_a:?} {status_b:?}"
+                        )
                     }
                     (false, true) => {
-                        assert_eq!(answers, [reached == Some(true), true], "{status_a:?} {status_b:?}")
+                        assert_eq!(
+                            answers,
+                            [reached == Some(true), true],
+                            "{status_a:?} {status_b:?}"
+                        )
                     }
                     (false, false) => {
-                        assert_eq!(answers, [true; 2], "neither can tell whether the other is there")
+                        assert_eq!(
+                            answers, [true; 2],
+                            "neither can tell whether the other is there"
+                        )
                     }
                 }
                 for me_is_a in [true, false] {
@@ -108,13 +136,31 @@ fn fo_206_deferred_messages_are_answered_when_partner_link_goes_down() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     assert!(fx.send(Msg::solicit().xid([2, 2, 2]).na(2, &[])).is_none());
-    assert!(fx.report_liveness("fe-a", true, &[WAN], None).is_empty(), "another link");
+    assert!(
+        fx.report_liveness("fe-a", true, &[WAN], None).is_empty(),
+        "another link"
+    );
     let answers = fx.report_liveness("fe-a", true, &[LAN, WAN], None);
-    assert_eq!(answers.iter().map(|a| a.na().iaid).collect::<Vec<_>>(), [2, 1], "the latest first");
-    assert!(fx.send(Msg::solicit().xid([3, 3, 3]).na(3, &[])).is_some(), "new messages too");
-    assert_eq!(fx.engine.counters().answered_because(Cause::PartnerLinkDown), 3);
+    assert_eq!(
+        answers.iter().map(|a| a.na().iaid).collect::<Vec<_>>(),
+        [2, 1],
+        "the latest first"
+    );
+    assert!(
+        fx.send(Msg::solicit().xid([3, 3, 3]).na(3, &[])).is_some(),
+        "new messages too"
+    );
+    assert_eq!(
+        fx.engine
+            .counters()
+            .answered_because(Cause::PartnerLinkDown),
+        3
+    );
     fx.report_liveness("fe-a", true, &[], None);
-    assert!(fx.send(Msg::solicit().xid([4, 4, 4]).na(4, &[])).is_none(), "it serves again");
+    assert!(
+        fx.send(Msg::solicit().xid([4, 4, 4]).na(4, &[])).is_none(),
+        "it serves again"
+    );
 }
 
 /// Frontends apply a new configuration at different times, so both the old and the new partner may have dropped the
@@ -125,13 +171,20 @@ fn fo_913_deferred_message_is_answered_when_partner_is_replaced() {
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     let mut later = network();
     later.version = 2;
-    assert!(fx.event(StoreEvent::Network(validated(later.clone()))).is_empty(), "the same partner has it");
+    assert!(
+        fx.event(StoreEvent::Network(validated(later.clone())))
+            .is_empty(),
+        "the same partner has it"
+    );
     later.relationships[0].primary = "fe-c".into();
     later.version = 3;
     assert_eq!(fx.event(StoreEvent::Network(validated(later))).len(), 1);
     assert_eq!(fx.engine.status(fx.now).held_messages, 0);
     fx.liveness("fe-c", true);
-    assert!(fx.send(Msg::solicit().xid([2, 2, 2]).na(2, &[])).is_none(), "deferred to the new partner");
+    assert!(
+        fx.send(Msg::solicit().xid([2, 2, 2]).na(2, &[])).is_none(),
+        "deferred to the new partner"
+    );
 }
 
 #[test]
@@ -164,7 +217,11 @@ fn fo_206_frontend_defers_when_own_link_is_marked_down() {
     fx.report_liveness("fe-b", true, &[], None);
     assert!(fx.send(Msg::solicit().xid([3, 3, 3]).na(1, &[])).is_none());
     fx.report_liveness("fe-a", true, &[], None);
-    assert_eq!(fx.commit().len(), 1, "link recovered, deferred message answered");
+    assert_eq!(
+        fx.commit().len(),
+        1,
+        "link recovered, deferred message answered"
+    );
 }
 
 #[test]
@@ -182,11 +239,18 @@ fn irrelevant_liveness_report_keeps_held_message_and_deadline() {
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     fx.wait(1500);
     fx.report_liveness("fe-b", false, &[], None);
-    assert!(fx.report_liveness("fe-b", true, &[], None).is_empty(), "the bucket is still the partner's");
+    assert!(
+        fx.report_liveness("fe-b", true, &[], None).is_empty(),
+        "the bucket is still the partner's"
+    );
     assert_eq!(fx.engine.status(fx.now).held_messages, 1);
     let held = fx.engine.counters().held;
     assert!(fx.wait(500).is_empty());
-    assert_eq!((fx.engine.status(fx.now).held_messages, held), (0, 1), "two seconds since it came");
+    assert_eq!(
+        (fx.engine.status(fx.now).held_messages, held),
+        (0, 1),
+        "two seconds since it came"
+    );
 }
 
 #[test]
@@ -197,23 +261,45 @@ fn relayed_message_is_answered_by_partner_that_sees_relay() {
         fx.report_liveness("fe-b", true, &[], Some(&[]));
         fx.commit();
     }
-    assert!(b.send_relayed(&through_relay()).is_none(), "neither partner has reported the relay");
+    assert!(
+        b.send_relayed(&through_relay()).is_none(),
+        "neither partner has reported the relay"
+    );
     b.report_liveness("fe-b", true, &[], Some(&[RELAY]));
-    assert_eq!(b.engine.status(b.now).held_messages, 0, "its own relay list also triggers re-evaluation");
+    assert_eq!(
+        b.engine.status(b.now).held_messages,
+        0,
+        "its own relay list also triggers re-evaluation"
+    );
     assert_eq!(b.engine.counters().answered_because(Cause::RelayUnseen), 1);
     a.report_liveness("fe-b", true, &[], Some(&[RELAY]));
-    let again = relayed("2001:db8:1::1", &[], Msg::solicit().xid([2, 2, 2]).na(1, &[]));
+    let again = relayed(
+        "2001:db8:1::1",
+        &[],
+        Msg::solicit().xid([2, 2, 2]).na(1, &[]),
+    );
     assert!(b.send_relayed(&again).is_some());
-    assert!(a.send_relayed(&again).is_none(), "the store's relay list decides");
+    assert!(
+        a.send_relayed(&again).is_none(),
+        "the store's relay list decides"
+    );
     // The relay reaches both, so the bucket's owner, the primary, answers.
-    let both = relayed("2001:db8:1::1", &[], Msg::solicit().xid([3, 3, 3]).na(1, &[]));
+    let both = relayed(
+        "2001:db8:1::1",
+        &[],
+        Msg::solicit().xid([3, 3, 3]).na(1, &[]),
+    );
     for fx in [&mut a, &mut b] {
         fx.report_liveness("fe-a", true, &[], Some(&[RELAY]));
     }
     assert!(a.send_relayed(&both).is_some() && b.send_relayed(&both).is_none());
     // A partner with too many relays to list is assumed to see all of them.
     b.report_liveness("fe-a", true, &[], None);
-    let unknown = relayed("2001:db8:1::1", &[], Msg::solicit().xid([4, 4, 4]).na(1, &[]));
+    let unknown = relayed(
+        "2001:db8:1::1",
+        &[],
+        Msg::solicit().xid([4, 4, 4]).na(1, &[]),
+    );
     assert!(b.send_relayed(&unknown).is_none());
     assert!(
         b.send(Msg::solicit().xid([5, 5, 5]).na(1, &[])).is_none(),
@@ -232,7 +318,11 @@ fn reports(fx: &mut Fixture) -> Vec<Vec<LinkReport>> {
 }
 
 fn report(link: LinkId, received: u64, unanswered: u64) -> LinkReport {
-    LinkReport { link, received, unanswered }
+    LinkReport {
+        link,
+        received,
+        unanswered,
+    }
 }
 
 #[test]
@@ -242,7 +332,13 @@ fn fo_206_heartbeats_report_received_and_unanswered_per_link() {
     reports(&mut fx);
     let message = Msg::solicit().na(1, &[]);
     fx.send(message.clone());
-    fx.send_on(2, "fe80::9", 546, MULTICAST, Msg::of(msg::INFORMATION_REQUEST).as_ref());
+    fx.send_on(
+        2,
+        "fe80::9",
+        546,
+        MULTICAST,
+        Msg::of(msg::INFORMATION_REQUEST).as_ref(),
+    );
     fx.wait(200);
     assert_eq!(reports(&mut fx), [[report(LAN, 1, 0), report(WAN, 1, 0)]]);
     fx.wait(800);
@@ -250,7 +346,11 @@ fn fo_206_heartbeats_report_received_and_unanswered_per_link() {
     assert!(fx.send(message).is_some(), "the partner did not answer it");
     fx.send(Msg::solicit().xid([2, 2, 2]).na(1, &[]).elapsed_ms(10_000));
     fx.wait(200);
-    assert_eq!(reports(&mut fx), [[report(LAN, 2, 1)]], "Elapsed Time alone does not count");
+    assert_eq!(
+        reports(&mut fx),
+        [[report(LAN, 2, 1)]],
+        "Elapsed Time alone does not count"
+    );
     fx.wait(200);
     assert_eq!(reports(&mut fx), [[]], "each is reported once");
 }
@@ -277,7 +377,9 @@ fn refused_clients_retry_is_not_counted_as_unanswered() {
     fx.pool_exhausted(ADDRESSES);
     fx.wait(200);
     reports(&mut fx);
-    let answer = fx.send(Msg::solicit().na(1, &[]).elapsed_ms(3000)).expect("an Advertise");
+    let answer = fx
+        .send(Msg::solicit().na(1, &[]).elapsed_ms(3000))
+        .expect("an Advertise");
     assert_eq!(answer.na().status, Some(status::NO_ADDRS_AVAIL));
     fx.wait(200);
     assert_eq!(reports(&mut fx), [[report(LAN, 1, 0)]]);
@@ -324,25 +426,39 @@ fn fo_206_carrier_loss_triggers_immediate_heartbeat() {
 
 fn was_reported(fx: &Fixture, kind: UpdateKind) -> bool {
     fx.to_store.iter().any(|message| match message {
-        ToStore::Batch(batch) => batch.updates.iter().any(|u| u.prefix == prefix(LEASED) && u.kind == kind),
+        ToStore::Batch(batch) => batch
+            .updates
+            .iter()
+            .any(|u| u.prefix == prefix(LEASED) && u.kind == kind),
         _ => false,
     })
 }
 
 #[test]
 fn fo_206_unhandled_release_or_decline_is_applied_after_two_seconds() {
-    for (kind, update) in [(msg::RELEASE, UpdateKind::Release), (msg::DECLINE, UpdateKind::Decline)] {
+    for (kind, update) in [
+        (msg::RELEASE, UpdateKind::Release),
+        (msg::DECLINE, UpdateKind::Decline),
+    ] {
         let mut fx = Fixture::with("fe-b", network());
         fx.lease(LEASED, DUID, 1, LeaseState::Active);
         fx.to_store.clear();
         assert!(fx.send(Msg::to_server(kind).na(1, &[LEASED])).is_none());
         assert!(fx.wait(1999).is_empty());
         let late = fx.wait(1);
-        assert_eq!((late.len(), late[0].status), (1, Some(status::SUCCESS)), "the client may still wait");
+        assert_eq!(
+            (late.len(), late[0].status),
+            (1, Some(status::SUCCESS)),
+            "the client may still wait"
+        );
         assert!(was_reported(&fx, update));
         assert_eq!(fx.engine.counters().answered_because(Cause::Unhandled), 1);
         fx.wait(200);
-        let reported: u64 = reports(&mut fx).iter().flatten().map(|r| r.unanswered).sum();
+        let reported: u64 = reports(&mut fx)
+            .iter()
+            .flatten()
+            .map(|r| r.unanswered)
+            .sum();
         assert_eq!(reported, 1, "counted as unanswered");
     }
 }
@@ -350,10 +466,17 @@ fn fo_206_unhandled_release_or_decline_is_applied_after_two_seconds() {
 #[test]
 fn release_handled_by_partner_is_dropped() {
     let mut fx = Fixture::with("fe-b", network());
-    for (after, xid) in [(LeaseState::Active, 1), (LeaseState::Released, 2), (LeaseState::Free, 3)] {
+    for (after, xid) in [
+        (LeaseState::Active, 1),
+        (LeaseState::Released, 2),
+        (LeaseState::Free, 3),
+    ] {
         fx.lease(LEASED, DUID, 1, LeaseState::Active);
         fx.to_store.clear();
-        assert!(fx.send(Msg::to_server(msg::RELEASE).xid([xid; 3]).na(1, &[LEASED])).is_none());
+        assert!(
+            fx.send(Msg::to_server(msg::RELEASE).xid([xid; 3]).na(1, &[LEASED]))
+                .is_none()
+        );
         fx.wait(1000);
         // `Active` means that the client renewed the lease at the partner after all.
         fx.lease(LEASED, DUID, 1, after);
@@ -369,13 +492,19 @@ fn deferred_release_is_dropped_while_disconnected() {
     let mut fx = Fixture::with("fe-b", network());
     fx.lease(LEASED, DUID, 1, LeaseState::Active);
     fx.to_store.clear();
-    assert!(fx.send(Msg::to_server(msg::RELEASE).na(1, &[LEASED])).is_none());
+    assert!(
+        fx.send(Msg::to_server(msg::RELEASE).na(1, &[LEASED]))
+            .is_none()
+    );
     fx.engine.disconnected(fx.now);
     assert!(fx.wait(2000).is_empty());
     assert_eq!(fx.discarded(Discard::NotOurs), 1);
     // A Release that ends no lease is dropped as well.
     let mut fx = Fixture::with("fe-b", network());
-    assert!(fx.send(Msg::to_server(msg::RELEASE).na(1, &[LEASED])).is_none());
+    assert!(
+        fx.send(Msg::to_server(msg::RELEASE).na(1, &[LEASED]))
+            .is_none()
+    );
     assert!(fx.wait(2000).is_empty());
     assert_eq!(fx.discarded(Discard::NotOurs), 1);
 }

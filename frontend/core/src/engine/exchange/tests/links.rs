@@ -12,16 +12,28 @@ fn info_request() -> Msg {
 }
 
 fn is_wan(answer: Option<Response>) -> Option<bool> {
-    let servers = answer?.option(opt::DNS_SERVERS).expect("asked for").to_vec();
+    let servers = answer?
+        .option(opt::DNS_SERVERS)
+        .expect("asked for")
+        .to_vec();
     Some(servers == ip("2001:db8::99").octets())
 }
 
 #[test]
 fn sv_151_direct_messages_come_from_the_receiving_interfaces_link() {
     let mut fx = Fixture::new();
-    assert_eq!(is_wan(fx.send_on(1, CLIENT, 546, MULTICAST, info_request().as_ref())), Some(false));
-    assert_eq!(is_wan(fx.send_on(2, CLIENT, 546, MULTICAST, info_request().as_ref())), Some(true));
-    assert_eq!(is_wan(fx.send_on(3, CLIENT, 546, MULTICAST, info_request().as_ref())), None);
+    assert_eq!(
+        is_wan(fx.send_on(1, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        Some(false)
+    );
+    assert_eq!(
+        is_wan(fx.send_on(2, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        Some(true)
+    );
+    assert_eq!(
+        is_wan(fx.send_on(3, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        None
+    );
     assert_eq!(fx.discarded(Discard::NoLink), 1, "SV-155");
 }
 
@@ -42,7 +54,13 @@ fn sv_151_source_address_does_not_select_link() {
         "the interface has no link, and the source is ignored"
     );
     assert_eq!(
-        is_wan(fx.send_on(1, "2001:db8:2::9", 546, "ff05::1:3", info_request().as_ref())),
+        is_wan(fx.send_on(
+            1,
+            "2001:db8:2::9",
+            546,
+            "ff05::1:3",
+            info_request().as_ref()
+        )),
         None,
         "site-scoped multicast may come from another link"
     );
@@ -52,7 +70,11 @@ fn sv_151_source_address_does_not_select_link() {
 #[test]
 fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     let mut fx = Fixture::new();
-    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one();
+    let leased = fx
+        .send(Msg::request().na(1, &[]))
+        .expect("a Reply")
+        .na()
+        .one();
     fx.commit();
     fx.to_store.clear();
     let (lan_source, address) = ("2001:db8:1::9", leased.ip().to_string());
@@ -60,8 +82,14 @@ fn sv_151_a_host_of_one_link_can_neither_release_nor_take_leases_of_another() {
     let released = Msg::to_server(msg::RELEASE).na(1, &[&address]);
     fx.send_on(2, lan_source, 546, MULTICAST, released.as_ref());
     assert!(
-        fx.send_on(2, lan_source, 546, MULTICAST, Msg::solicit().na(1, &[]).as_ref())
-            .is_none_or(|answer| { answer.ias.iter().all(|ia| ia.leases.is_empty()) })
+        fx.send_on(
+            2,
+            lan_source,
+            546,
+            MULTICAST,
+            Msg::solicit().na(1, &[]).as_ref()
+        )
+        .is_none_or(|answer| { answer.ias.iter().all(|ia| ia.leases.is_empty()) })
     );
     fx.drain();
     let reported = fx.to_store.iter().any(|message| {
@@ -80,24 +108,41 @@ fn sv_152_trap_6_innermost_nonzero_link_address_wins() {
     assert_eq!(is_wan(fx.send_relayed(&lan(wan(plain())))), Some(true));
     assert_eq!(is_wan(fx.send_relayed(&wan(lan(plain())))), Some(false));
     assert_eq!(is_wan(fx.send_relayed(&wan(bridge(plain())))), Some(true));
-    assert_eq!(is_wan(fx.send_relayed(&bridge(wan(bridge(plain()))))), Some(true));
+    assert_eq!(
+        is_wan(fx.send_relayed(&bridge(wan(bridge(plain()))))),
+        Some(true)
+    );
 }
 
 #[test]
 fn sv_152_zero_link_addresses_select_receiving_interface() {
     let mut fx = Fixture::new();
     let bridged = relayed("::", &[], info_request());
-    assert_eq!(is_wan(fx.send_on(2, "fe80::1d", 547, MULTICAST, &bridged)), Some(true));
-    assert_eq!(is_wan(fx.send_relayed(&bridged)), None, "the interface has no link");
+    assert_eq!(
+        is_wan(fx.send_on(2, "fe80::1d", 547, MULTICAST, &bridged)),
+        Some(true)
+    );
+    assert_eq!(
+        is_wan(fx.send_relayed(&bridged)),
+        None,
+        "the interface has no link"
+    );
 }
 
 #[test]
 fn sv_153_an_interface_id_selects_where_the_address_cannot() {
     let mut fx = Fixture::new();
-    let by_id = |address: &str, id: &[u8]| relayed(address, &[(opt::INTERFACE_ID, id)], info_request());
+    let by_id =
+        |address: &str, id: &[u8]| relayed(address, &[(opt::INTERFACE_ID, id)], info_request());
     assert_eq!(is_wan(fx.send_relayed(&by_id("::", b"port-7"))), Some(true));
-    assert_eq!(is_wan(fx.send_relayed(&by_id("fe80::1", b"port-7"))), Some(true));
-    assert_eq!(is_wan(fx.send_relayed(&by_id("2001:db8:1::1", b"port-7"))), Some(false));
+    assert_eq!(
+        is_wan(fx.send_relayed(&by_id("fe80::1", b"port-7"))),
+        Some(true)
+    );
+    assert_eq!(
+        is_wan(fx.send_relayed(&by_id("2001:db8:1::1", b"port-7"))),
+        Some(false)
+    );
     assert_eq!(
         is_wan(fx.send_relayed(&by_id("fe80::1", b"port-8"))),
         None,
@@ -109,20 +154,42 @@ fn sv_153_an_interface_id_selects_where_the_address_cannot() {
 fn sv_154_any_prefix_of_a_link_selects_it() {
     let mut fx = Fixture::new();
     for address in ["2001:db8:1::1", "2001:db8:11:0:ffff::1"] {
-        assert_eq!(is_wan(fx.send_relayed(&relayed(address, &[], info_request()))), Some(false));
+        assert_eq!(
+            is_wan(fx.send_relayed(&relayed(address, &[], info_request()))),
+            Some(false)
+        );
     }
-    assert_eq!(is_wan(fx.send_relayed(&relayed("2001:db8:3::1", &[], info_request()))), None);
+    assert_eq!(
+        is_wan(fx.send_relayed(&relayed("2001:db8:3::1", &[], info_request()))),
+        None
+    );
 }
 
 #[test]
 fn an_interface_that_appears_later_or_changes_its_index_is_served() {
     let mut fx = Fixture::with("fe-a", network());
-    let eth = |index| vec![Interface { index, name: "eth9".into(), link: Some("wan".into()), relays: false }];
+    let eth = |index| {
+        vec![Interface {
+            index,
+            name: "eth9".into(),
+            link: Some("wan".into()),
+            relays: false,
+        }]
+    };
     fx.engine.set_interfaces(eth(9));
-    assert_eq!(is_wan(fx.send_on(9, CLIENT, 546, MULTICAST, info_request().as_ref())), Some(true));
-    assert_eq!(is_wan(fx.send_on(1, CLIENT, 546, MULTICAST, info_request().as_ref())), None);
+    assert_eq!(
+        is_wan(fx.send_on(9, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        Some(true)
+    );
+    assert_eq!(
+        is_wan(fx.send_on(1, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        None
+    );
     fx.engine.set_interfaces(eth(12));
-    assert_eq!(is_wan(fx.send_on(12, CLIENT, 546, MULTICAST, info_request().as_ref())), Some(true));
+    assert_eq!(
+        is_wan(fx.send_on(12, CLIENT, 546, MULTICAST, info_request().as_ref())),
+        Some(true)
+    );
     fx.engine.set_interfaces(vec![Interface {
         index: 1,
         name: "x".into(),
@@ -132,7 +199,8 @@ fn an_interface_that_appears_later_or_changes_its_index_is_served() {
     let warnings = fx.engine.survival_budget(fx.now).warnings;
     assert!(
         warnings[0].contains("interface x are not being served")
-            && warnings[0].ends_with("`wam`, but the network file has no such [[link]]; did you mean `wan`?"),
+            && warnings[0]
+                .ends_with("`wam`, but the network file has no such [[link]]; did you mean `wan`?"),
         "{warnings:?}"
     );
 }

@@ -9,7 +9,10 @@ use leasehold_proto::types::{Duid, IaKind, LogIndex};
 use std::sync::Arc;
 
 fn lookups(fx: &Fixture) -> usize {
-    fx.to_store.iter().filter(|message| matches!(message, ToStore::Lookup { .. })).count()
+    fx.to_store
+        .iter()
+        .filter(|message| matches!(message, ToStore::Lookup { .. }))
+        .count()
 }
 
 /// A frontend that owns a range but is still loading.
@@ -22,11 +25,26 @@ fn loading() -> Fixture {
 }
 
 fn answer_lookup(fx: &mut Fixture, known: bool) -> Vec<super::Response> {
-    let record =
-        fx.lease_record(prefix("2001:db8:1::1810"), ADDRESSES, IaKind::Na, DUID, 1, LeaseState::Active);
-    let leases = if known { vec![Arc::new(record)] } else { vec![] };
+    let record = fx.lease_record(
+        prefix("2001:db8:1::1810"),
+        ADDRESSES,
+        IaKind::Na,
+        DUID,
+        1,
+        LeaseState::Active,
+    );
+    let leases = if known {
+        vec![Arc::new(record)]
+    } else {
+        vec![]
+    };
     let index = LogIndex(fx.index);
-    fx.apply(FromStore::Lookup { link: LAN, duid: Duid::new(DUID).expect("a DUID"), leases, index })
+    fx.apply(FromStore::Lookup {
+        link: LAN,
+        duid: Duid::new(DUID).expect("a DUID"),
+        leases,
+        index,
+    })
 }
 
 #[test]
@@ -71,5 +89,8 @@ fn held_messages_are_answered_when_load_completes() {
 fn sv_344_unknown_lease_is_not_withdrawn_while_loading() {
     let mut fx = loading();
     assert!(fx.send(Msg::renew().na(1, &["2001:db8:1::1042"])).is_none());
-    assert!(answer_lookup(&mut fx, false).is_empty(), "the lease may not be loaded yet");
+    assert!(
+        answer_lookup(&mut fx, false).is_empty(),
+        "the lease may not be loaded yet"
+    );
 }

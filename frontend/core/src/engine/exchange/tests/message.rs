@@ -60,7 +60,8 @@ impl Msg {
 
     pub(super) fn opt(mut self, code: u16, data: &[u8]) -> Self {
         self.0.extend(code.to_be_bytes());
-        self.0.extend(u16::try_from(data.len()).expect("short").to_be_bytes());
+        self.0
+            .extend(u16::try_from(data.len()).expect("short").to_be_bytes());
         self.0.extend(data);
         self
     }
@@ -114,7 +115,11 @@ fn ia_header(iaid: u32) -> Vec<u8> {
 }
 
 /// Wraps a message in one Relay-forward.
-pub(super) fn relayed(link_address: &str, options: &[(u16, &[u8])], inner: impl AsRef<[u8]>) -> Vec<u8> {
+pub(super) fn relayed(
+    link_address: &str,
+    options: &[(u16, &[u8])],
+    inner: impl AsRef<[u8]>,
+) -> Vec<u8> {
     let mut out = vec![msg::RELAY_FORWARD, 0];
     out.extend(ip(link_address).octets());
     out.extend(ip("fe80::c").octets());
@@ -185,8 +190,14 @@ impl Response {
             let relay = unwrap_relay_reply(bytes).expect("a valid Relay-reply");
             payload = relay.payload;
             for level in &relay.levels {
-                let others = level.options.iter().filter(|o| o.code != opt::RELAY_MESSAGE);
-                levels.push((level.header, others.map(|o| (o.code, o.data.to_vec())).collect()));
+                let others = level
+                    .options
+                    .iter()
+                    .filter(|o| o.code != opt::RELAY_MESSAGE);
+                levels.push((
+                    level.header,
+                    others.map(|o| (o.code, o.data.to_vec())).collect(),
+                ));
             }
         }
         let message = ServerMessage::decode(payload).expect("a valid answer");
@@ -199,8 +210,8 @@ impl Response {
             leases: ia
                 .leases()
                 .map(|lease| {
-                    let prefix =
-                        Prefix::new(lease.bits, u32::from(lease.len_bits)).expect("host bits are zero");
+                    let prefix = Prefix::new(lease.bits, u32::from(lease.len_bits))
+                        .expect("host bits are zero");
                     (prefix, lease.preferred_secs, lease.valid_secs)
                 })
                 .collect(),
@@ -214,19 +225,29 @@ impl Response {
             status: message.status.map(|status| status.code),
             rapid_commit: message.rapid_commit,
             ias: ias.collect(),
-            options: message.options.iter().map(|o| (o.code, o.data.to_vec())).collect(),
+            options: message
+                .options
+                .iter()
+                .map(|o| (o.code, o.data.to_vec()))
+                .collect(),
             levels,
             len: bytes.len(),
         }
     }
 
     pub(super) fn option(&self, code: u16) -> Option<&[u8]> {
-        self.options.iter().find(|(c, _)| *c == code).map(|(_, data)| data.as_slice())
+        self.options
+            .iter()
+            .find(|(c, _)| *c == code)
+            .map(|(_, data)| data.as_slice())
     }
 
     /// The first IA of a kind.
     pub(super) fn ia(&self, kind: IaKind) -> &IaView {
-        self.ias.iter().find(|ia| ia.kind == kind).expect("an IA of that kind")
+        self.ias
+            .iter()
+            .find(|ia| ia.kind == kind)
+            .expect("an IA of that kind")
     }
 
     pub(super) fn na(&self) -> &IaView {

@@ -11,13 +11,22 @@ use leasehold_proto::v1::{self, NameUpdates, Names};
 /// The FQDN returned to a client that requests 2001:db8:1::1001 with the name `sent`.
 fn reply_fqdn(names: Option<Names>, sent: &[u8]) -> Option<Vec<u8>> {
     let mut fx = Fixture::with("fe-a", v1::Network { names, ..network() });
-    let request = Msg::request().oro(&[39]).opt(39, &[&[0], sent].concat()).na(1, &["2001:db8:1::1001"]);
-    fx.send(request).unwrap().option(39).map(|data| data[1..].to_vec())
+    let request = Msg::request()
+        .oro(&[39])
+        .opt(39, &[&[0], sent].concat())
+        .na(1, &["2001:db8:1::1001"]);
+    fx.send(request)
+        .unwrap()
+        .option(39)
+        .map(|data| data[1..].to_vec())
 }
 
 #[test]
 fn dn_04_sec_09_reply_has_sanitised_fqdn() {
-    let names = Names { domain: "lab".into(), ..Names::default() };
+    let names = Names {
+        domain: "lab".into(),
+        ..Names::default()
+    };
     let generated = b"\x15host-2001-db8-1--1001\x03lab\0";
     for (sent, expected) in [
         (&b"\x02Pc"[..], &b"\x02pc\x03lab\0"[..]),
@@ -31,36 +40,75 @@ fn dn_04_sec_09_reply_has_sanitised_fqdn() {
         (b"\x09cut", generated),
         (b"\xc0\x0c", generated),
     ] {
-        assert_eq!(reply_fqdn(Some(names.clone()), sent).as_deref(), Some(expected), "{sent:?}");
+        assert_eq!(
+            reply_fqdn(Some(names.clone()), sent).as_deref(),
+            Some(expected),
+            "{sent:?}"
+        );
     }
     assert_eq!(
-        reply_fqdn(Some(Names { replace: true, ..names }), b"\x02pc").as_deref(),
+        reply_fqdn(
+            Some(Names {
+                replace: true,
+                ..names
+            }),
+            b"\x02pc"
+        )
+        .as_deref(),
         Some(&generated[..])
     );
-    assert_eq!(reply_fqdn(Some(Names::default()), b"\x02pc").as_deref(), Some(&b"\x02pc"[..]));
+    assert_eq!(
+        reply_fqdn(Some(Names::default()), b"\x02pc").as_deref(),
+        Some(&b"\x02pc"[..])
+    );
     assert_eq!(reply_fqdn(None, b"\x02pc"), None);
 }
 
 const ADDRESS: &str = "2001:db8:1::1001";
 const PC: &[u8] = b"\x02pc\x03lab\0";
 
-fn with_dns_updates(update: NameUpdates, change: impl FnOnce(&mut v1::Network, &mut Names)) -> Fixture {
-    let zone =
-        |name: &str| v1::Zone { name: name.into(), servers: vec!["[::1]:53".into()], key: String::new() };
-    let mut wire =
-        v1::Network { zones: ["lab", "org", "8.b.d.0.1.0.0.2.ip6.arpa"].map(zone).into(), ..network() };
-    let mut names = Names { domain: "lab".into(), update: update.into(), ..Names::default() };
+fn with_dns_updates(
+    update: NameUpdates,
+    change: impl FnOnce(&mut v1::Network, &mut Names),
+) -> Fixture {
+    let zone = |name: &str| v1::Zone {
+        name: name.into(),
+        servers: vec!["[::1]:53".into()],
+        key: String::new(),
+    };
+    let mut wire = v1::Network {
+        zones: ["lab", "org", "8.b.d.0.1.0.0.2.ip6.arpa"].map(zone).into(),
+        ..network()
+    };
+    let mut names = Names {
+        domain: "lab".into(),
+        update: update.into(),
+        ..Names::default()
+    };
     change(&mut wire, &mut names);
-    Fixture::with("fe-a", v1::Network { names: Some(names), ..wire })
+    Fixture::with(
+        "fe-a",
+        v1::Network {
+            names: Some(names),
+            ..wire
+        },
+    )
 }
 
 fn with_fqdn(message: Msg, flags: u8, name: &[u8]) -> Msg {
-    message.oro(&[39]).opt(39, &[&[flags], name].concat()).na(1, &[ADDRESS])
+    message
+        .oro(&[39])
+        .opt(39, &[&[flags], name].concat())
+        .na(1, &[ADDRESS])
 }
 
 /// The lease's FQDN and flags.
 fn recorded_name(fx: &Fixture) -> Option<(String, u32)> {
-    let name = fx.engine.leases.extra_of(prefix(&format!("{ADDRESS}/128")))?.name()?;
+    let name = fx
+        .engine
+        .leases
+        .extra_of(prefix(&format!("{ADDRESS}/128")))?
+        .name()?;
     Some((name.fqdn, name.flags))
 }
 
@@ -75,17 +123,24 @@ fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
     ] {
         for (requested, expected) in [0, s, n].into_iter().zip(answers) {
             let mut fx = with_dns_updates(update, |_, _| {});
-            let offer = fx.send(with_fqdn(Msg::solicit(), requested | 0xf0, PC)).unwrap();
+            let offer = fx
+                .send(with_fqdn(Msg::solicit(), requested | 0xf0, PC))
+                .unwrap();
             assert_eq!(
                 (offer.option(39).unwrap()[0], recorded_name(&fx)),
                 (expected, None),
                 "{update:?} {requested}"
             );
             assert_eq!(
-                fx.send(with_fqdn(Msg::request(), requested, PC)).unwrap().option(39),
+                fx.send(with_fqdn(Msg::request(), requested, PC))
+                    .unwrap()
+                    .option(39),
                 offer.option(39)
             );
-            assert_eq!(recorded_name(&fx), Some(("pc.lab".to_owned(), expected.into())));
+            assert_eq!(
+                recorded_name(&fx),
+                Some(("pc.lab".to_owned(), expected.into()))
+            );
         }
     }
 }
@@ -93,10 +148,14 @@ fn dn_01_dn_03_dn_05_the_flags_say_which_updates_are_made() {
 #[test]
 fn dn_03_no_update_is_promised_without_matching_zone() {
     for (kept, expected) in [("lab", 1), ("org", 6), ("8.b.d.0.1.0.0.2.ip6.arpa", 2)] {
-        let mut fx =
-            with_dns_updates(NameUpdates::Both, |wire, _| wire.zones.retain(|zone| zone.name == kept));
+        let mut fx = with_dns_updates(NameUpdates::Both, |wire, _| {
+            wire.zones.retain(|zone| zone.name == kept)
+        });
         assert_eq!(
-            fx.send(with_fqdn(Msg::request(), 1, PC)).unwrap().option(39).unwrap()[0],
+            fx.send(with_fqdn(Msg::request(), 1, PC))
+                .unwrap()
+                .option(39)
+                .unwrap()[0],
             expected,
             "{kept}"
         );
@@ -106,34 +165,48 @@ fn dn_03_no_update_is_promised_without_matching_zone() {
 #[test]
 fn dn_02_fqdn_is_returned_only_if_requested() {
     let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
-    let reply = fx.send(Msg::request().opt(39, b"\x01\x02pc").na(1, &[ADDRESS])).unwrap();
-    assert_eq!((reply.option(39), recorded_name(&fx)), (None, Some(("pc.lab".to_owned(), 1))));
+    let reply = fx
+        .send(Msg::request().opt(39, b"\x01\x02pc").na(1, &[ADDRESS]))
+        .unwrap();
+    assert_eq!(
+        (reply.option(39), recorded_name(&fx)),
+        (None, Some(("pc.lab".to_owned(), 1)))
+    );
 }
 
 #[test]
 fn a_client_gets_no_address_record_outside_the_domain() {
     for (flags, expected) in [(1, "www.lab"), (0, "www.org")] {
         let mut fx = with_dns_updates(NameUpdates::AsAsked, |_, _| {});
-        fx.send(with_fqdn(Msg::request(), flags, b"\x03www\x03org\0")).unwrap();
-        assert_eq!(recorded_name(&fx), Some((expected.to_owned(), flags.into())));
+        fx.send(with_fqdn(Msg::request(), flags, b"\x03www\x03org\0"))
+            .unwrap();
+        assert_eq!(
+            recorded_name(&fx),
+            Some((expected.to_owned(), flags.into()))
+        );
     }
 }
 
 #[test]
 fn rule_overrides_client_name_and_missing_names_are_generated() {
     let mut fx = with_dns_updates(NameUpdates::Both, |_, names| {
-        (names.rule, names.unasked) =
-            ("ifelse(option[15].exists, concat('Room/', option[15].hex), '')".into(), true);
+        (names.rule, names.unasked) = (
+            "ifelse(option[15].exists, concat('Room/', option[15].hex), '')".into(),
+            true,
+        );
     });
     fx.send(Msg::request().na(1, &[ADDRESS])).unwrap();
     assert_eq!(recorded_name(&fx).unwrap().0, "host-2001-db8-1--1001.lab");
-    fx.send(with_fqdn(Msg::renew().opt(15, b"\0\x0212"), 1, PC)).unwrap();
+    fx.send(with_fqdn(Msg::renew().opt(15, b"\0\x0212"), 1, PC))
+        .unwrap();
     assert_eq!(recorded_name(&fx).unwrap().0, "room12.lab");
 }
 
 #[test]
 fn dn_17_renewal_keeps_name_or_reports_change() {
-    let mut fx = with_dns_updates(NameUpdates::Both, |wire, _| wire.pools[0].cache_permille = Some(900));
+    let mut fx = with_dns_updates(NameUpdates::Both, |wire, _| {
+        wire.pools[0].cache_permille = Some(900)
+    });
     fx.send(with_fqdn(Msg::request(), 1, PC)).unwrap();
     let mut renew = |message: Msg| {
         fx.commit();
@@ -141,21 +214,40 @@ fn dn_17_renewal_keeps_name_or_reports_change() {
         fx.commit();
         fx.send(message).unwrap();
         let leases = fx.engine.status(fx.now).leases;
-        (recorded_name(&fx).map(|(name, _)| name), leases.dirty_leases + leases.updates_in_flight)
+        (
+            recorded_name(&fx).map(|(name, _)| name),
+            leases.dirty_leases + leases.updates_in_flight,
+        )
     };
-    assert_eq!(renew(Msg::renew().na(1, &[ADDRESS])).0.as_deref(), Some("pc.lab"));
-    assert_eq!(renew(with_fqdn(Msg::renew(), 1, b"\x03new")), (Some("new.lab".to_owned()), 1));
-    assert_eq!(renew(with_fqdn(Msg::renew(), 4, b"\x03new")), (Some("new.lab".to_owned()), 1));
+    assert_eq!(
+        renew(Msg::renew().na(1, &[ADDRESS])).0.as_deref(),
+        Some("pc.lab")
+    );
+    assert_eq!(
+        renew(with_fqdn(Msg::renew(), 1, b"\x03new")),
+        (Some("new.lab".to_owned()), 1)
+    );
+    assert_eq!(
+        renew(with_fqdn(Msg::renew(), 4, b"\x03new")),
+        (Some("new.lab".to_owned()), 1)
+    );
 }
 
 #[test]
 fn sec_09_sanitised_name_is_kept_without_naming_settings() {
     let mut fx = Fixture::new();
-    let reply = fx.send(with_fqdn(Msg::request(), 1, b"\x05\x1b]Pc\x07")).unwrap();
+    let reply = fx
+        .send(with_fqdn(Msg::request(), 1, b"\x05\x1b]Pc\x07"))
+        .unwrap();
     let expected = Some(("pc".to_owned(), 4));
     assert_eq!((reply.option(39), &recorded_name(&fx)), (None, &expected));
     for port in [b"1", b"1", b"2"] {
-        fx.send_relayed(&relayed("2001:db8:1::1", &[(18, port)], Msg::renew().na(1, &[ADDRESS]))).unwrap();
+        fx.send_relayed(&relayed(
+            "2001:db8:1::1",
+            &[(18, port)],
+            Msg::renew().na(1, &[ADDRESS]),
+        ))
+        .unwrap();
         assert_eq!(recorded_name(&fx), expected);
     }
 }
@@ -163,8 +255,16 @@ fn sec_09_sanitised_name_is_kept_without_naming_settings() {
 #[test]
 fn renewal_drops_a_hostname_that_was_removed() {
     let mut fx = with_dns_updates(NameUpdates::Both, |_, _| {});
-    for (hostname, message, expected) in [("db", Msg::request(), "db.lab"), ("", Msg::renew(), "")] {
-        reserve(&mut fx, &v1::Host { hostname: hostname.into(), ..host(DUID, &[]) }, &Access::Open);
+    for (hostname, message, expected) in [("db", Msg::request(), "db.lab"), ("", Msg::renew(), "")]
+    {
+        reserve(
+            &mut fx,
+            &v1::Host {
+                hostname: hostname.into(),
+                ..host(DUID, &[])
+            },
+            &Access::Open,
+        );
         fx.send(message.na(1, &[ADDRESS])).unwrap();
         assert_eq!(recorded_name(&fx).unwrap().0, expected);
     }
@@ -176,7 +276,12 @@ fn address_loses_its_name_when_withdrawn_from_its_own_ia() {
     fx.send(with_fqdn(Msg::request(), 1, PC)).unwrap();
     fx.commit();
     for (iaid, expected) in [(2, "pc.lab"), (1, "")] {
-        fx.send_relayed(&relayed("2001:db8:2::1", &[], Msg::renew().na(iaid, &[ADDRESS]))).unwrap();
+        fx.send_relayed(&relayed(
+            "2001:db8:2::1",
+            &[],
+            Msg::renew().na(iaid, &[ADDRESS]),
+        ))
+        .unwrap();
         assert_eq!(recorded_name(&fx).unwrap().0, expected);
     }
 }

@@ -16,10 +16,23 @@ const NEW_ADDRESSES: PoolId = PoolId(8);
 fn renumbered() -> v1::Network {
     let mut wire = network();
     wire.version = 2;
-    wire.links[0].prefixes[0].address =
-        "2001:db8:7::".parse::<std::net::Ipv6Addr>().expect("valid").octets().into();
-    wire.links[0].limits = Some(v1::Limits { leases_per_client: Some(1), ..v1::Limits::default() });
-    wire.pools = vec![pool("a2", "lan", v1::IaKind::Na, ("2001:db8:7::4000", "2001:db8:7::4fff"), 128, 8)];
+    wire.links[0].prefixes[0].address = "2001:db8:7::"
+        .parse::<std::net::Ipv6Addr>()
+        .expect("valid")
+        .octets()
+        .into();
+    wire.links[0].limits = Some(v1::Limits {
+        leases_per_client: Some(1),
+        ..v1::Limits::default()
+    });
+    wire.pools = vec![pool(
+        "a2",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:7::4000", "2001:db8:7::4fff"),
+        128,
+        8,
+    )];
     wire.pools[0].id = NEW_ADDRESSES.0;
     wire.relationships[0].pools = vec!["a2".into()];
     wire
@@ -28,7 +41,12 @@ fn renumbered() -> v1::Network {
 /// Returns a renumbered frontend and an address that it assigned beforehand.
 fn with_old_address() -> (Fixture, String) {
     let mut fx = Fixture::new();
-    let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
+    let leased = fx
+        .send(Msg::request().na(1, &[]))
+        .expect("a Reply")
+        .na()
+        .one()
+        .to_string();
     fx.commit();
     fx.event(StoreEvent::Network(validated(renumbered())));
     fx.grant(NEW_ADDRESSES, 0);
@@ -38,9 +56,18 @@ fn with_old_address() -> (Fixture, String) {
 #[test]
 fn sv_303_reply_matches_advertise_after_renumbering() {
     let (mut fx, leased) = with_old_address();
-    let offered = fx.send(Msg::solicit().na(1, &[&leased])).expect("an Advertise").na().one();
-    assert!(prefix("2001:db8:7::/64").contains(offered), "and nothing of the old prefix: {offered}");
-    let reply = fx.send(Msg::request().na(1, &[&offered.to_string()])).expect("a Reply");
+    let offered = fx
+        .send(Msg::solicit().na(1, &[&leased]))
+        .expect("an Advertise")
+        .na()
+        .one();
+    assert!(
+        prefix("2001:db8:7::/64").contains(offered),
+        "and nothing of the old prefix: {offered}"
+    );
+    let reply = fx
+        .send(Msg::request().na(1, &[&offered.to_string()]))
+        .expect("a Reply");
     assert_eq!(reply.na().one(), offered);
     // SV-311.
     let refusal = fx.send(Msg::request().na(1, &[&leased])).expect("a Reply");
@@ -52,8 +79,17 @@ fn sv_332_sv_341_off_link_address_is_withdrawn() {
     let (mut fx, leased) = with_old_address();
     let reply = fx.send(Msg::renew().na(1, &[&leased])).expect("a Reply");
     assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
-    let live: Vec<_> = reply.na().leases.iter().filter(|(_, _, valid)| *valid > 0).copied().collect();
-    assert!(live.len() == 1 && prefix("2001:db8:7::/64").contains(live[0].0), "{live:?}");
+    let live: Vec<_> = reply
+        .na()
+        .leases
+        .iter()
+        .filter(|(_, _, valid)| *valid > 0)
+        .copied()
+        .collect();
+    assert!(
+        live.len() == 1 && prefix("2001:db8:7::/64").contains(live[0].0),
+        "{live:?}"
+    );
     let (mut fx, leased) = with_old_address();
     let reply = fx.send(Msg::rebind().na(1, &[&leased])).expect("a Reply");
     assert_eq!(reply.na().lifetimes_of(&leased), Some((0, 0)));
@@ -71,7 +107,9 @@ fn sv_344_off_link_address_is_not_withdrawn_while_disconnected() {
 #[test]
 fn sv_332_sv_334_released_lease_of_removed_pool_is_withdrawn_on_renewal() {
     let mut with_both = renumbered();
-    with_both.links[0].prefixes.extend(network().links[0].prefixes.clone());
+    with_both.links[0]
+        .prefixes
+        .extend(network().links[0].prefixes.clone());
     // SV-344: if the old prefix stays on the link, another server may now own its addresses, and a Rebind goes to all
     // servers.
     for (wire, message, is_withdrawn) in [
@@ -81,14 +119,32 @@ fn sv_332_sv_334_released_lease_of_removed_pool_is_withdrawn_on_renewal() {
         (with_both, Msg::rebind(), false),
     ] {
         let mut fx = Fixture::new();
-        let leased = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one().to_string();
-        fx.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&leased])).expect("a Reply");
+        let leased = fx
+            .send(Msg::request().na(1, &[]))
+            .expect("a Reply")
+            .na()
+            .one()
+            .to_string();
+        fx.send(Msg::to_server(crate::codec::wire::msg::RELEASE).na(1, &[&leased]))
+            .expect("a Reply");
         fx.commit();
         fx.event(StoreEvent::Network(validated(wire)));
         fx.grant(NEW_ADDRESSES, 0);
         fx.lease(&leased, DUID, 1, LeaseState::Free);
         let reply = fx.send(message.na(1, &[&leased])).expect("a Reply");
-        assert_eq!(reply.na().lifetimes_of(&leased), is_withdrawn.then_some((0, 0)));
-        assert_eq!(reply.na().leases.iter().filter(|(_, _, valid)| *valid > 0).count(), 1, "and a new one");
+        assert_eq!(
+            reply.na().lifetimes_of(&leased),
+            is_withdrawn.then_some((0, 0))
+        );
+        assert_eq!(
+            reply
+                .na()
+                .leases
+                .iter()
+                .filter(|(_, _, valid)| *valid > 0)
+                .count(),
+            1,
+            "and a new one"
+        );
     }
 }

@@ -16,7 +16,14 @@ fn with_ranges(me: &str, wire: v1::Network, pools: &[PoolId]) -> Fixture {
 }
 
 fn more_addresses() -> v1::Pool {
-    pool("more", "lan", v1::IaKind::Na, ("2001:db8:11::1000", "2001:db8:11::10ff"), 128, 4)
+    pool(
+        "more",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:11::1000", "2001:db8:11::10ff"),
+        128,
+        4,
+    )
 }
 
 #[test]
@@ -31,9 +38,15 @@ fn fo_904_client_with_zero_elapsed_time_is_eventually_answered() {
 #[test]
 fn fo_904_without_the_store_a_renewal_is_answered_at_once() {
     let mut fx = with_ranges("fe-a", network(), &[ADDRESSES]);
-    let address = fx.send(Msg::request().na(1, &[])).expect("a Reply").na().one();
+    let address = fx
+        .send(Msg::request().na(1, &[]))
+        .expect("a Reply")
+        .na()
+        .one();
     fx.engine.disconnected(fx.now);
-    let reply = fx.send(Msg::renew().na(1, &[&address.to_string()]).pd(2, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::renew().na(1, &[&address.to_string()]).pd(2, &[]))
+        .expect("a Reply");
     assert_eq!(reply.na().one(), address);
 }
 
@@ -41,7 +54,10 @@ fn fo_904_without_the_store_a_renewal_is_answered_at_once() {
 fn fo_904_partner_does_not_defer_back() {
     let mut fx = with_ranges("fe-b", network(), &[ADDRESSES]);
     fx.engine.disconnected(fx.now);
-    assert!(fx.send(Msg::solicit().elapsed_ms(1000).na(1, &[]).pd(2, &[])).is_some());
+    assert!(
+        fx.send(Msg::solicit().elapsed_ms(1000).na(1, &[]).pd(2, &[]))
+            .is_some()
+    );
 }
 
 #[test]
@@ -52,7 +68,9 @@ fn fo_904_disconnected_frontend_prefers_partners_reserve_to_later_pool() {
     let mut fx = with_ranges("fe-a", wire, &[PoolId(3)]);
     fx.engine.disconnected(fx.now);
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
-    let offer = fx.send(Msg::solicit().elapsed_ms(3000).na(1, &[])).expect("the partner has not answered");
+    let offer = fx
+        .send(Msg::solicit().elapsed_ms(3000).na(1, &[]))
+        .expect("the partner has not answered");
     assert!(offer.na().one().to_string().starts_with("2001:db8:11::"));
 }
 
@@ -61,7 +79,14 @@ fn new_router_gets_relationship_that_can_fill_both_ias() {
     let mut wire = network();
     wire.pools.extend([
         more_addresses(),
-        pool("p2", "lan", v1::IaKind::Pd, ("2001:db8:9000::", "2001:db8:9000:ff00::"), 56, 4),
+        pool(
+            "p2",
+            "lan",
+            v1::IaKind::Pd,
+            ("2001:db8:9000::", "2001:db8:9000:ff00::"),
+            56,
+            4,
+        ),
     ]);
     let (name, pools) = ("r2".into(), vec!["more".into(), "p2".into()]);
     wire.relationships.push(v1::Relationship {
@@ -73,9 +98,15 @@ fn new_router_gets_relationship_that_can_fill_both_ias() {
     let mut fx = with_ranges("fe-a", wire, &[ADDRESSES, PoolId(3), PoolId(4)]);
     fx.pool_exhausted(PREFIXES);
     for client in 0..16 {
-        let solicit = Msg::bare(1).client(&[0, 3, 0, 1, 9, client]).na(1, &[]).pd(2, &[]);
+        let solicit = Msg::bare(1)
+            .client(&[0, 3, 0, 1, 9, client])
+            .na(1, &[])
+            .pd(2, &[]);
         let offer = fx.send(solicit).expect("an Advertise");
-        assert_eq!((offer.server_id.as_deref(), offer.pd().leases.len()), (Some(OTHER_SERVER_DUID), 1));
+        assert_eq!(
+            (offer.server_id.as_deref(), offer.pd().leases.len()),
+            (Some(OTHER_SERVER_DUID), 1)
+        );
     }
 }
 
@@ -86,7 +117,14 @@ fn fo_904_router_is_deferred_again_after_each_restart() {
     for start in 0..3 {
         for ms in [0, 1000] {
             assert!(
-                fx.send(Msg::solicit().xid([1, 0, start]).elapsed_ms(ms).na(1, &[]).pd(2, &[])).is_none()
+                fx.send(
+                    Msg::solicit()
+                        .xid([1, 0, start])
+                        .elapsed_ms(ms)
+                        .na(1, &[])
+                        .pd(2, &[])
+                )
+                .is_none()
             );
             fx.wait(1000);
         }

@@ -37,13 +37,22 @@ fn fixture() -> Fixture {
 }
 
 fn ia() -> impl Strategy<Value = (bool, u32, Vec<usize>)> {
-    (any::<bool>(), 0u32..4, prop::collection::vec(0usize..24, 0..4))
+    (
+        any::<bool>(),
+        0u32..4,
+        prop::collection::vec(0usize..24, 0..4),
+    )
 }
 
 fn message() -> impl Strategy<Value = Msg> {
     let identifiers = (0u8..12, 0usize..3, 0usize..3);
-    (identifiers, prop::collection::vec(ia(), 0..5), any::<bool>(), any::<u16>()).prop_map(
-        |((kind, client, server), ias, rapid, elapsed)| {
+    (
+        identifiers,
+        prop::collection::vec(ia(), 0..5),
+        any::<bool>(),
+        any::<u16>(),
+    )
+        .prop_map(|((kind, client, server), ias, rapid, elapsed)| {
             let mut message = Msg::bare(kind);
             if let Some(duid) = [DUID, OTHER_DUID].get(client) {
                 message = message.client(duid);
@@ -53,23 +62,36 @@ fn message() -> impl Strategy<Value = Msg> {
             }
             for (is_pd, iaid, leases) in ias {
                 message = if is_pd {
-                    message.pd(iaid, &leases.iter().map(|n| PREFIXES[n % PREFIXES.len()]).collect::<Vec<_>>())
+                    message.pd(
+                        iaid,
+                        &leases
+                            .iter()
+                            .map(|n| PREFIXES[n % PREFIXES.len()])
+                            .collect::<Vec<_>>(),
+                    )
                 } else {
-                    message
-                        .na(iaid, &leases.iter().map(|n| ADDRESSES[n % ADDRESSES.len()]).collect::<Vec<_>>())
+                    message.na(
+                        iaid,
+                        &leases
+                            .iter()
+                            .map(|n| ADDRESSES[n % ADDRESSES.len()])
+                            .collect::<Vec<_>>(),
+                    )
                 };
             }
             if rapid {
                 message = message.rapid_commit();
             }
             message.elapsed_ms(elapsed).oro(&[23, 24])
-        },
-    )
+        })
 }
 
 /// Asserts the invariants of any answer to a message of type `request_type`.
 pub(super) fn assert_valid_answer(request_type: u8, answer: &Response) {
-    assert_eq!(answer.kind == ServerMessageKind::Advertise, request_type == msg::SOLICIT);
+    assert_eq!(
+        answer.kind == ServerMessageKind::Advertise,
+        request_type == msg::SOLICIT
+    );
     assert!(answer.len <= 1452);
     assert_eq!(answer.server_id.as_deref(), Some(SERVER_DUID));
     let mut timers: Vec<_> = Vec::new();
@@ -78,15 +100,24 @@ pub(super) fn assert_valid_answer(request_type: u8, answer: &Response) {
         for (prefix, preferred, valid) in &ia.leases {
             assert!(preferred <= valid, "SV-209: {ia:?}");
             // A withdrawn lease is echoed as the client listed it, even as a /128 prefix.
-            assert!(*valid == 0 || prefix.is_address() == (ia.kind == IaKind::Na), "{ia:?}");
+            assert!(
+                *valid == 0 || prefix.is_address() == (ia.kind == IaKind::Na),
+                "{ia:?}"
+            );
         }
         if ia.leases.is_empty() {
-            assert!(ia.status.is_some() && ia.t1 == 0 && ia.t2 == 0, "SV-211, SV-215: {ia:?}");
+            assert!(
+                ia.status.is_some() && ia.t1 == 0 && ia.t2 == 0,
+                "SV-211, SV-215: {ia:?}"
+            );
         } else {
             timers.push((ia.t1, ia.t2));
         }
         let not_on_link = ia.status == Some(status::NOT_ON_LINK);
-        assert!(!not_on_link || request_type == msg::REQUEST, "trap 2: {ia:?}");
+        assert!(
+            !not_on_link || request_type == msg::REQUEST,
+            "trap 2: {ia:?}"
+        );
     }
     timers.dedup();
     assert!(timers.len() <= 1, "SV-207: {answer:?}");

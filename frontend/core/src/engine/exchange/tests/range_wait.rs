@@ -15,7 +15,14 @@ const LATER: PoolId = PoolId(3);
 /// A link with two address pools. Only the second has a granted range.
 fn two_pools() -> Fixture {
     let mut wire = network();
-    wire.pools.push(pool("later", "lan", v1::IaKind::Na, ("2001:db8:11::1000", "2001:db8:11::10ff"), 128, 4));
+    wire.pools.push(pool(
+        "later",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:11::1000", "2001:db8:11::10ff"),
+        128,
+        4,
+    ));
     wire.relationships[0].pools.push("later".into());
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
@@ -25,12 +32,19 @@ fn two_pools() -> Fixture {
 
 fn message_from(kind: u8, n: u8) -> Msg {
     let message = Msg::bare(kind).client(&[0, 4, 7, 7, n]).xid([kind, 0, n]);
-    if kind == msg::REQUEST { message.server(super::fixture::SERVER_DUID) } else { message }
+    if kind == msg::REQUEST {
+        message.server(super::fixture::SERVER_DUID)
+    } else {
+        message
+    }
 }
 
 fn grant(fx: &mut Fixture, pool: PoolId, range_index: u64) -> Vec<Response> {
     fx.event(StoreEvent::Range(RangeRecord {
-        range: RangeId { pool, index: range_index },
+        range: RangeId {
+            pool,
+            index: range_index,
+        },
         owner: Epoch(super::fixture::EPOCH),
         frontend: Some(super::fixture::frontend("fe-a")),
         closed: false,
@@ -43,18 +57,49 @@ fn grant(fx: &mut Fixture, pool: PoolId, range_index: u64) -> Vec<Response> {
 #[test]
 fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set() {
     let sync = |fx: &mut Fixture| {
-        let (version, mut sink) = (fx.engine.working_set_write(fx.now).unwrap().version, Sink::default());
+        let (version, mut sink) = (
+            fx.engine.working_set_write(fx.now).unwrap().version,
+            Sink::default(),
+        );
         fx.engine.working_set_synced(fx.now, version, &mut sink);
         sink.sent.len()
     };
     let mut fx = Fixture::new();
-    let host = HostProof { boot_id: [1; 16], lock_id: [2; 16], generation: 1 };
-    fx.engine.open_journal(host, JournalFiles { journal: &[], marker: &[], working_set: Some(&[]) });
-    let address = fx.send(Msg::solicit().na(1, &[])).unwrap().na().one().ip().to_string();
+    let host = HostProof {
+        boot_id: [1; 16],
+        lock_id: [2; 16],
+        generation: 1,
+    };
+    fx.engine.open_journal(
+        host,
+        JournalFiles {
+            journal: &[],
+            marker: &[],
+            working_set: Some(&[]),
+        },
+    );
+    let address = fx
+        .send(Msg::solicit().na(1, &[]))
+        .unwrap()
+        .na()
+        .one()
+        .ip()
+        .to_string();
     sync(&mut fx);
-    let delegated = fx.send(Msg::solicit().pd(2, &[])).unwrap().pd().one().to_string();
-    assert!(fx.send(Msg::request().na(1, &[&address]).pd(2, &[])).is_none());
-    assert!(fx.send(Msg::request().na(1, &[&address]).pd(2, &[&delegated])).is_none());
+    let delegated = fx
+        .send(Msg::solicit().pd(2, &[]))
+        .unwrap()
+        .pd()
+        .one()
+        .to_string();
+    assert!(
+        fx.send(Msg::request().na(1, &[&address]).pd(2, &[]))
+            .is_none()
+    );
+    assert!(
+        fx.send(Msg::request().na(1, &[&address]).pd(2, &[&delegated]))
+            .is_none()
+    );
     let status = fx.engine.status(fx.now).leases;
     assert_eq!((status.dirty_leases, status.updates_in_flight), (0, 0));
     assert_eq!(sync(&mut fx), 1);
@@ -80,7 +125,10 @@ fn range_timeout_falls_back_to_next_pool() {
     // The wait ends when the store reports the pool exhausted.
     let mut fx = two_pools();
     assert!(fx.send(Msg::request().na(1, &[])).is_none());
-    let answers = fx.event(StoreEvent::PoolExhausted { pool: ADDRESSES, exhausted: true });
+    let answers = fx.event(StoreEvent::PoolExhausted {
+        pool: ADDRESSES,
+        exhausted: true,
+    });
     assert!(prefix("2001:db8:11::1000/120").contains(answers[0].na().one()));
     assert!(fx.send(Msg::request().xid([9, 9, 9]).na(2, &[])).is_some());
 }
@@ -96,17 +144,32 @@ fn no_range_wait_while_disconnected() {
 #[test]
 fn held_clients_are_served_in_order_as_ranges_arrive() {
     let mut wire = network();
-    wire.pools[0] = pool("a1", "lan", v1::IaKind::Na, ("2001:db8:1::1000", "2001:db8:1::100f"), 128, 2);
+    wire.pools[0] = pool(
+        "a1",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:1::1000", "2001:db8:1::100f"),
+        128,
+        2,
+    );
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
     for n in 0..10 {
         assert!(fx.send(message_from(msg::REQUEST, n).na(1, &[])).is_none());
     }
-    let served =
-        |answers: Vec<Response>| answers.iter().map(|answer| answer.transaction_id.0[2]).collect::<Vec<_>>();
+    let served = |answers: Vec<Response>| {
+        answers
+            .iter()
+            .map(|answer| answer.transaction_id.0[2])
+            .collect::<Vec<_>>()
+    };
     assert_eq!(served(grant(&mut fx, ADDRESSES, 0)), [0, 1, 2, 3]);
     assert_eq!(served(grant(&mut fx, ADDRESSES, 1)), [4, 5, 6, 7]);
-    assert_eq!(served(fx.wait(300)), [0; 0], "the others are not refused: there may be more");
+    assert_eq!(
+        served(fx.wait(300)),
+        [0; 0],
+        "the others are not refused: there may be more"
+    );
     assert_eq!(fx.discarded(Discard::RangesDry), 2);
 }
 
@@ -122,7 +185,9 @@ fn r7_held_renewal_is_retried_after_reconnect() {
     fx.resume();
     let is_query = |m: &ToStore| matches!(m, ToStore::Inquire(_) | ToStore::Lookup { .. });
     // The query is sent after catching up, which ends when a new batch is acknowledged.
-    let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else { panic!("{:?}", fx.to_store) };
+    let Some(ToStore::Batch(batch)) = fx.to_store.get(1) else {
+        panic!("{:?}", fx.to_store)
+    };
     let (sequence, stamp) = (batch.sequence, fx.cluster_now());
     let outcome = leasehold_model::session::BatchOutcome {
         sequence,
@@ -139,7 +204,14 @@ fn r7_held_renewal_is_retried_after_reconnect() {
 #[test]
 fn sv_305_empty_advertise_is_withheld_if_another_relationship_can_serve() {
     let mut wire = network();
-    wire.pools.push(pool("p2", "lan", v1::IaKind::Pd, ("2001:db8:a000::", "2001:db8:a000:ff00::"), 56, 4));
+    wire.pools.push(pool(
+        "p2",
+        "lan",
+        v1::IaKind::Pd,
+        ("2001:db8:a000::", "2001:db8:a000:ff00::"),
+        56,
+        4,
+    ));
     wire.pools.retain(|pool| pool.name != "p1");
     wire.relationships[0].pools.retain(|name| name != "p1");
     wire.relationships.push(v1::Relationship {
@@ -150,16 +222,31 @@ fn sv_305_empty_advertise_is_withheld_if_another_relationship_can_serve() {
         ..v1::Relationship::default()
     });
     let mut fx = Fixture::with("fe-a", wire);
-    let silent = (0..40).filter(|n| fx.send(message_from(msg::SOLICIT, *n).pd(1, &[])).is_none()).count();
+    let silent = (0..40)
+        .filter(|n| fx.send(message_from(msg::SOLICIT, *n).pd(1, &[])).is_none())
+        .count();
     assert_eq!(silent, 40, "r2 serves some, and joins in for the others");
-    let late =
-        (0..40).filter_map(|n| fx.send(message_from(msg::SOLICIT, 50 + n).pd(1, &[]).elapsed_ms(1000)));
-    assert!(late.inspect(|answer| assert_eq!(answer.pd().status, Some(status::NO_PREFIX_AVAIL))).count() > 0);
+    let late = (0..40).filter_map(|n| {
+        fx.send(
+            message_from(msg::SOLICIT, 50 + n)
+                .pd(1, &[])
+                .elapsed_ms(1000),
+        )
+    });
+    assert!(
+        late.inspect(|answer| assert_eq!(answer.pd().status, Some(status::NO_PREFIX_AVAIL)))
+            .count()
+            > 0
+    );
 }
 
 #[test]
 fn sv_212_every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
-    for (kind, range_bits) in [(v1::IaKind::Pd, 0), (v1::IaKind::Pd, 2), (v1::IaKind::Na, 0)] {
+    for (kind, range_bits) in [
+        (v1::IaKind::Pd, 0),
+        (v1::IaKind::Pd, 2),
+        (v1::IaKind::Na, 0),
+    ] {
         let mut wire = network();
         let is_na = kind == v1::IaKind::Na;
         let (at, id) = if is_na { (0, ADDRESSES) } else { (1, PREFIXES) };
@@ -167,7 +254,14 @@ fn sv_212_every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
             true => (("2001:db8:1::1000", "2001:db8:1::1003"), 128),
             false => (("2001:db8:8000::", "2001:db8:8000:300::"), 56),
         };
-        wire.pools[at] = pool(if is_na { "a1" } else { "p1" }, "lan", kind, bounds, length, range_bits);
+        wire.pools[at] = pool(
+            if is_na { "a1" } else { "p1" },
+            "lan",
+            kind,
+            bounds,
+            length,
+            range_bits,
+        );
         let mut fx = Fixture::loading("fe-a", wire);
         fx.load_done();
         grant(&mut fx, id, 0);
@@ -184,8 +278,11 @@ fn sv_212_every_ia_of_a_solicit_is_offered_a_lease_while_there_are_free_ones() {
             answer = answer.or_else(|| grant(&mut fx, id, range_index).pop());
         }
         let answer = answer.expect("an Advertise");
-        let offered: std::collections::BTreeSet<_> =
-            answer.ias.iter().flat_map(|ia| ia.leases.iter().map(|lease| lease.0)).collect();
+        let offered: std::collections::BTreeSet<_> = answer
+            .ias
+            .iter()
+            .flat_map(|ia| ia.leases.iter().map(|lease| lease.0))
+            .collect();
         assert_eq!(offered.len(), 3, "{kind:?} {range_bits}");
     }
 }
@@ -200,10 +297,19 @@ fn sv_344_client_keeps_requested_address_if_free() {
         assert!(fx.send(message.na(1, &[HINT])).is_none());
         let inquiries: Vec<_> = std::mem::take(&mut fx.to_store)
             .into_iter()
-            .filter_map(|m| if let ToStore::Inquire(inquiry) = m { Some(inquiry) } else { None })
+            .filter_map(|m| {
+                if let ToStore::Inquire(inquiry) = m {
+                    Some(inquiry)
+                } else {
+                    None
+                }
+            })
             .collect();
         for inquiry in inquiries {
-            assert!(fx.apply(FromStore::Denied(inquiry)).is_empty(), "it waits for the range");
+            assert!(
+                fx.apply(FromStore::Denied(inquiry)).is_empty(),
+                "it waits for the range"
+            );
         }
         fx.commit();
         fx.wait(1);
@@ -219,10 +325,20 @@ fn hinted_range_is_requested_by_index() {
     fx.commit();
     fx.to_store.clear();
     fx.send(Msg::solicit().na(1, &["2001:db8:1::1e07"]));
-    let mut batches =
-        fx.to_store.iter().filter_map(|m| if let ToStore::Batch(b) = m { Some(b) } else { None });
+    let mut batches = fx.to_store.iter().filter_map(|m| {
+        if let ToStore::Batch(b) = m {
+            Some(b)
+        } else {
+            None
+        }
+    });
     let requests: Vec<_> = batches.by_ref().flat_map(|batch| &batch.requests).collect();
-    assert!(requests.iter().any(|r| (r.pool, r.ranges, r.index) == (ADDRESSES, 1, Some(14))), "{requests:?}");
+    assert!(
+        requests
+            .iter()
+            .any(|r| (r.pool, r.ranges, r.index) == (ADDRESSES, 1, Some(14))),
+        "{requests:?}"
+    );
 }
 
 /// This frontend has addresses but no prefixes, and cannot request a range. Its partner may have prefixes.
@@ -232,11 +348,22 @@ fn fo_904_partial_answer_is_deferred_while_disconnected() {
     fx.load_done();
     fx.grant(ADDRESSES, 0);
     fx.engine.disconnected(fx.now);
-    let solicit = |ms: u16| Msg::solicit().xid([1, 0, 7]).elapsed_ms(ms).na(1, &[]).pd(2, &[]);
+    let solicit = |ms: u16| {
+        Msg::solicit()
+            .xid([1, 0, 7])
+            .elapsed_ms(ms)
+            .na(1, &[])
+            .pd(2, &[])
+    };
     assert!(fx.send(solicit(0)).is_none());
     assert!(fx.send(solicit(1000)).is_none());
-    let offer = fx.send(solicit(3000)).expect("the partner has not answered either");
-    assert_eq!((offer.na().leases.len(), offer.pd().status), (1, Some(status::NO_PREFIX_AVAIL)));
+    let offer = fx
+        .send(solicit(3000))
+        .expect("the partner has not answered either");
+    assert_eq!(
+        (offer.na().leases.len(), offer.pd().status),
+        (1, Some(status::NO_PREFIX_AVAIL))
+    );
     // A client that wants only an address is answered immediately.
     assert!(fx.send(Msg::solicit().xid([1, 0, 8]).na(1, &[])).is_some());
 }
@@ -245,17 +372,25 @@ fn fo_904_partial_answer_is_deferred_while_disconnected() {
 fn exhausted_pool_caps_t1_at_30_minutes() {
     let mut wire = network();
     for pool in &mut wire.pools {
-        (pool.preferred_lifetime_secs, pool.valid_lifetime_secs, pool.mclt_secs) = (86_400, 172_800, 172_800);
+        (
+            pool.preferred_lifetime_secs,
+            pool.valid_lifetime_secs,
+            pool.mclt_secs,
+        ) = (86_400, 172_800, 172_800);
     }
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
     fx.grant(ADDRESSES, 0);
     fx.pool_exhausted(PREFIXES);
-    let reply = fx.send(Msg::request().na(1, &[]).pd(2, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::request().na(1, &[]).pd(2, &[]))
+        .expect("a Reply");
     assert_eq!(reply.pd().status, Some(status::NO_PREFIX_AVAIL));
     fx.commit();
     let address = reply.na().one().to_string();
-    let reply = fx.send(Msg::renew().na(1, &[&address]).pd(2, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::renew().na(1, &[&address]).pd(2, &[]))
+        .expect("a Reply");
     assert_eq!(reply.na().t1, 1800);
 }
 
@@ -266,12 +401,24 @@ fn fo_202_partial_answer_is_deferred_to_live_partner() {
     fx.load_done();
     fx.grant(ADDRESSES, 0);
     fx.liveness("fe-b", true);
-    let solicit = |ms: u16| Msg::solicit().xid([1, 0, 7]).elapsed_ms(ms).na(1, &[]).pd(2, &[]);
+    let solicit = |ms: u16| {
+        Msg::solicit()
+            .xid([1, 0, 7])
+            .elapsed_ms(ms)
+            .na(1, &[])
+            .pd(2, &[])
+    };
     assert!(fx.send(solicit(0)).is_none());
     assert!(fx.wait(400).is_empty());
     fx.liveness("fe-b", false);
-    let offer = fx.send(solicit(1000)).or_else(|| fx.wait(400).pop()).expect("nobody else answers");
-    assert_eq!((offer.na().leases.len(), offer.pd().status), (1, Some(status::NO_PREFIX_AVAIL)));
+    let offer = fx
+        .send(solicit(1000))
+        .or_else(|| fx.wait(400).pop())
+        .expect("nobody else answers");
+    assert_eq!(
+        (offer.na().leases.len(), offer.pd().status),
+        (1, Some(status::NO_PREFIX_AVAIL))
+    );
 }
 
 #[test]
@@ -282,7 +429,13 @@ fn client_is_not_refused_while_the_store_has_yet_to_answer() {
     // The last request was granted, but the range has gone to the partner.
     fx.grant(PREFIXES, 1);
     fx.range(PREFIXES, 1, Some("fe-b"), false);
-    let solicit = |ms: u16| Msg::solicit().xid([1, 0, 7]).elapsed_ms(ms).na(1, &[]).pd(2, &[]);
+    let solicit = |ms: u16| {
+        Msg::solicit()
+            .xid([1, 0, 7])
+            .elapsed_ms(ms)
+            .na(1, &[])
+            .pd(2, &[])
+    };
     for ms in [0, 1000, 3000] {
         assert!(fx.send(solicit(ms)).is_none());
         assert!(fx.wait(400).is_empty(), "after {ms} ms");

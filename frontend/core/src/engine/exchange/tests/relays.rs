@@ -9,26 +9,54 @@ fn sv_171_sv_172_sv_173_trap_6_each_level_is_mirrored_with_its_own_options() {
     let mut fx = Fixture::new();
     let inner = relayed(
         "2001:db8:1::1",
-        &[(opt::INTERFACE_ID, b"in"), (opt::RELAY_SOURCE_PORT, &[0, 0])],
+        &[
+            (opt::INTERFACE_ID, b"in"),
+            (opt::RELAY_SOURCE_PORT, &[0, 0]),
+        ],
         Msg::solicit().na(1, &[]),
     );
-    let outer = relayed("::", &[(opt::INTERFACE_ID, b"out"), (opt::RELAY_SOURCE_PORT, &[0x12, 0x34])], inner);
-    let answer = fx.send_on(3, "2001:db8:ff::1", 6000, "2001:db8:ff::2", &outer).expect("a Relay-reply");
-    assert_eq!((answer.to.address.to_string().as_str(), answer.to.port), ("2001:db8:ff::1", 6000), "SV-103");
-    assert_eq!(answer.to.source.map(|s| s.to_string()).as_deref(), Some("2001:db8:ff::2"));
+    let outer = relayed(
+        "::",
+        &[
+            (opt::INTERFACE_ID, b"out"),
+            (opt::RELAY_SOURCE_PORT, &[0x12, 0x34]),
+        ],
+        inner,
+    );
+    let answer = fx
+        .send_on(3, "2001:db8:ff::1", 6000, "2001:db8:ff::2", &outer)
+        .expect("a Relay-reply");
+    assert_eq!(
+        (answer.to.address.to_string().as_str(), answer.to.port),
+        ("2001:db8:ff::1", 6000),
+        "SV-103"
+    );
+    assert_eq!(
+        answer.to.source.map(|s| s.to_string()).as_deref(),
+        Some("2001:db8:ff::2")
+    );
     let levels: Vec<_> = answer
         .levels
         .iter()
         .map(|(header, options)| (header.link_address.to_string(), options.clone()))
         .collect();
     let options = |id: &[u8], port: &[u8]| {
-        vec![(opt::INTERFACE_ID, id.to_vec()), (opt::RELAY_SOURCE_PORT, port.to_vec())]
+        vec![
+            (opt::INTERFACE_ID, id.to_vec()),
+            (opt::RELAY_SOURCE_PORT, port.to_vec()),
+        ]
     };
     assert_eq!(
         levels,
-        [("::".into(), options(b"out", &[0x12, 0x34])), ("2001:db8:1::1".into(), options(b"in", &[0, 0]))]
+        [
+            ("::".into(), options(b"out", &[0x12, 0x34])),
+            ("2001:db8:1::1".into(), options(b"in", &[0, 0]))
+        ]
     );
-    assert!(answer.option(opt::INTERFACE_ID).is_none(), "never in a client message");
+    assert!(
+        answer.option(opt::INTERFACE_ID).is_none(),
+        "never in a client message"
+    );
     answer.na().one();
 }
 
@@ -36,7 +64,9 @@ fn sv_171_sv_172_sv_173_trap_6_each_level_is_mirrored_with_its_own_options() {
 fn sv_103_without_option_135_the_answer_goes_to_port_547() {
     let mut fx = Fixture::new();
     let message = relayed("2001:db8:1::1", &[], Msg::solicit().na(1, &[]));
-    let answer = fx.send_on(3, "2001:db8:ff::1", 6000, "2001:db8:ff::2", &message).expect("a Relay-reply");
+    let answer = fx
+        .send_on(3, "2001:db8:ff::1", 6000, "2001:db8:ff::2", &message)
+        .expect("a Relay-reply");
     assert_eq!(answer.to.port, SERVER_PORT);
 }
 
@@ -50,8 +80,13 @@ fn sv_174_an_echo_request_gets_back_even_unknown_options() {
         (opt::REMOTE_ID, &[0, 0, 0, 9, 1]),
         (opt::INTERFACE_ID, b"i"),
     ];
-    let answer =
-        fx.send_relayed(&relayed("2001:db8:1::1", &options, Msg::solicit().na(1, &[]))).expect("an answer");
+    let answer = fx
+        .send_relayed(&relayed(
+            "2001:db8:1::1",
+            &options,
+            Msg::solicit().na(1, &[]),
+        ))
+        .expect("an answer");
     let mut echoed: Vec<u16> = answer.levels[0].1.iter().map(|(code, _)| *code).collect();
     echoed.sort_unstable();
     assert_eq!(echoed, [opt::INTERFACE_ID, opt::REMOTE_ID, 0x7fff]);
@@ -64,7 +99,13 @@ fn sv_175_nine_levels_and_more_are_served() {
     for _ in 1..12 {
         message = relayed("::", &[], message);
     }
-    assert_eq!(fx.send_relayed(&message).expect("a Relay-reply").levels.len(), 12);
+    assert_eq!(
+        fx.send_relayed(&message)
+            .expect("a Relay-reply")
+            .levels
+            .len(),
+        12
+    );
 }
 
 /// Encodes the data of a Relay-Supplied Options option (66).
@@ -81,19 +122,43 @@ fn sv_176_allowed_relay_supplied_options_rank_after_ours_innermost_first() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![65, opt::DNS_SERVERS.into(), 31];
     let mut fx = Fixture::with("fe-a", wire);
-    let solicit = || Msg::solicit().na(1, &[]).oro(&[65, opt::DNS_SERVERS, 31, opt::NTP_SERVER]);
+    let solicit = || {
+        Msg::solicit()
+            .na(1, &[])
+            .oro(&[65, opt::DNS_SERVERS, 31, opt::NTP_SERVER])
+    };
     let inner = supplied(&[(65, b"inner"), (opt::NTP_SERVER, b"no")]);
     let outer = supplied(&[(65, b"outer"), (31, &[7; 16]), (opt::DNS_SERVERS, &[9; 16])]);
-    let chain =
-        relayed("::", &[(opt::RSOO, &outer)], relayed("2001:db8:1::1", &[(opt::RSOO, &inner)], solicit()));
+    let chain = relayed(
+        "::",
+        &[(opt::RSOO, &outer)],
+        relayed("2001:db8:1::1", &[(opt::RSOO, &inner)], solicit()),
+    );
     let answer = fx.send_relayed(&chain).expect("an Advertise");
-    assert_eq!(answer.option(65), Some(b"inner".as_slice()), "the innermost level wins");
+    assert_eq!(
+        answer.option(65),
+        Some(b"inner".as_slice()),
+        "the innermost level wins"
+    );
     assert_eq!(answer.option(31), Some([7; 16].as_slice()));
     assert!(answer.option(opt::NTP_SERVER).is_none(), "not on the list");
-    assert_ne!(answer.option(opt::DNS_SERVERS), Some([9; 16].as_slice()), "the server's own value wins");
+    assert_ne!(
+        answer.option(opt::DNS_SERVERS),
+        Some([9; 16].as_slice()),
+        "the server's own value wins"
+    );
     assert!(answer.option(opt::RSOO).is_none());
-    let without_oro = relayed("2001:db8:1::1", &[(opt::RSOO, &outer)], Msg::solicit().na(1, &[]));
-    assert!(fx.send_relayed(&without_oro).expect("an Advertise").option(65).is_none());
+    let without_oro = relayed(
+        "2001:db8:1::1",
+        &[(opt::RSOO, &outer)],
+        Msg::solicit().na(1, &[]),
+    );
+    assert!(
+        fx.send_relayed(&without_oro)
+            .expect("an Advertise")
+            .option(65)
+            .is_none()
+    );
 }
 
 #[test]
@@ -112,13 +177,23 @@ fn sv_109_sv_176_first_relay_supplied_singleton_wins() {
         (17, &vendor_option(8, 3)),
     ]);
     let solicit = Msg::solicit().na(1, &[]).oro(&[65, opt::NTP_SERVER, 17]);
-    let answer =
-        fx.send_relayed(&relayed("2001:db8:1::1", &[(opt::RSOO, &all)], solicit)).expect("an Advertise");
+    let answer = fx
+        .send_relayed(&relayed("2001:db8:1::1", &[(opt::RSOO, &all)], solicit))
+        .expect("an Advertise");
     let sent = |code: u16| -> Vec<Vec<u8>> {
-        answer.options.iter().filter(|(c, _)| *c == code).map(|(_, data)| data.clone()).collect()
+        answer
+            .options
+            .iter()
+            .filter(|(c, _)| *c == code)
+            .map(|(_, data)| data.clone())
+            .collect()
     };
     assert_eq!(sent(65), [b"first".to_vec()]);
-    assert_eq!(sent(opt::NTP_SERVER), [b"a".to_vec(), b"b".to_vec()], "may repeat");
+    assert_eq!(
+        sent(opt::NTP_SERVER),
+        [b"a".to_vec(), b"b".to_vec()],
+        "may repeat"
+    );
     assert_eq!(
         sent(17),
         [vendor_option(9, 1).to_vec(), vendor_option(8, 3).to_vec()],
@@ -131,9 +206,12 @@ fn sv_176_sv_203_relays_cannot_supply_unrequestable_options() {
     let mut wire = super::fixture::network();
     wire.relay_supplied = vec![14, opt::DNS_SERVERS.into()];
     leasehold_model::network::fill_defaults(&mut wire);
-    let errors =
-        leasehold_model::network::Network::from_wire(&wire).expect_err("Rapid Commit is the server's");
-    assert!(errors.iter().any(|error| error.field == "relay_supplied"), "{errors:?}");
+    let errors = leasehold_model::network::Network::from_wire(&wire)
+        .expect_err("Rapid Commit is the server's");
+    assert!(
+        errors.iter().any(|error| error.field == "relay_supplied"),
+        "{errors:?}"
+    );
 }
 
 #[test]
@@ -141,7 +219,12 @@ fn sv_111_sv_176_truncated_relay_supplied_option_discards_message() {
     let mut fx = Fixture::new();
     let cut = &supplied(&[(65, b"abc")])[..5];
     assert!(
-        fx.send_relayed(&relayed("2001:db8:1::1", &[(opt::RSOO, cut)], Msg::solicit().na(1, &[]))).is_none()
+        fx.send_relayed(&relayed(
+            "2001:db8:1::1",
+            &[(opt::RSOO, cut)],
+            Msg::solicit().na(1, &[])
+        ))
+        .is_none()
     );
     assert_eq!(fx.discarded(crate::codec::Discard::TruncatedOption), 1);
 }
@@ -157,7 +240,10 @@ fn sv_177_relayed_message_type_is_validated() {
         (14, Discard::UnsupportedMessage),
     ] {
         let before = fx.discarded(reason);
-        assert!(fx.send_relayed(&relayed("2001:db8:1::1", &[], Msg::of(kind))).is_none());
+        assert!(
+            fx.send_relayed(&relayed("2001:db8:1::1", &[], Msg::of(kind)))
+                .is_none()
+        );
         assert_eq!(fx.discarded(reason), before + 1, "{kind}");
     }
 }
@@ -166,7 +252,11 @@ fn sv_177_relayed_message_type_is_validated() {
 fn lq_07_relay_path_is_recorded() {
     let mut fx = Fixture::new();
     fx.to_store.clear();
-    let inner = relayed("2001:db8:1::1", &[(opt::INTERFACE_ID, b"in")], Msg::request().na(1, &[]));
+    let inner = relayed(
+        "2001:db8:1::1",
+        &[(opt::INTERFACE_ID, b"in")],
+        Msg::request().na(1, &[]),
+    );
     let outer = relayed("::", &[], inner);
     fx.send_relayed(&outer).expect("a Relay-reply");
     let extra = fx

@@ -21,7 +21,10 @@ fn sv_311_not_on_link_inside_the_ia_while_others_are_served() {
         .expect("a Reply");
     assert_eq!(reply.kind, ServerMessageKind::Reply);
     assert_eq!(reply.ias[0].status, Some(status::NOT_ON_LINK));
-    assert_eq!((reply.ias[0].leases.len(), reply.ias[0].t1, reply.ias[0].t2), (0, 0, 0));
+    assert_eq!(
+        (reply.ias[0].leases.len(), reply.ias[0].t1, reply.ias[0].t2),
+        (0, 0, 0)
+    );
     reply.ias[1].one();
     assert_eq!(reply.pd().status, None, "an IA_PD never gets NotOnLink");
     reply.pd().one();
@@ -50,17 +53,25 @@ fn sv_314_an_existing_binding_is_answered_with_refreshed_lifetimes() {
     fx.commit();
     fx.wait(500_000);
     fx.commit();
-    let again = fx.send(Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"])).expect("a Reply");
+    let again = fx
+        .send(Msg::request().xid([9, 9, 9]).na(1, &["2001:db8:1::1077"]))
+        .expect("a Reply");
     assert_eq!(again.na().leases, first.na().leases);
 }
 
 #[test]
 fn sv_315_a_taken_lease_is_replaced_by_another() {
     let mut fx = Fixture::new();
-    let first = fx.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
+    let first = fx
+        .send(Msg::request().na(1, &["2001:db8:1::1042"]))
+        .expect("a Reply");
     assert_eq!(first.na().one(), prefix("2001:db8:1::1042"));
-    let other = Msg::bare(msg::REQUEST).client(OTHER_DUID).server(super::fixture::SERVER_DUID);
-    let second = fx.send(other.na(1, &["2001:db8:1::1042"])).expect("a Reply");
+    let other = Msg::bare(msg::REQUEST)
+        .client(OTHER_DUID)
+        .server(super::fixture::SERVER_DUID);
+    let second = fx
+        .send(other.na(1, &["2001:db8:1::1042"]))
+        .expect("a Reply");
     assert_ne!(second.na().one(), first.na().one());
     assert_eq!(second.na().status, None);
 }
@@ -70,7 +81,9 @@ fn sv_207_trap_4_timers_are_equal_over_all_ias() {
     let mut wire = network();
     wire.pools[1].preferred_lifetime_secs = 1000;
     let mut fx = Fixture::with("fe-a", wire);
-    let reply = fx.send(Msg::request().na(1, &[]).pd(2, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::request().na(1, &[]).pd(2, &[]))
+        .expect("a Reply");
     assert_eq!((reply.na().t1, reply.na().t2), (500, 800));
     assert_eq!((reply.pd().t1, reply.pd().t2), (500, 800));
     assert_eq!(reply.na().leases[0].1, 3000);
@@ -79,8 +92,13 @@ fn sv_207_trap_4_timers_are_equal_over_all_ias() {
 #[test]
 fn sv_136_trap_5_a_clients_own_lifetimes_and_timers_are_ignored() {
     let mut fx = Fixture::new();
-    let reply = fx.send(Msg::request().na(1, &["2001:db8:1::1042"])).expect("a Reply");
-    assert_eq!(reply.na().lifetimes_of("2001:db8:1::1042"), Some((3000, 4000)));
+    let reply = fx
+        .send(Msg::request().na(1, &["2001:db8:1::1042"]))
+        .expect("a Reply");
+    assert_eq!(
+        reply.na().lifetimes_of("2001:db8:1::1042"),
+        Some((3000, 4000))
+    );
     assert_eq!((reply.na().t1, reply.na().t2), (1500, 2400));
 }
 
@@ -96,19 +114,32 @@ fn fo_403_trap_10_a_short_mclt_bounds_the_first_lease_and_fo_407_preferred_follo
     fx.commit();
     fx.wait(300_000);
     fx.commit();
-    let renewed = fx.send(Msg::renew().na(1, &[&address.to_string()])).expect("a Reply");
-    assert_eq!(renewed.na().leases[0], (address, 3000, 4000), "acknowledged: the full lifetime");
+    let renewed = fx
+        .send(Msg::renew().na(1, &[&address.to_string()]))
+        .expect("a Reply");
+    assert_eq!(
+        renewed.na().leases[0],
+        (address, 3000, 4000),
+        "acknowledged: the full lifetime"
+    );
 }
 
 #[test]
 fn sv_112_trap_8_retransmission_gets_fresh_answer() {
     let mut fx = Fixture::new();
     let request = Msg::request().na(1, &[]).oro(&[23]);
-    assert!(fx.send(request.clone()).expect("a Reply").option(23).is_some());
+    assert!(
+        fx.send(request.clone())
+            .expect("a Reply")
+            .option(23)
+            .is_some()
+    );
     let mut wire = network();
     wire.version = 2;
     wire.options = None;
-    fx.event(leasehold_model::session::StoreEvent::Network(super::fixture::validated(wire)));
+    fx.event(leasehold_model::session::StoreEvent::Network(
+        super::fixture::validated(wire),
+    ));
     let again = fx.send(request).expect("a Reply");
     again.na().one();
     assert!(again.option(23).is_none());
@@ -123,6 +154,10 @@ fn sec_02_leases_per_client_are_limited() {
         request = request.na(iaid, &[]);
     }
     let reply = fx.send(request).expect("a Reply");
-    let refused = reply.ias.iter().filter(|ia| ia.status == Some(status::NO_ADDRS_AVAIL)).count();
+    let refused = reply
+        .ias
+        .iter()
+        .filter(|ia| ia.status == Some(status::NO_ADDRS_AVAIL))
+        .count();
     assert_eq!(refused, 2);
 }

@@ -26,15 +26,24 @@ fn limited(limits: v1::Limits) -> v1::Network {
 }
 
 fn by_mac(limit: u32) -> v1::Limits {
-    v1::Limits { leases_per_link_layer: Some(limit), ..v1::Limits::default() }
+    v1::Limits {
+        leases_per_link_layer: Some(limit),
+        ..v1::Limits::default()
+    }
 }
 
 fn by_port(limit: u32) -> v1::Limits {
-    v1::Limits { leases_per_interface_id: Some(limit), ..v1::Limits::default() }
+    v1::Limits {
+        leases_per_interface_id: Some(limit),
+        ..v1::Limits::default()
+    }
 }
 
 fn by_remote(limit: u32) -> v1::Limits {
-    v1::Limits { leases_per_remote_id: Some(limit), ..v1::Limits::default() }
+    v1::Limits {
+        leases_per_remote_id: Some(limit),
+        ..v1::Limits::default()
+    }
 }
 
 fn duid(client: u8) -> [u8; 10] {
@@ -42,23 +51,38 @@ fn duid(client: u8) -> [u8; 10] {
 }
 
 fn request(client: u8) -> Msg {
-    Msg::bare(msg::REQUEST).client(&duid(client)).server(SERVER_DUID)
+    Msg::bare(msg::REQUEST)
+        .client(&duid(client))
+        .server(SERVER_DUID)
 }
 
 fn send_via(fx: &mut Fixture, relay: &str, options: Options<'_>, message: Msg) -> Response {
-    fx.send_relayed(&relayed(relay, options, message)).expect("an answer")
+    fx.send_relayed(&relayed(relay, options, message))
+        .expect("an answer")
 }
 
 /// Whether a relayed client gets an address. Asserts that the Advertise and the Reply agree.
 fn is_served(fx: &mut Fixture, relay: &str, options: Options<'_>, client: u8) -> bool {
-    let offered = send_via(fx, relay, options, Msg::bare(msg::SOLICIT).client(&duid(client)).na(1, &[]));
+    let offered = send_via(
+        fx,
+        relay,
+        options,
+        Msg::bare(msg::SOLICIT).client(&duid(client)).na(1, &[]),
+    );
     let reply = send_via(fx, relay, options, request(client).na(1, &[]));
     for answer in [&offered, &reply] {
         let ia = answer.na();
-        assert!(ia.leases.len() == 1 || ia.status == Some(status::NO_ADDRS_AVAIL), "{ia:?}");
+        assert!(
+            ia.leases.len() == 1 || ia.status == Some(status::NO_ADDRS_AVAIL),
+            "{ia:?}"
+        );
         assert_eq!(answer.status, None);
     }
-    assert_eq!(offered.na().leases.len(), reply.na().leases.len(), "an Advertise shows what a Request gets");
+    assert_eq!(
+        offered.na().leases.len(),
+        reply.na().leases.len(),
+        "an Advertise shows what a Request gets"
+    );
     reply.na().leases.len() == 1
 }
 
@@ -69,9 +93,15 @@ fn sec_02_leases_of_one_link_layer_address_are_bounded_whatever_duids_it_uses() 
     let mut fx = Fixture::with("fe-a", limited(by_mac(2)));
     assert!(is_served(&mut fx, RELAY, MAC, 1) && is_served(&mut fx, RELAY, MAC, 2));
     assert!(!is_served(&mut fx, RELAY, MAC, 3));
-    assert!(!is_served(&mut fx, "2001:db8:11::1", MAC, 3), "by another relay of the link too");
+    assert!(
+        !is_served(&mut fx, "2001:db8:11::1", MAC, 3),
+        "by another relay of the link too"
+    );
     assert!(is_served(&mut fx, RELAY, OTHER_MAC, 3));
-    assert!(is_served(&mut fx, RELAY, MAC, 1), "existing leases are kept");
+    assert!(
+        is_served(&mut fx, RELAY, MAC, 1),
+        "existing leases are kept"
+    );
     let delegated = send_via(&mut fx, RELAY, MAC, request(1).pd(1, &[]));
     assert_eq!(delegated.pd().status, Some(status::NO_PREFIX_AVAIL));
 }
@@ -82,7 +112,10 @@ fn sec_02_leases_behind_one_interface_of_one_relay_are_bounded() {
     assert!(is_served(&mut fx, RELAY, PORT, 1));
     assert!(!is_served(&mut fx, RELAY, PORT, 2));
     assert!(is_served(&mut fx, RELAY, OTHER_PORT, 2));
-    assert!(is_served(&mut fx, "2001:db8:11::1", PORT, 3), "that interface of another relay");
+    assert!(
+        is_served(&mut fx, "2001:db8:11::1", PORT, 3),
+        "that interface of another relay"
+    );
 }
 
 #[test]
@@ -95,7 +128,9 @@ fn sec_02_innermost_interface_id_is_used() {
         answer.expect("an answer").na().leases.len() == 1
     };
     assert!(
-        gets_lease("2001:db8:1::1", 1) && !gets_lease("2001:db8:1::1", 2) && gets_lease("2001:db8:11::1", 2)
+        gets_lease("2001:db8:1::1", 1)
+            && !gets_lease("2001:db8:1::1", 2)
+            && gets_lease("2001:db8:11::1", 2)
     );
 }
 
@@ -105,9 +140,16 @@ fn sec_02_leases_behind_one_remote_id_are_bounded() {
     assert!(is_served(&mut fx, RELAY, REMOTE, 1));
     assert!(!is_served(&mut fx, "2001:db8:11::1", REMOTE, 2));
     assert!(is_served(&mut fx, RELAY, OTHER_REMOTE, 2));
-    assert!(is_served(&mut fx, RELAY, PORT, 3), "no limit without a Remote-Id");
     assert!(
-        fx.send(request(4).na(1, &[])).expect("a Reply").na().one().is_address(),
+        is_served(&mut fx, RELAY, PORT, 3),
+        "no limit without a Remote-Id"
+    );
+    assert!(
+        fx.send(request(4).na(1, &[]))
+            .expect("a Reply")
+            .na()
+            .one()
+            .is_address(),
         "no limit for direct clients"
     );
 }
@@ -118,14 +160,33 @@ fn committed(fx: &mut Fixture) -> Vec<Lease> {
     let updates: Vec<_> = fx
         .to_store
         .iter()
-        .filter_map(|message| if let ToStore::Batch(batch) = message { Some(batch) } else { None })
-        .flat_map(|batch| batch.updates.iter().filter(|u| u.kind == UpdateKind::Promise).cloned())
+        .filter_map(|message| {
+            if let ToStore::Batch(batch) = message {
+                Some(batch)
+            } else {
+                None
+            }
+        })
+        .flat_map(|batch| {
+            batch
+                .updates
+                .iter()
+                .filter(|u| u.kind == UpdateKind::Promise)
+                .cloned()
+        })
         .collect();
     let record = |u: leasehold_proto::lease::LeaseUpdate| Lease {
         extra: u.extra,
         epoch: Epoch(5),
         version: LogIndex(5),
-        ..fx.lease_record(u.prefix, u.pool, u.binding.kind, u.binding.duid.as_bytes(), 1, LeaseState::Active)
+        ..fx.lease_record(
+            u.prefix,
+            u.pool,
+            u.binding.kind,
+            u.binding.duid.as_bytes(),
+            1,
+            LeaseState::Active,
+        )
     };
     updates.into_iter().map(record).collect()
 }
@@ -140,7 +201,9 @@ fn sec_02_counts_are_rebuilt_from_loaded_leases() {
     };
     for options in [MAC, PORT, REMOTE] {
         let mut first = Fixture::with("fe-a", limited(limits));
-        assert!(is_served(&mut first, RELAY, options, 1) && is_served(&mut first, RELAY, options, 2));
+        assert!(
+            is_served(&mut first, RELAY, options, 1) && is_served(&mut first, RELAY, options, 2)
+        );
         let leases = committed(&mut first);
         assert_eq!(leases.len(), 2);
         let mut fx = Fixture::loading("fe-a", limited(limits));
@@ -163,16 +226,30 @@ fn sec_02_counts_are_rebuilt_from_loaded_leases() {
 #[test]
 fn sec_02_expired_and_free_leases_do_not_count() {
     let mut fx = Fixture::with("fe-a", limited(by_mac(1)));
-    let leased = send_via(&mut fx, RELAY, MAC, request(1).na(1, &[])).na().one();
+    let leased = send_via(&mut fx, RELAY, MAC, request(1).na(1, &[]))
+        .na()
+        .one();
     let lease = committed(&mut fx).remove(0);
     fx.commit();
     assert!(!is_served(&mut fx, RELAY, MAC, 2));
-    for (state, served) in
-        [(LeaseState::Expired, true), (LeaseState::Active, false), (LeaseState::Free, true)]
-    {
-        let record = Lease { state, version: LogIndex(fx.index + 1), prefix: leased, ..lease.clone() };
+    for (state, served) in [
+        (LeaseState::Expired, true),
+        (LeaseState::Active, false),
+        (LeaseState::Free, true),
+    ] {
+        let record = Lease {
+            state,
+            version: LogIndex(fx.index + 1),
+            prefix: leased,
+            ..lease.clone()
+        };
         fx.event(StoreEvent::Lease(Arc::new(record)));
-        let offered = send_via(&mut fx, RELAY, MAC, Msg::bare(msg::SOLICIT).client(&duid(2)).na(1, &[]));
+        let offered = send_via(
+            &mut fx,
+            RELAY,
+            MAC,
+            Msg::bare(msg::SOLICIT).client(&duid(2)).na(1, &[]),
+        );
         assert_eq!(offered.na().leases.len() == 1, served, "{state:?}");
     }
 }
@@ -183,12 +260,19 @@ fn sec_02_leases_that_have_ended_are_bounded_at_a_port_too() {
     let mut served = 0;
     for client in 0..20 {
         let reply = send_via(&mut fx, RELAY, MAC, request(client).na(1, &[]));
-        let Some((leased, _, _)) = reply.na().leases.first().copied() else { break };
+        let Some((leased, _, _)) = reply.na().leases.first().copied() else {
+            break;
+        };
         served += 1;
-        let release = Msg::bare(msg::RELEASE).client(&duid(client)).server(SERVER_DUID);
+        let release = Msg::bare(msg::RELEASE)
+            .client(&duid(client))
+            .server(SERVER_DUID);
         send_via(&mut fx, RELAY, MAC, release.na(1, &[&leased.to_string()]));
     }
-    assert_eq!(served, 8, "eight times the bound, while freeing is held back");
+    assert_eq!(
+        served, 8,
+        "eight times the bound, while freeing is held back"
+    );
 }
 
 #[test]
@@ -212,18 +296,32 @@ fn sec_02_new_limit_counts_existing_leases() {
 
 #[test]
 fn sec_02_leases_of_a_client_are_bounded_as_configured() {
-    let by_client = |limit| v1::Limits { leases_per_client: Some(limit), ..v1::Limits::default() };
+    let by_client = |limit| v1::Limits {
+        leases_per_client: Some(limit),
+        ..v1::Limits::default()
+    };
     let mut fx = Fixture::with("fe-a", limited(by_client(1)));
-    let reply = fx.send(request(1).na(1, &[]).na(2, &[]).pd(3, &[])).expect("a Reply");
+    let reply = fx
+        .send(request(1).na(1, &[]).na(2, &[]).pd(3, &[]))
+        .expect("a Reply");
     assert!(reply.ias[0].leases.len() == 1 && reply.ias[0].status.is_none());
     assert_eq!(reply.ias[1].status, Some(status::NO_ADDRS_AVAIL));
     assert_eq!(reply.ias[2].status, Some(status::NO_PREFIX_AVAIL));
-    assert!(fx.send(request(2).na(1, &[])).expect("a Reply").na().one().is_address());
+    assert!(
+        fx.send(request(2).na(1, &[]))
+            .expect("a Reply")
+            .na()
+            .one()
+            .is_address()
+    );
     let mut fx = Fixture::with("fe-a", limited(by_client(0)));
     let many = (0..20).fold(request(1), |message, iaid| message.na(iaid, &[]));
     let reply = fx.send(many).expect("a Reply");
     assert_eq!(reply.ias.len(), 20);
-    assert!(reply.ias.iter().all(|ia| ia.leases.len() == 1), "0 means unlimited");
+    assert!(
+        reply.ias.iter().all(|ia| ia.leases.len() == 1),
+        "0 means unlimited"
+    );
 }
 
 /// Requests and declines `times` addresses. Returns the number of Declines and Releases reported to the store.
@@ -232,9 +330,16 @@ fn decline(fx: &mut Fixture, times: usize) -> (usize, usize) {
     for _ in 0..times {
         // Use a new IA each time, or a released address would be offered again.
         let iaid = u32::try_from(fx.index).expect("few");
-        let leased = fx.send(Msg::request().na(iaid, &[])).expect("a Reply").na().one().to_string();
+        let leased = fx
+            .send(Msg::request().na(iaid, &[]))
+            .expect("a Reply")
+            .na()
+            .one()
+            .to_string();
         fx.commit();
-        let reply = fx.send(Msg::to_server(msg::DECLINE).na(iaid, &[&leased])).expect("a Reply");
+        let reply = fx
+            .send(Msg::to_server(msg::DECLINE).na(iaid, &[&leased]))
+            .expect("a Reply");
         assert_eq!((reply.status, reply.ias.len()), (Some(status::SUCCESS), 0));
         fx.drain();
         for message in &fx.to_store {
@@ -250,8 +355,13 @@ fn decline(fx: &mut Fixture, times: usize) -> (usize, usize) {
 
 #[test]
 fn sec_02_a_client_puts_a_bounded_number_of_addresses_into_quarantine() {
-    let mut fx =
-        Fixture::with("fe-a", limited(v1::Limits { declines_per_client: Some(3), ..v1::Limits::default() }));
+    let mut fx = Fixture::with(
+        "fe-a",
+        limited(v1::Limits {
+            declines_per_client: Some(3),
+            ..v1::Limits::default()
+        }),
+    );
     assert_eq!(decline(&mut fx, 5), (3, 2), "the others are only released");
     assert_eq!(fx.engine.status(fx.now).leases.declines_over_limit, 2);
     assert_eq!(decline(&mut fx, 1), (0, 1));
@@ -259,7 +369,10 @@ fn sec_02_a_client_puts_a_bounded_number_of_addresses_into_quarantine() {
 
 #[test]
 fn sec_02_declines_are_counted_from_the_records() {
-    let limits = v1::Limits { declines_per_client: Some(1), ..v1::Limits::default() };
+    let limits = v1::Limits {
+        declines_per_client: Some(1),
+        ..v1::Limits::default()
+    };
     let mut fx = Fixture::with("fe-a", limited(limits));
     fx.lease("2001:db8:1::1010", DUID, 1, LeaseState::Abandoned);
     assert_eq!(decline(&mut fx, 1), (0, 1));
@@ -270,7 +383,10 @@ fn sec_02_declines_are_counted_from_the_records() {
 #[test]
 fn sec_02_sv_303_advertise_respects_lease_limit() {
     let mut wire = network();
-    wire.links[0].limits = Some(v1::Limits { leases_per_client: Some(3), ..v1::Limits::default() });
+    wire.links[0].limits = Some(v1::Limits {
+        leases_per_client: Some(3),
+        ..v1::Limits::default()
+    });
     let ias = |mut message: Msg| {
         for iaid in 1..=3 {
             message = message.na(iaid, &[]).pd(iaid, &[]);
@@ -283,5 +399,8 @@ fn sec_02_sv_303_advertise_respects_lease_limit() {
     let leases = |answer: &Response| answer.ias.iter().map(|ia| ia.leases.len()).sum::<usize>();
     assert_eq!((leases(&offered), leases(&reply)), (3, 3));
     // Existing leases do not raise the total.
-    assert_eq!(leases(&fx.send(ias(Msg::solicit())).expect("an Advertise")), 3);
+    assert_eq!(
+        leases(&fx.send(ias(Msg::solicit())).expect("an Advertise")),
+        3
+    );
 }

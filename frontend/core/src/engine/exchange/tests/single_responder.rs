@@ -19,14 +19,20 @@ fn request() -> Msg {
 
 #[test]
 fn sv_115_elapsed_time_causes_no_takeover_if_partner_answers() {
-    for late in [request().elapsed_ms(1500), request().opt(opt::ELAPSED_TIME, &[255; 2])] {
+    for late in [
+        request().elapsed_ms(1500),
+        request().opt(opt::ELAPSED_TIME, &[255; 2]),
+    ] {
         let mut fx = Fixture::with("fe-b", network());
         fx.range(ADDRESSES, 8, Some("fe-a"), false);
         assert!(fx.send(late).is_none());
         fx.wait(20);
         fx.lease(OFFERED, DUID, 1, LeaseState::Active);
         assert!(fx.wait(300).is_empty(), "the binding update arrived");
-        assert_eq!((fx.discarded(Discard::NotOurs), fx.engine.counters().replies), (1, 0));
+        assert_eq!(
+            (fx.discarded(Discard::NotOurs), fx.engine.counters().replies),
+            (1, 0)
+        );
     }
 }
 
@@ -55,7 +61,10 @@ fn fo_206_only_one_partner_holds_late_request_on_down_link() {
         fx.report_liveness("fe-a", true, &[LAN], None);
         fx.send(request().elapsed_ms(1500)).is_some()
     };
-    assert_eq!((answers_at_once("fe-a"), answers_at_once("fe-b")), (false, true));
+    assert_eq!(
+        (answers_at_once("fe-a"), answers_at_once("fe-b")),
+        (false, true)
+    );
 }
 
 #[test]
@@ -74,7 +83,10 @@ fn liveness_report_does_not_extend_binding_update_wait() {
     fx.range(ADDRESSES, 8, Some("fe-a"), false);
     fx.report_liveness("fe-a", true, &[LAN], None);
     assert!(fx.send(request()).is_none() && fx.wait(150).is_empty());
-    assert!(fx.report_liveness("fe-a", true, &[LAN], Some(&[])).is_empty());
+    assert!(
+        fx.report_liveness("fe-a", true, &[LAN], Some(&[]))
+            .is_empty()
+    );
     assert_eq!(fx.wait(50).len(), 1);
 }
 
@@ -84,7 +96,9 @@ fn retransmission_after_binding_update_gets_same_lease() {
     assert!(fx.send(request()).is_none());
     fx.lease(OFFERED, DUID, 1, LeaseState::Active);
     fx.wait(1000);
-    let reply = fx.send(request().elapsed_ms(1000)).expect("the partner's Reply may not get out");
+    let reply = fx
+        .send(request().elapsed_ms(1000))
+        .expect("the partner's Reply may not get out");
     assert_eq!(reply.na().one(), prefix(OFFERED));
     assert_eq!(reply.na().leases.len(), 1);
 }
@@ -93,9 +107,12 @@ fn retransmission_after_binding_update_gets_same_lease() {
 fn fo_206_partly_served_client_is_answered_despite_binding_update() {
     // The partner renews the address on each retransmission, but its Replies are lost. There is no prefix pool.
     let mut wire = network();
-    wire.pools.retain(|pool| pool.kind != i32::from(v1::IaKind::Pd));
+    wire.pools
+        .retain(|pool| pool.kind != i32::from(v1::IaKind::Pd));
     let names: Vec<String> = wire.pools.iter().map(|pool| pool.name.clone()).collect();
-    wire.relationships[0].pools.retain(|pool| names.contains(pool));
+    wire.relationships[0]
+        .pools
+        .retain(|pool| names.contains(pool));
     let mut fx = Fixture::with("fe-b", wire);
     fx.lease(OFFERED, DUID, 1, LeaseState::Active);
     let renew = || Msg::renew().na(1, &[OFFERED]).pd(1, &[]);
@@ -115,7 +132,10 @@ fn fo_201_answers_after_200_ms_without_binding_update() {
     assert!(fx.send(request().elapsed_ms(1500)).is_none());
     assert!(fx.wait(199).is_empty());
     let replies = fx.wait(1);
-    assert!(prefix("2001:db8:1::1000/118").contains(replies[0].na().one()), "from this frontend's range");
+    assert!(
+        prefix("2001:db8:1::1000/118").contains(replies[0].na().one()),
+        "from this frontend's range"
+    );
     assert_eq!(fx.engine.counters().answered_because(Cause::Elapsed), 1);
     // The wait ends if the partner goes down.
     let mut fx = Fixture::with("fe-b", network());
@@ -151,20 +171,29 @@ fn fo_202_request_is_deferred_to_down_partner_that_still_offers() {
             fx.liveness("fe-a", false);
         }
         fx.send(Msg::solicit().na(1, &[]));
-        assert!(fx.send(request()).is_none(), "both offered, and the client chose");
+        assert!(
+            fx.send(request()).is_none(),
+            "both offered, and the client chose"
+        );
         fx.wait(1000);
         assert!(fx.send(request().elapsed_ms(1000)).is_none());
         fx.wait(2000);
         assert!(fx.send(request().elapsed_ms(3000)).is_none());
         fx.wait(4000);
-        fx.send(request().elapsed_ms(7000)).expect("the partner is gone after all").na().one();
+        fx.send(request().elapsed_ms(7000))
+            .expect("the partner is gone after all")
+            .na()
+            .one();
     }
 }
 
 #[test]
 fn fo_202_request_for_offer_made_before_failure_is_answered_immediately() {
     let mut fx = Fixture::with("fe-b", network());
-    assert!(fx.send(Msg::solicit().na(1, &[])).is_none(), "the partner advertises");
+    assert!(
+        fx.send(Msg::solicit().na(1, &[])).is_none(),
+        "the partner advertises"
+    );
     assert_eq!(fx.liveness("fe-a", false).len(), 1, "and is killed");
     fx.send(request()).expect("a Reply").na().one();
 }
@@ -176,7 +205,11 @@ fn disconnected_frontend_defers_request_for_ended_lease() {
     let mut fx = Fixture::new();
     fx.lease(own, DUID, 1, LeaseState::Released);
     fx.engine.disconnected(fx.now);
-    let offer = fx.send(Msg::solicit().na(1, &[own])).expect("an Advertise").na().one();
+    let offer = fx
+        .send(Msg::solicit().na(1, &[own]))
+        .expect("an Advertise")
+        .na()
+        .one();
     assert_ne!(offer, prefix(own));
     assert!(fx.send(Msg::request().na(1, &[own])).is_none());
 }
@@ -186,7 +219,10 @@ fn disconnected_frontend_assumes_partner_owns_unknown_ranges() {
     let mut fx = Fixture::new();
     fx.engine.disconnected(fx.now);
     fx.send(Msg::solicit().na(1, &[])).expect("an Advertise");
-    assert!(fx.send(Msg::request().na(1, &["2001:db8:1::1e07"])).is_none());
+    assert!(
+        fx.send(Msg::request().na(1, &["2001:db8:1::1e07"]))
+            .is_none()
+    );
 }
 
 #[test]
@@ -196,7 +232,10 @@ fn own_offer_in_partners_range_is_honoured() {
     fx.liveness("fe-a", false);
     let offer = fx.send(Msg::solicit().na(1, &[])).expect("an Advertise");
     assert_eq!(offer.na().one(), prefix(OFFERED));
-    assert_eq!(fx.send(request()).expect("a Reply").na().one(), prefix(OFFERED));
+    assert_eq!(
+        fx.send(request()).expect("a Reply").na().one(),
+        prefix(OFFERED)
+    );
 }
 
 #[test]
@@ -207,10 +246,19 @@ fn sv_302_disconnected_frontend_with_partner_ignores_rapid_commit() {
         wire.relationships[0].secondary = secondary.into();
         let mut fx = Fixture::with("fe-a", wire);
         let solicit = || Msg::solicit().na(1, &[]).opt(opt::RAPID_COMMIT, &[]);
-        assert!(fx.send(solicit()).expect("a Reply").option(opt::RAPID_COMMIT).is_some());
+        assert!(
+            fx.send(solicit())
+                .expect("a Reply")
+                .option(opt::RAPID_COMMIT)
+                .is_some()
+        );
         fx.engine.disconnected(fx.now);
         let answer = fx.send(solicit().xid([5, 5, 5])).expect("an answer");
-        assert_eq!(answer.option(opt::RAPID_COMMIT).is_some(), commits, "{secondary}");
+        assert_eq!(
+            answer.option(opt::RAPID_COMMIT).is_some(),
+            commits,
+            "{secondary}"
+        );
     }
 }
 
@@ -234,7 +282,10 @@ fn fo_206_partly_refused_client_is_not_counted_as_unanswered() {
         }
         _ => false,
     });
-    assert!(!reports_unanswered, "the partner sent the same answer, and the client keeps retrying");
+    assert!(
+        !reports_unanswered,
+        "the partner sent the same answer, and the client keeps retrying"
+    );
 }
 
 /// The new partner learns of its role when it has reconnected. As soon as it has loaded, the next rebalancing step may
@@ -248,9 +299,16 @@ fn fo_913_a_renewal_is_not_left_to_a_partner_that_has_just_joined() {
     wire.relationships[0].primary = "fe-c".into();
     fx.event(StoreEvent::Network(validated(wire)));
     assert!(fx.send(Msg::renew().na(1, &[OFFERED])).is_some());
-    assert!(fx.send(Msg::renew().xid([2, 2, 2]).na(2, &[])).is_none(), "it could get two leases");
+    assert!(
+        fx.send(Msg::renew().xid([2, 2, 2]).na(2, &[])).is_none(),
+        "it could get two leases"
+    );
     fx.wait(2000);
-    assert!(fx.send(Msg::renew().xid([3, 3, 3]).na(1, &[OFFERED])).is_none(), "it is for the new partner");
+    assert!(
+        fx.send(Msg::renew().xid([3, 3, 3]).na(1, &[OFFERED]))
+            .is_none(),
+        "it is for the new partner"
+    );
 }
 
 #[test]
@@ -263,12 +321,19 @@ fn fo_910_renewal_is_answered_after_the_hold_only_if_the_binding_is_unchanged() 
             let mut fx = Fixture::with("fe-b", network());
             update(&mut fx);
             fx.wait(60_000);
-            assert!(fx.send(Msg::renew().elapsed_ms(elapsed_ms).na(1, &[OFFERED])).is_none());
+            assert!(
+                fx.send(Msg::renew().elapsed_ms(elapsed_ms).na(1, &[OFFERED]))
+                    .is_none()
+            );
             assert!(fx.wait(hold_ms - 1).is_empty());
             if partner_answers {
                 update(&mut fx);
             }
-            assert_eq!(fx.wait(1).len(), usize::from(!partner_answers), "{elapsed_ms}");
+            assert_eq!(
+                fx.wait(1).len(),
+                usize::from(!partner_answers),
+                "{elapsed_ms}"
+            );
         }
     }
 }
@@ -280,7 +345,11 @@ fn fo_910_held_renewal_is_dropped_if_no_binding_update_can_be_expected() {
         wire.pools[0].cache_permille = (case == "cache_threshold").then_some(250);
         let mut fx = Fixture::with("fe-b", wire);
         fx.lease(OFFERED, DUID, 1, LeaseState::Active);
-        fx.wait(if case == "update came first" { 10 } else { 60_000 });
+        fx.wait(if case == "update came first" {
+            10
+        } else {
+            60_000
+        });
         assert!(fx.send(Msg::renew().na(1, &[OFFERED])).is_none());
         if case == "disconnected" {
             fx.engine.disconnected(fx.now);
@@ -295,8 +364,15 @@ fn sv_303_existing_lease_does_not_mask_partners_offer() {
     fx.lease("2001:db8:1::1010", DUID, 1, LeaseState::Active);
     fx.range(super::fixture::PREFIXES, 8, Some("fe-b"), false);
     let request_for = |prefix| Msg::request().na(1, &["2001:db8:1::1010"]).pd(1, &[prefix]);
-    assert!(fx.send(request_for("2001:db8:8000:8000::/56")).is_none(), "the partner's");
-    assert!(fx.send(request_for("2001:db8:8000:100::/56").xid([7, 7, 7])).is_some(), "this frontend's");
+    assert!(
+        fx.send(request_for("2001:db8:8000:8000::/56")).is_none(),
+        "the partner's"
+    );
+    assert!(
+        fx.send(request_for("2001:db8:8000:100::/56").xid([7, 7, 7]))
+            .is_some(),
+        "this frontend's"
+    );
 }
 
 #[test]
@@ -311,10 +387,14 @@ fn fo_910_a_free_record_that_one_partner_lacks_does_not_change_who_answers() {
             if with_record.contains(me) {
                 fx.lease(offered, OTHER_DUID, 1, LeaseState::Free);
             }
-            fx.send(Msg::request().na(1, &[leased]).pd(1, &[offered])).is_some()
+            fx.send(Msg::request().na(1, &[leased]).pd(1, &[offered]))
+                .is_some()
         };
         assert_eq!(
-            ["fe-a", "fe-b"].into_iter().filter(answers).collect::<Vec<_>>(),
+            ["fe-a", "fe-b"]
+                .into_iter()
+                .filter(answers)
+                .collect::<Vec<_>>(),
             ["fe-b"],
             "{with_record:?}"
         );
@@ -342,7 +422,10 @@ fn restarted_client_is_deferred_to_partner_with_its_lease() {
     fx.wait(60_000);
     assert!(fx.send(Msg::solicit().na(1, &[])).is_none());
     fx.wait(1000);
-    assert!(fx.send(Msg::solicit().na(1, &[])).is_some(), "the partner may be gone by now");
+    assert!(
+        fx.send(Msg::solicit().na(1, &[])).is_some(),
+        "the partner may be gone by now"
+    );
 }
 
 #[test]
@@ -353,10 +436,19 @@ fn r7_address_from_down_partner_is_replaced_only_if_it_does_not_answer() {
         fx.liveness("fe-a", false);
         let delegated = "2001:db8:8000:100::/56";
         fx.lease(delegated, DUID, 1, LeaseState::Active);
-        assert!(fx.send_and_wait(Msg::renew().na(1, &[OFFERED]).pd(1, &[delegated])).is_none());
-        let reply = fx.send(unanswered.na(1, &[OFFERED]).pd(1, &[delegated])).expect("a Reply");
+        assert!(
+            fx.send_and_wait(Msg::renew().na(1, &[OFFERED]).pd(1, &[delegated]))
+                .is_none()
+        );
+        let reply = fx
+            .send(unanswered.na(1, &[OFFERED]).pd(1, &[delegated]))
+            .expect("a Reply");
         assert_ne!(reply.na().one(), prefix(OFFERED));
-        assert_eq!(reply.na().lifetimes_of(OFFERED), None, "it may still be the client's");
+        assert_eq!(
+            reply.na().lifetimes_of(OFFERED),
+            None,
+            "it may still be the client's"
+        );
     }
 }
 

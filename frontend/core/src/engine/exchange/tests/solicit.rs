@@ -16,13 +16,17 @@ fn rapid_network() -> v1::Network {
 #[test]
 fn sv_301_sv_303_an_advertise_shows_what_a_request_gets() {
     let mut fx = Fixture::new();
-    let offer = fx.send(Msg::solicit().na(1, &[]).pd(2, &[])).expect("an Advertise");
+    let offer = fx
+        .send(Msg::solicit().na(1, &[]).pd(2, &[]))
+        .expect("an Advertise");
     assert_eq!(offer.kind, ServerMessageKind::Advertise);
     let (address, delegated) = (offer.na().one(), offer.pd().one());
     assert!(prefix("2001:db8:1::/64").contains(address) && delegated.len_bits() == 56);
     assert_eq!(offer.na().leases[0], (address, 3000, 4000));
 
-    let request = Msg::request().na(1, &[&address.to_string()]).pd(2, &[&delegated.to_string()]);
+    let request = Msg::request()
+        .na(1, &[&address.to_string()])
+        .pd(2, &[&delegated.to_string()]);
     let reply = fx.send(request).expect("a Reply");
     assert_eq!((reply.na().one(), reply.pd().one()), (address, delegated));
     assert_eq!(reply.na().leases[0], (address, 3000, 4000));
@@ -41,28 +45,40 @@ fn sv_303_sec_03_an_advertise_records_nothing() {
 #[test]
 fn sv_302_rapid_commit_where_it_is_enabled() {
     let mut fx = Fixture::with("fe-a", rapid_network());
-    let reply = fx.send(Msg::solicit().rapid_commit().na(1, &[])).expect("a Reply");
+    let reply = fx
+        .send(Msg::solicit().rapid_commit().na(1, &[]))
+        .expect("a Reply");
     assert_eq!(reply.kind, ServerMessageKind::Reply);
     assert!(reply.rapid_commit);
     assert_eq!(fx.engine.status(fx.now).leases.known_leases, 1);
-    let advertise = fx.send(Msg::solicit().na(1, &[])).expect("an Advertise without option 14");
+    let advertise = fx
+        .send(Msg::solicit().na(1, &[]))
+        .expect("an Advertise without option 14");
     assert_eq!(advertise.kind, ServerMessageKind::Advertise);
     assert!(!advertise.rapid_commit);
-    assert_eq!(advertise.na().one(), reply.na().one(), "the lease it holds is the one that is offered");
+    assert_eq!(
+        advertise.na().one(),
+        reply.na().one(),
+        "the lease it holds is the one that is offered"
+    );
 }
 
 /// dhcpcd rejects NotOnLink in response to a Solicit, and retransmits that Solicit forever.
 #[test]
 fn sv_302_sv_304_rapid_commit_ignores_off_link_hint() {
     let mut fx = Fixture::with("fe-a", rapid_network());
-    let reply = fx.send(Msg::solicit().rapid_commit().na(1, &["2001:db8:77::5"])).expect("a Reply");
+    let reply = fx
+        .send(Msg::solicit().rapid_commit().na(1, &["2001:db8:77::5"]))
+        .expect("a Reply");
     assert!(prefix("2001:db8:1::/64").contains(reply.na().one()));
 }
 
 #[test]
 fn sv_302_an_advertise_without_option_14_where_rapid_commit_is_not_enabled() {
     let mut fx = Fixture::new();
-    let advertise = fx.send(Msg::solicit().rapid_commit().na(1, &[])).expect("an Advertise");
+    let advertise = fx
+        .send(Msg::solicit().rapid_commit().na(1, &[]))
+        .expect("an Advertise");
     assert_eq!(advertise.kind, ServerMessageKind::Advertise);
     assert!(!advertise.rapid_commit);
 }
@@ -70,17 +86,30 @@ fn sv_302_an_advertise_without_option_14_where_rapid_commit_is_not_enabled() {
 #[test]
 fn sv_304_hints_are_honoured_or_skipped_and_never_echoed() {
     let mut fx = Fixture::new();
-    let honoured = fx.send(Msg::solicit().na(1, &["2001:db8:1::1042"])).expect("an Advertise");
+    let honoured = fx
+        .send(Msg::solicit().na(1, &["2001:db8:1::1042"]))
+        .expect("an Advertise");
     assert_eq!(honoured.na().one(), prefix("2001:db8:1::1042"));
     let partner_hint = Msg::solicit().xid([8, 8, 8]).na(1, &["2001:db8:1::1842"]);
-    assert!(fx.send(partner_hint).is_none(), "the partner can offer that one");
+    assert!(
+        fx.send(partner_hint).is_none(),
+        "the partner can offer that one"
+    );
     for unusable in ["2001:db8:1::1c42", "2001:db8:1::1", "2001:db8:77::1", "::"] {
-        let offer = fx.send(Msg::solicit().na(1, &[unusable])).expect("never NotOnLink in an Advertise");
+        let offer = fx
+            .send(Msg::solicit().na(1, &[unusable]))
+            .expect("never NotOnLink in an Advertise");
         assert_ne!(offer.na().one(), prefix(unusable));
         assert_eq!(offer.na().status, None);
     }
-    let length_only = fx.send(Msg::solicit().pd(1, &["::/60"])).expect("an Advertise");
-    assert_eq!(length_only.pd().one().len_bits(), 56, "PD-04: the longest available that is shorter");
+    let length_only = fx
+        .send(Msg::solicit().pd(1, &["::/60"]))
+        .expect("an Advertise");
+    assert_eq!(
+        length_only.pd().one().len_bits(),
+        56,
+        "PD-04: the longest available that is shorter"
+    );
 }
 
 #[test]
@@ -90,18 +119,32 @@ fn sv_305_trap_1_status_inside_the_ia_while_others_carry_leases() {
     wire.pools.remove(1);
     wire.relationships[0].pools.remove(1);
     wire.version = 2;
-    fx.event(leasehold_model::session::StoreEvent::Network(super::fixture::validated(wire)));
-    let offer = fx.send(Msg::solicit().na(1, &[]).pd(2, &[])).expect("PD-12: IAs are independent");
+    fx.event(leasehold_model::session::StoreEvent::Network(
+        super::fixture::validated(wire),
+    ));
+    let offer = fx
+        .send(Msg::solicit().na(1, &[]).pd(2, &[]))
+        .expect("PD-12: IAs are independent");
     offer.na().one();
     assert_eq!(offer.pd().status, Some(status::NO_PREFIX_AVAIL));
-    assert_eq!((offer.pd().leases.len(), offer.pd().t1, offer.pd().t2), (0, 0, 0));
+    assert_eq!(
+        (offer.pd().leases.len(), offer.pd().t1, offer.pd().t2),
+        (0, 0, 0)
+    );
     assert_eq!(offer.status, None);
 }
 
 /// An address pool with a single address.
 fn tiny_network() -> v1::Network {
     let mut wire = super::fixture::network();
-    wire.pools[0] = pool("a1", "lan", v1::IaKind::Na, ("2001:db8:1::1000", "2001:db8:1::1000"), 128, 0);
+    wire.pools[0] = pool(
+        "a1",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:1::1000", "2001:db8:1::1000"),
+        128,
+        0,
+    );
     wire
 }
 
@@ -126,11 +169,15 @@ fn temporarily_unfilled_ia_shortens_t1() {
     offer.pd().one();
     assert_eq!(offer.na().status, Some(status::NO_ADDRS_AVAIL));
     // T1 is shortened so that the router soon retries for its address.
-    let reply = fx.send_and_wait(Msg::request().na(1, &[]).pd(1, &[])).expect("a partial Reply");
+    let reply = fx
+        .send_and_wait(Msg::request().na(1, &[]).pd(1, &[]))
+        .expect("a partial Reply");
     let prefix = reply.pd().one().to_string();
     assert_eq!((reply.pd().t1, reply.pd().t2), (60, 2400));
     fx.grant(ADDRESSES, 0);
-    let renewed = fx.send(Msg::renew().na(1, &[]).pd(1, &[&prefix])).expect("a full Reply");
+    let renewed = fx
+        .send(Msg::renew().na(1, &[]).pd(1, &[&prefix]))
+        .expect("a full Reply");
     renewed.na().one();
     assert_eq!((renewed.na().t1, renewed.pd().t1), (1500, 1500));
     // T1 is not shortened if the pool is exhausted.
@@ -138,17 +185,32 @@ fn temporarily_unfilled_ia_shortens_t1() {
     fx.load_done();
     fx.grant(PREFIXES, 0);
     fx.pool_exhausted(ADDRESSES);
-    assert_eq!(fx.send(Msg::request().na(1, &[]).pd(1, &[])).expect("a prefix").pd().t1, 1500);
+    assert_eq!(
+        fx.send(Msg::request().na(1, &[]).pd(1, &[]))
+            .expect("a prefix")
+            .pd()
+            .t1,
+        1500
+    );
 }
 
 #[test]
 fn sv_212_several_ias_are_offered_distinct_leases_even_in_a_small_pool() {
     let mut wire = super::fixture::network();
-    wire.pools[0] = pool("a1", "lan", v1::IaKind::Na, ("2001:db8:1::1000", "2001:db8:1::1003"), 128, 2);
+    wire.pools[0] = pool(
+        "a1",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:1::1000", "2001:db8:1::1003"),
+        128,
+        2,
+    );
     let mut fx = Fixture::loading("fe-a", wire);
     fx.load_done();
     fx.grant(ADDRESSES, 0);
-    let offer = fx.send(Msg::solicit().na(1, &[]).na(2, &[]).na(3, &[]).na(4, &[])).expect("an Advertise");
+    let offer = fx
+        .send(Msg::solicit().na(1, &[]).na(2, &[]).na(3, &[]).na(4, &[]))
+        .expect("an Advertise");
     let mut offered: Vec<_> = offer.ias.iter().map(super::IaView::one).collect();
     offered.sort();
     offered.dedup();
@@ -158,7 +220,9 @@ fn sv_212_several_ias_are_offered_distinct_leases_even_in_a_small_pool() {
 #[test]
 fn sv_211_sv_110_every_iaid_is_answered_once() {
     let mut fx = Fixture::new();
-    let offer = fx.send(Msg::solicit().na(1, &[]).na(1, &[]).pd(1, &[]).na(9, &[])).expect("an Advertise");
+    let offer = fx
+        .send(Msg::solicit().na(1, &[]).na(1, &[]).pd(1, &[]).na(9, &[]))
+        .expect("an Advertise");
     let ids: Vec<_> = offer.ias.iter().map(|ia| (ia.kind, ia.iaid)).collect();
     assert_eq!(ids, [(IaKind::Na, 1), (IaKind::Pd, 1), (IaKind::Na, 9)]);
     assert_eq!(fx.engine.counters().repeated_iaids, 1);

@@ -14,7 +14,14 @@ use std::sync::Arc;
 /// `lan` is shared by `r1` (fe-a, fe-b) and `r2` (fe-c, and `second`).
 fn shared(second: &str) -> v1::Network {
     let mut wire = network();
-    wire.pools.push(pool("a2", "lan", v1::IaKind::Na, ("2001:db8:1::3000", "2001:db8:1::3fff"), 128, 8));
+    wire.pools.push(pool(
+        "a2",
+        "lan",
+        v1::IaKind::Na,
+        ("2001:db8:1::3000", "2001:db8:1::3fff"),
+        128,
+        8,
+    ));
     wire.relationships.push(v1::Relationship {
         name: "r2".into(),
         server_duid: OTHER_SERVER_DUID.to_vec(),
@@ -28,7 +35,9 @@ fn shared(second: &str) -> v1::Network {
 
 fn solicit_from(n: u16) -> Msg {
     let [hi, lo] = n.to_be_bytes();
-    Msg::bare(msg::SOLICIT).client(&[0, 4, 9, 9, hi, lo]).na(1, &[])
+    Msg::bare(msg::SOLICIT)
+        .client(&[0, 4, 9, 9, hi, lo])
+        .na(1, &[])
 }
 
 #[test]
@@ -46,8 +55,14 @@ fn one_relationship_answers_solicit_and_all_answer_late_ones() {
         }
         let late = solicit_from(n).xid([9, 9, 9]).elapsed_ms(600);
         let (a, c) = (r1.send(late.clone()), r2.send(late));
-        assert!(a.is_some() && c.is_some(), "both serve a client that has waited");
-        assert_eq!(c.and_then(|answer| answer.server_id).as_deref(), Some(OTHER_SERVER_DUID));
+        assert!(
+            a.is_some() && c.is_some(),
+            "both serve a client that has waited"
+        );
+        assert_eq!(
+            c.and_then(|answer| answer.server_id).as_deref(),
+            Some(OTHER_SERVER_DUID)
+        );
     }
     assert!((70..130).contains(&by_r1), "{by_r1} of 200");
 }
@@ -55,7 +70,9 @@ fn one_relationship_answers_solicit_and_all_answer_late_ones() {
 #[test]
 fn renew_for_other_relationship_is_ignored() {
     let mut fx = Fixture::with("fe-a", shared("fe-d"));
-    let renew = Msg::of(msg::RENEW).server(OTHER_SERVER_DUID).na(1, &["2001:db8:1::3010"]);
+    let renew = Msg::of(msg::RENEW)
+        .server(OTHER_SERVER_DUID)
+        .na(1, &["2001:db8:1::3010"]);
     assert!(fx.send(renew).is_none());
     assert_eq!(fx.discarded(Discard::OtherServer), 1);
 }
@@ -64,9 +81,14 @@ fn renew_for_other_relationship_is_ignored() {
 fn rebind_is_answered_only_for_own_pools() {
     let mut fx = Fixture::with("fe-a", shared("fe-d"));
     fx.lease("2001:db8:1::1810", DUID, 1, LeaseState::Active);
-    assert!(fx.send(Msg::rebind().na(1, &["2001:db8:1::3010"])).is_none());
+    assert!(
+        fx.send(Msg::rebind().na(1, &["2001:db8:1::3010"]))
+            .is_none()
+    );
     assert_eq!(fx.discarded(Discard::NotOurs), 1);
-    let reply = fx.send(Msg::rebind().na(1, &["2001:db8:1::1810"])).expect("regardless of the client's hash");
+    let reply = fx
+        .send(Msg::rebind().na(1, &["2001:db8:1::1810"]))
+        .expect("regardless of the client's hash");
     reply.na().one();
     assert!(
         fx.send(Msg::renew().na(1, &["2001:db8:1::3010"])).is_none(),
@@ -83,23 +105,40 @@ fn fo_103_shared_frontend_answers_as_addressed_server() {
     let record = fx.lease_record(theirs, PoolId(3), IaKind::Na, DUID, 1, LeaseState::Active);
     assert_eq!(record.binding.link, LAN);
     fx.event(StoreEvent::Lease(Arc::new(record)));
-    let renew = |server: &[u8]| Msg::of(msg::RENEW).server(server).na(1, &["2001:db8:1::3810"]);
+    let renew = |server: &[u8]| {
+        Msg::of(msg::RENEW)
+            .server(server)
+            .na(1, &["2001:db8:1::3810"])
+    };
     let reply = fx.send(renew(OTHER_SERVER_DUID)).expect("as r2");
     assert_eq!(reply.server_id.as_deref(), Some(OTHER_SERVER_DUID));
     assert_eq!(reply.na().one(), theirs);
-    let as_r1 = fx.send(renew(SERVER_DUID).xid([4, 4, 4])).expect("as r1: the pool may have moved");
-    assert_eq!((as_r1.server_id.as_deref(), as_r1.na().one()), (Some(SERVER_DUID), theirs));
-    let rebind =
-        fx.send(Msg::rebind().na(1, &["2001:db8:1::3810"])).expect("the leases select the relationship");
+    let as_r1 = fx
+        .send(renew(SERVER_DUID).xid([4, 4, 4]))
+        .expect("as r1: the pool may have moved");
+    assert_eq!(
+        (as_r1.server_id.as_deref(), as_r1.na().one()),
+        (Some(SERVER_DUID), theirs)
+    );
+    let rebind = fx
+        .send(Msg::rebind().na(1, &["2001:db8:1::3810"]))
+        .expect("the leases select the relationship");
     assert_eq!(rebind.server_id.as_deref(), Some(OTHER_SERVER_DUID));
-    let request = Msg::of(msg::REQUEST).server(SERVER_DUID).na(2, &["2001:db8:1::3011"]);
+    let request = Msg::of(msg::REQUEST)
+        .server(SERVER_DUID)
+        .na(2, &["2001:db8:1::3011"]);
     let assigned = fx.send(request).expect("as r1").na().one();
-    assert!(assigned < super::fixture::prefix("2001:db8:1::2000"), "out of r1's pool");
+    assert!(
+        assigned < super::fixture::prefix("2001:db8:1::2000"),
+        "out of r1's pool"
+    );
 }
 
 fn pd_solicit_from(n: u16) -> Msg {
     let [hi, lo] = n.to_be_bytes();
-    Msg::bare(msg::SOLICIT).client(&[0, 4, 9, 9, hi, lo]).pd(1, &[])
+    Msg::bare(msg::SOLICIT)
+        .client(&[0, 4, 9, 9, hi, lo])
+        .pd(1, &[])
 }
 
 #[test]
@@ -116,7 +155,10 @@ fn sv_305_shared_frontend_assigns_from_either_relationship() {
     // A frontend that is only in r2 answers only for r2, which has no prefixes.
     let mut fx = Fixture::with("fe-c", shared("fe-d"));
     fx.liveness("fe-d", false);
-    assert!((0..40).all(|n| fx.send(pd_solicit_from(n)).is_none()), "r1 may have prefixes, and joins in");
+    assert!(
+        (0..40).all(|n| fx.send(pd_solicit_from(n)).is_none()),
+        "r1 may have prefixes, and joins in"
+    );
     let late = |n: u16| pd_solicit_from(100 + n).elapsed_ms(1000);
     let refused = (0..40).filter_map(|n| fx.send(late(n))).inspect(|answer| {
         assert_eq!(answer.pd().status, Some(status::NO_PREFIX_AVAIL));
@@ -128,14 +170,24 @@ fn sv_305_shared_frontend_assigns_from_either_relationship() {
 fn sv_305_no_refusal_while_other_relationship_awaits_range() {
     let mut wire = shared("fe-a");
     wire.pools.retain(|pool| pool.name != "p1");
-    let prefixes = pool("p2", "lan", v1::IaKind::Pd, ("2001:db8:a000::", "2001:db8:a000:ff00::"), 56, 4);
+    let prefixes = pool(
+        "p2",
+        "lan",
+        v1::IaKind::Pd,
+        ("2001:db8:a000::", "2001:db8:a000:ff00::"),
+        56,
+        4,
+    );
     wire.pools.push(prefixes);
     wire.relationships[0].pools.retain(|name| name != "p1");
     wire.relationships[1].pools.push("p2".into());
     let mut fx = Fixture::with_hold_limit("fe-a", wire, 64);
     fx.liveness("fe-c", false);
     for n in 0..40 {
-        assert!(fx.send(pd_solicit_from(n)).is_none(), "r1 has no prefixes, r2 no range of them yet");
+        assert!(
+            fx.send(pd_solicit_from(n)).is_none(),
+            "r1 has no prefixes, r2 no range of them yet"
+        );
     }
     assert!(fx.wait(300).is_empty());
     assert_eq!(fx.discarded(Discard::RangesDry), 40);

@@ -24,9 +24,18 @@ fn restored(text: &str, state: LeaseState, confirmation: Confirmation) -> Fixtur
     with_record(Fixture::with("fe-a", wire), text, state, confirmation)
 }
 
-fn with_record(mut fx: Fixture, text: &str, state: LeaseState, confirmation: Confirmation) -> Fixture {
+fn with_record(
+    mut fx: Fixture,
+    text: &str,
+    state: LeaseState,
+    confirmation: Confirmation,
+) -> Fixture {
     let prefix = prefix(text);
-    let pool = if prefix.is_address() { ADDRESSES } else { PREFIXES };
+    let pool = if prefix.is_address() {
+        ADDRESSES
+    } else {
+        PREFIXES
+    };
     let lease = fx.lease_record(prefix, pool, prefix.kind(), DUID, 1, state);
     if text == RESERVED {
         let host = Host::try_from(&host(DUID, &[text])).unwrap();
@@ -42,7 +51,13 @@ fn with_record(mut fx: Fixture, text: &str, state: LeaseState, confirmation: Con
         fx.event(StoreEvent::Host(HostEvent::Host(host.into())));
         fx.event(StoreEvent::Host(HostEvent::Reservation(reservation.into())));
     } else {
-        fx.event(StoreEvent::Lease(Lease { confirmation, ..lease }.into()));
+        fx.event(StoreEvent::Lease(
+            Lease {
+                confirmation,
+                ..lease
+            }
+            .into(),
+        ));
     }
     fx.commit();
     fx
@@ -50,12 +65,20 @@ fn with_record(mut fx: Fixture, text: &str, state: LeaseState, confirmation: Con
 
 /// Sends a message with one IA of the same kind as `text`.
 fn send(fx: &mut Fixture, message: Msg, text: &str, listed: &[&str]) -> Option<Response> {
-    fx.send_and_wait(if text.contains('/') { message.pd(1, listed) } else { message.na(1, listed) })
+    fx.send_and_wait(if text.contains('/') {
+        message.pd(1, listed)
+    } else {
+        message.na(1, listed)
+    })
 }
 
 fn reported(fx: &mut Fixture) -> Vec<UpdateKind> {
     fx.wait(100);
-    batches(fx).iter().flat_map(|batch| batch.updates.iter().chain(&batch.fixed)).map(|u| u.kind).collect()
+    batches(fx)
+        .iter()
+        .flat_map(|batch| batch.updates.iter().chain(&batch.fixed))
+        .map(|u| u.kind)
+        .collect()
 }
 
 fn other(kind: u8) -> Msg {
@@ -66,10 +89,15 @@ fn other(kind: u8) -> Msg {
 fn r11_a_returning_client_gets_a_different_lease() {
     for text in ALL {
         for state in [Active, Released, Expired] {
-            let hinting =
-                [Msg::solicit(), Msg::solicit().rapid_commit(), Msg::request()].map(|m| (m, vec![text]));
+            let hinting = [
+                Msg::solicit(),
+                Msg::solicit().rapid_commit(),
+                Msg::request(),
+            ]
+            .map(|m| (m, vec![text]));
             for (message, listed) in hinting.into_iter().chain([(Msg::renew(), vec![])]) {
-                let answer = send(&mut restored(text, state, Restored), message, text, &listed).unwrap();
+                let answer =
+                    send(&mut restored(text, state, Restored), message, text, &listed).unwrap();
                 assert_ne!(answer.ias[0].one(), prefix(text), "{state:?}");
             }
         }
@@ -81,7 +109,10 @@ fn r11_a_renewal_confirms_a_lease_that_cannot_have_expired() {
     for text in ALL {
         for message in [Msg::renew(), Msg::rebind()] {
             let mut fx = restored(text, Active, Restored);
-            assert_eq!(send(&mut fx, message, text, &[text]).unwrap().ias[0].one(), prefix(text));
+            assert_eq!(
+                send(&mut fx, message, text, &[text]).unwrap().ias[0].one(),
+                prefix(text)
+            );
             assert_eq!(reported(&mut fx), [UpdateKind::Promise]);
         }
     }
@@ -94,11 +125,24 @@ fn r11_a_client_that_cannot_be_confirmed_moves_when_it_retransmits() {
             let mut fx = restored(text, state, confirmation);
             assert_eq!(send(&mut fx, Msg::renew(), text, &[text]), None);
             assert_eq!(reported(&mut fx), []);
-            let new = send(&mut fx, Msg::renew().elapsed_ms(10_000), text, &[text]).unwrap().ias[0].one();
+            let new = send(&mut fx, Msg::renew().elapsed_ms(10_000), text, &[text])
+                .unwrap()
+                .ias[0]
+                .one();
             assert_ne!(new, prefix(text));
-            let new_text = if new.is_address() { new.ip().to_string() } else { new.to_string() };
+            let new_text = if new.is_address() {
+                new.ip().to_string()
+            } else {
+                new.to_string()
+            };
             for xid in [1, 2] {
-                let answer = send(&mut fx, Msg::renew().xid([xid; 3]), text, &[text, &new_text]).unwrap();
+                let answer = send(
+                    &mut fx,
+                    Msg::renew().xid([xid; 3]),
+                    text,
+                    &[text, &new_text],
+                )
+                .unwrap();
                 assert_eq!(answer.ias[0].one(), new, "listing both confirms nothing");
             }
         }
@@ -109,9 +153,23 @@ fn r11_a_client_that_cannot_be_confirmed_moves_when_it_retransmits() {
 fn r11_another_clients_claim_is_reported_and_not_withdrawn() {
     for text in ALL {
         let mut fx = restored(text, Active, Restored);
-        assert_eq!(send(&mut fx, other(msg::RENEW).server(SERVER_DUID), text, &[text]), None);
+        assert_eq!(
+            send(
+                &mut fx,
+                other(msg::RENEW).server(SERVER_DUID),
+                text,
+                &[text]
+            ),
+            None
+        );
         assert_eq!(reported(&mut fx), [UpdateKind::Adopt]);
-        assert_ne!(send(&mut fx, other(msg::REBIND), text, &[text]).unwrap().ias[0].one(), prefix(text));
+        assert_ne!(
+            send(&mut fx, other(msg::REBIND), text, &[text])
+                .unwrap()
+                .ias[0]
+                .one(),
+            prefix(text)
+        );
     }
 }
 

@@ -77,8 +77,12 @@ impl Adoptions {
 
     /// The addresses and prefixes that this client claims, queued or in flight.
     pub(super) fn claimed_by(&self, link: LinkId, duid: &[u8]) -> impl Iterator<Item = Prefix> {
-        let is_theirs = move |binding: &BindingKey| binding.link == link && binding.duid.as_bytes() == duid;
-        self.outstanding.iter().filter(move |(_, binding)| is_theirs(binding)).map(|(prefix, _)| *prefix)
+        let is_theirs =
+            move |binding: &BindingKey| binding.link == link && binding.duid.as_bytes() == duid;
+        self.outstanding
+            .iter()
+            .filter(move |(_, binding)| is_theirs(binding))
+            .map(|(prefix, _)| *prefix)
     }
 
     pub(in crate::engine::leases) fn clear_queued(&mut self) {
@@ -94,9 +98,13 @@ impl Adoptions {
     }
 
     pub(super) fn has_room(&mut self, now: LocalTime, inquiries: usize) -> bool {
-        let ms = u64::try_from(now.saturating_since(self.credited_at).as_millis()).unwrap_or(u64::MAX);
+        let ms =
+            u64::try_from(now.saturating_since(self.credited_at).as_millis()).unwrap_or(u64::MAX);
         if ms > 0 {
-            self.credit = self.credit.saturating_add(ms.saturating_mul(PER_SECOND)).min(BURST * TOKEN);
+            self.credit = self
+                .credit
+                .saturating_add(ms.saturating_mul(PER_SECOND))
+                .min(BURST * TOKEN);
             self.credited_at = now;
         }
         self.credit >= TOKEN && self.outstanding.len() + inquiries < OUTSTANDING_MAX
@@ -107,7 +115,8 @@ impl Adoptions {
     }
 
     pub(super) fn enqueue(&mut self, update: LeaseUpdate) {
-        self.outstanding.insert(update.prefix, update.binding.clone());
+        self.outstanding
+            .insert(update.prefix, update.binding.clone());
         self.queue.push_back(update);
     }
 
@@ -122,13 +131,23 @@ impl Adoptions {
         now: LocalTime,
         claim: ClaimedLease<'_>,
     ) -> Option<LeaseUpdate> {
-        let ClaimedLease { ia, prefix, lifetimes, extra } = claim;
+        let ClaimedLease {
+            ia,
+            prefix,
+            lifetimes,
+            extra,
+        } = claim;
         if !session.is_in_service() || !session.is_loaded() || !session.is_connected() {
             return None;
         }
-        let pool = table.network().pool_of(prefix).filter(|p| p.kind == ia.kind && p.link == ia.link)?;
-        let may_be_promised = matches!(table.owner_of(session, prefix), Owner::Closed | Owner::Partner(_))
-            && table.records().of(prefix).is_none();
+        let pool = table
+            .network()
+            .pool_of(prefix)
+            .filter(|p| p.kind == ia.kind && p.link == ia.link)?;
+        let may_be_promised = matches!(
+            table.owner_of(session, prefix),
+            Owner::Closed | Owner::Partner(_)
+        ) && table.records().of(prefix).is_none();
         let is_eligible = may_be_promised
             || is_returning(table.records(), ia, prefix)
             || table.records().is_disputed_by(ia.duid, prefix)
@@ -146,12 +165,18 @@ impl Adoptions {
             ..LimitCorrection::default()
         };
         let pools = [pool.id];
-        let wanted = LeaseRequest { extra: extra.as_ref(), limit_correction, ..LeaseRequest::of(&pools) };
+        let wanted = LeaseRequest {
+            extra: extra.as_ref(),
+            limit_correction,
+            ..LeaseRequest::of(&pools)
+        };
         if claim_exceeds_limits(table.network(), table.records(), ia, &wanted) {
             return None;
         }
         let extra = match table.records().of(prefix) {
-            Some(record) if is_returning(table.records(), ia, prefix) && !record.is_bound_to(ia) => {
+            Some(record)
+                if is_returning(table.records(), ia, prefix) && !record.is_bound_to(ia) =>
+            {
                 LeaseExtra::with_first_binding(extra, record.origin())
             }
             _ => extra,
@@ -193,14 +218,20 @@ impl Adoptions {
         let batched: BTreeSet<Prefix> = batched.iter().map(|update| update.prefix).collect();
         let mut updates = Vec::new();
         for _ in 0..self.queue.len() {
-            let Some(update) = self.queue.pop_front() else { break };
+            let Some(update) = self.queue.pop_front() else {
+                break;
+            };
             let is_theirs = |record: &Record| {
                 record.confirmation().is_confirmed()
                     && record.is_same_assignment(&update.binding, update.extra.as_ref())
             };
-            let is_reassigned = records.of(update.prefix).is_some_and(|record| !is_theirs(record))
+            let is_reassigned = records
+                .of(update.prefix)
+                .is_some_and(|record| !is_theirs(record))
                 && !records.is_disputed_by(update.binding.duid.as_bytes(), update.prefix);
-            let is_unreported = records.of(update.prefix).is_some_and(|record| record.dirty_at() != 0)
+            let is_unreported = records
+                .of(update.prefix)
+                .is_some_and(|record| record.dirty_at() != 0)
                 || batched.contains(&update.prefix);
             if is_reassigned && !is_off(Mechanism::AdoptionConditions) {
                 self.outstanding.remove(&update.prefix);

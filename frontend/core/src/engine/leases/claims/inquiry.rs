@@ -70,7 +70,8 @@ impl Inquiries {
     /// Ends a round: moves outgoing messages to `out` and drops expired inquiries.
     pub(in crate::engine::leases) fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
         out.append(&mut self.to_send);
-        self.by_prefix.retain(|_, state| state.since + INQUIRY_TTL > now);
+        self.by_prefix
+            .retain(|_, state| state.since + INQUIRY_TTL > now);
     }
 
     pub(in crate::engine::leases) fn wants_batch(&self) -> bool {
@@ -83,7 +84,10 @@ impl Inquiries {
 
     /// Number of unanswered inquiries.
     pub(super) fn outstanding(&self) -> usize {
-        self.by_prefix.values().filter(|state| state.stage == Stage::Pending).count()
+        self.by_prefix
+            .values()
+            .filter(|state| state.stage == Stage::Pending)
+            .count()
     }
 
     /// Queues the denial of a partner's inquiry.

@@ -70,7 +70,9 @@ impl Claims {
         if !has_room || is_off(Mechanism::Adoption) {
             return false;
         }
-        let Some(update) = self.adoptions.adoption(session, table, now, claim) else { return false };
+        let Some(update) = self.adoptions.adoption(session, table, now, claim) else {
+            return false;
+        };
         if !is_returning {
             self.adoptions.spend_token();
         }
@@ -107,13 +109,29 @@ impl Claims {
         if !is_returning && !self.try_claim(now) {
             return false;
         }
-        let Some(pool) = table.network().pool_of(prefix).map(|pool| pool.id) else { return false };
-        let Some(binding) = table.records().binding_key(ia) else { return false };
-        let may_assign =
-            wanted.is_some_and(|wanted| !claim_exceeds_limits(table.network(), table.records(), ia, wanted));
-        let state = InquiryState { binding: binding.clone(), since: now, stage: Stage::Pending };
+        let Some(pool) = table.network().pool_of(prefix).map(|pool| pool.id) else {
+            return false;
+        };
+        let Some(binding) = table.records().binding_key(ia) else {
+            return false;
+        };
+        let may_assign = wanted.is_some_and(|wanted| {
+            !claim_exceeds_limits(table.network(), table.records(), ia, wanted)
+        });
+        let state = InquiryState {
+            binding: binding.clone(),
+            since: now,
+            stage: Stage::Pending,
+        };
         self.inquiries.by_prefix.insert(prefix, state);
-        let inquiry = Inquiry { binding, prefix, pool, may_assign, is_returning, requester: Epoch::NONE };
+        let inquiry = Inquiry {
+            binding,
+            prefix,
+            pool,
+            may_assign,
+            is_returning,
+            requester: Epoch::NONE,
+        };
         self.inquiries.to_send.push(ToStore::Inquire(inquiry));
         self.inquiries.wants_batch = true;
         true
@@ -128,15 +146,18 @@ impl Claims {
         duid: &[u8],
     ) -> Vec<String> {
         let adopted = self.adoptions.claimed_by(link, duid);
-        let adopted = adopted.map(|prefix| format!("requesting adoption of {prefix} from the store"));
+        let adopted =
+            adopted.map(|prefix| format!("requesting adoption of {prefix} from the store"));
         let inquiries = self.inquiries.by_prefix.iter();
-        let inquiries =
-            inquiries.filter(|(_, state)| state.stage == Stage::Pending && state.belongs_to(link, duid));
+        let inquiries = inquiries
+            .filter(|(_, state)| state.stage == Stage::Pending && state.belongs_to(link, duid));
         let inquiries = inquiries.map(|(prefix, _)| match table.owner_of(session, *prefix) {
             Owner::Partner(partner) => {
                 format!("checking whether {partner}, which owns the range, assigned {prefix}")
             }
-            _ => format!("checking with the store whether any frontend could have assigned {prefix}"),
+            _ => {
+                format!("checking with the store whether any frontend could have assigned {prefix}")
+            }
         });
         adopted.chain(inquiries).collect()
     }
@@ -158,7 +179,11 @@ impl Claims {
     }
 
     /// Completes an adoption that the store has decided.
-    pub(super) fn settle_adoption(&mut self, update: &LeaseUpdate, notifications: &mut Vec<Notification>) {
+    pub(super) fn settle_adoption(
+        &mut self,
+        update: &LeaseUpdate,
+        notifications: &mut Vec<Notification>,
+    ) {
         self.adoptions.outstanding.remove(&update.prefix);
         self.notify_if_decided(&update.binding, notifications);
     }
@@ -170,15 +195,22 @@ impl Claims {
         notifications: &mut Vec<Notification>,
     ) {
         let state = self.inquiries.by_prefix.get_mut(&inquiry.prefix);
-        let is_pending =
-            |state: &&mut InquiryState| state.binding == inquiry.binding && state.stage == Stage::Pending;
-        let Some(state) = state.filter(is_pending) else { return };
+        let is_pending = |state: &&mut InquiryState| {
+            state.binding == inquiry.binding && state.stage == Stage::Pending
+        };
+        let Some(state) = state.filter(is_pending) else {
+            return;
+        };
         (state.stage, state.since) = (Stage::Denied, now);
         self.notify_if_decided(&inquiry.binding, notifications);
     }
 
     /// Resolves any inquiry about a lease that now has a record.
-    pub(super) fn resolve_inquiry(&mut self, prefix: Prefix, notifications: &mut Vec<Notification>) {
+    pub(super) fn resolve_inquiry(
+        &mut self,
+        prefix: Prefix,
+        notifications: &mut Vec<Notification>,
+    ) {
         if let Some(state) = self.inquiries.by_prefix.remove(&prefix) {
             self.notify_if_decided(&state.binding, notifications);
         }
@@ -187,16 +219,24 @@ impl Claims {
     /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry or adoption.
     fn notify_if_decided(&mut self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
         let (link, duid) = (binding.link, &binding.duid);
-        let is_adopting = self.adoptions.claimed_by(link, duid.as_bytes()).next().is_some();
+        let is_adopting = self
+            .adoptions
+            .claimed_by(link, duid.as_bytes())
+            .next()
+            .is_some();
         let states = self.inquiries.by_prefix.values_mut();
-        let theirs: Vec<&mut InquiryState> =
-            states.filter(|state| state.belongs_to(link, duid.as_bytes())).collect();
+        let theirs: Vec<&mut InquiryState> = states
+            .filter(|state| state.belongs_to(link, duid.as_bytes()))
+            .collect();
         if is_adopting || theirs.iter().any(|state| state.stage == Stage::Pending) {
             return;
         }
         for state in theirs {
             state.stage = Stage::Decided;
         }
-        notifications.push(Notification::Decided { link, duid: duid.clone() });
+        notifications.push(Notification::Decided {
+            link,
+            duid: duid.clone(),
+        });
     }
 }

@@ -16,7 +16,10 @@ pub(in crate::engine::leases) struct UnknownRenewals {
 impl UnknownRenewals {
     pub(in crate::engine::leases) fn record(&mut self, now: LocalTime) {
         if now >= self.until {
-            *self = Self { count: 0, until: now + WINDOW };
+            *self = Self {
+                count: 0,
+                until: now + WINDOW,
+            };
         }
         self.count += 1;
     }

@@ -51,7 +51,9 @@ impl Leases {
         effects: &mut ReplyEffects,
     ) -> Result<LeaseTerms, NoLease> {
         let extension = |prefix| self.extension(now, ia, prefix, wanted.lifetimes);
-        let held = wanted.hint.and_then(|prefix| Some((prefix, extension(prefix)?)));
+        let held = wanted
+            .hint
+            .and_then(|prefix| Some((prefix, extension(prefix)?)));
         if let Some((prefix, (_, pool, promise))) = held
             && wanted.pools.contains(&pool)
         {
@@ -84,8 +86,16 @@ impl Leases {
         wanted: &LeaseRequest<'_>,
         effects: &mut ReplyEffects,
     ) -> Result<LeaseTerms, NoLease> {
-        let NewLease { pool, prefix, promise } = self.allocator().new_lease(now, ia, wanted, effects)?;
-        let config = self.table.network().pool(pool).ok_or(NoLease::Unavailable)?;
+        let NewLease {
+            pool,
+            prefix,
+            promise,
+        } = self.allocator().new_lease(now, ia, wanted, effects)?;
+        let config = self
+            .table
+            .network()
+            .pool(pool)
+            .ok_or(NoLease::Unavailable)?;
         let range = config.range_of(prefix).ok_or(NoLease::Unavailable)?;
         // R12: after a power cut, the store reopens the ranges outside the working set.
         match self.working_ranges.get_mut().add(now, config, range.index) {
@@ -96,11 +106,25 @@ impl Leases {
             }
             RangeUse::Blocked => return Err(NoLease::Unavailable),
         }
-        let binding = self.table.records().binding_key(ia).ok_or(NoLease::Unavailable)?;
-        let contact = self.session.cluster_time_at_most(now).ok_or(NoLease::Unavailable)?;
-        let new = NewAssignment { pool, promise: &promise, contact, extra: wanted.extra };
+        let binding = self
+            .table
+            .records()
+            .binding_key(ia)
+            .ok_or(NoLease::Unavailable)?;
+        let contact = self
+            .session
+            .cluster_time_at_most(now)
+            .ok_or(NoLease::Unavailable)?;
+        let new = NewAssignment {
+            pool,
+            promise: &promise,
+            contact,
+            extra: wanted.extra,
+        };
         let at = self.table.assign(now, prefix, &binding, new);
-        self.working_ranges.get_mut().record_lease(range, self.table.dirty().end());
+        self.working_ranges
+            .get_mut()
+            .record_lease(range, self.table.dirty().end());
         if let Some(config) = self.table.network().pool(pool) {
             self.session.use_autonomy(config, effects);
             if config.commit_wait_ms > 0 {
@@ -121,7 +145,11 @@ impl Leases {
         if let Ok(new) = self.allocator().new_lease(now, ia, wanted, effects)
             && let Some(pool) = self.table.network().pool(new.pool)
             && let Some(range) = pool.range_of(new.prefix)
-            && self.working_ranges.get_mut().include(now, pool, range.index) == RangeUse::Soon
+            && self
+                .working_ranges
+                .get_mut()
+                .include(now, pool, range.index)
+                == RangeUse::Soon
         {
             effects.await_range(pool.kind, pool.id);
         }
@@ -145,7 +173,8 @@ impl Leases {
         prefix: Prefix,
         lifetimes: LifetimeHint,
     ) -> Option<LeaseTerms> {
-        self.extension(now, ia, prefix, lifetimes).map(|(_, _, promise)| lease_terms(prefix, &promise))
+        self.extension(now, ia, prefix, lifetimes)
+            .map(|(_, _, promise)| lease_terms(prefix, &promise))
     }
 
     /// Extends an Active lease, regardless of who owns its range (R3, R4, R5). Also revives one whose Release is
@@ -193,7 +222,9 @@ impl Leases {
     ) -> Option<LeaseTerms> {
         let (at, pool, promise) = self.extension(now, ia, prefix, lifetimes)?;
         let is_same = |record: &&Record| {
-            record.is_synced() && record.is_bound_to(ia) && (extra.is_none() || record.has_extra(extra))
+            record.is_synced()
+                && record.is_bound_to(ia)
+                && (extra.is_none() || record.has_extra(extra))
         };
         // A promise is acknowledged beyond its expiry. An imported lease has had no promise yet, so its renewal must
         // be reported.
@@ -213,7 +244,12 @@ impl Leases {
         if !is_recent || preferred <= wanted / 4 {
             return None;
         }
-        Some(LeaseTerms { prefix, preferred: Lifetime::from_wire(preferred), valid, timers: promise.timers })
+        Some(LeaseTerms {
+            prefix,
+            preferred: Lifetime::from_wire(preferred),
+            valid,
+            timers: promise.timers,
+        })
     }
 
     /// The remaining lifetimes of an Active lease that is not being extended (SV-210).
@@ -221,13 +257,23 @@ impl Leases {
     /// Returns `None` if the lease is not this IA's, no time remains, or cluster time is unknown. Also returns `None`
     /// if another session has taken over or soon will: that session can extend the lease, whereas a client sent the
     /// remaining time would not ask again before it runs out.
-    pub(crate) fn remaining(&self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> Option<LeaseTerms> {
+    pub(crate) fn remaining(
+        &self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+    ) -> Option<LeaseTerms> {
         if !self.session.may_extend(now) {
             return None;
         }
-        let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
-        let is_held =
-            |r: &&Record| r.state() == LeaseState::Active && r.is_bound_to(ia) && self.is_certainly_held(r);
+        let at = self
+            .table
+            .records()
+            .find(prefix)
+            .filter(|at| self.table.records().belongs(*at, ia))?;
+        let is_held = |r: &&Record| {
+            r.state() == LeaseState::Active && r.is_bound_to(ia) && self.is_certainly_held(r)
+        };
         let record = self.table.records().get(at).filter(is_held)?;
         let now_at_most = self.session.cluster_time_at_most(now)?;
         let known = record.known();
@@ -236,7 +282,11 @@ impl Leases {
         // R4: an imported lease can outlast this session's full expiry, after which the store frees it if it has ended.
         if let Some(pool) = self.own_network().pool(known.pool) {
             let mclt = pool.mclt.as_duration();
-            let by_deadline = self.session.time().deadline(pool).map(|at| (at + mclt).saturating_since(now));
+            let by_deadline = self
+                .session
+                .time()
+                .deadline(pool)
+                .map(|at| (at + mclt).saturating_since(now));
             let by_ack = (known.acked_until + mclt).saturating_since(now_at_most);
             left = left.min(by_ack.max(by_deadline.unwrap_or_default()));
         } else if !self.session.is_connected() {
@@ -247,14 +297,22 @@ impl Leases {
         if left == Lifetime::ZERO {
             return None;
         }
-        let preferred =
-            match (known.preferred.finite_secs(), known.valid.finite_secs(), uncapped.finite_secs()) {
-                (Some(preferred), Some(valid), Some(left)) => {
-                    Lifetime::from_wire(preferred.saturating_sub(valid.saturating_sub(left)))
-                }
-                _ => known.preferred,
-            };
-        Some(LeaseTerms { prefix, preferred: preferred.min(left), valid: left, timers: Timers::default() })
+        let preferred = match (
+            known.preferred.finite_secs(),
+            known.valid.finite_secs(),
+            uncapped.finite_secs(),
+        ) {
+            (Some(preferred), Some(valid), Some(left)) => {
+                Lifetime::from_wire(preferred.saturating_sub(valid.saturating_sub(left)))
+            }
+            _ => known.preferred,
+        };
+        Some(LeaseTerms {
+            prefix,
+            preferred: preferred.min(left),
+            valid: left,
+            timers: Timers::default(),
+        })
     }
 
     /// R3, R4 and R5: what may be promised when a known lease is extended.
@@ -268,30 +326,58 @@ impl Leases {
         if !self.session.may_extend(now) || self.table.records().is_reserved(prefix) {
             return None;
         }
-        let at = self.table.records().find(prefix).filter(|at| self.table.records().belongs(*at, ia))?;
-        let record = self.table.records().get(at).filter(|r| self.is_certainly_held(r))?;
+        let at = self
+            .table
+            .records()
+            .find(prefix)
+            .filter(|at| self.table.records().belongs(*at, ia))?;
+        let record = self
+            .table
+            .records()
+            .get(at)
+            .filter(|r| self.is_certainly_held(r))?;
         // A lease that the store has ended is extended only if it expired and a pending promise of this session will
         // revive it. The store applies that promise first, making the record Active, and its next end is acknowledged
         // only after the new promise (R2). A lease ended by the client or the partner is not extended.
         let is_revived = record.store_state() == LeaseState::Expired
-            && self.table.dirty().has_pending_promise(self.table.records(), at);
-        if record.store_state().awaits_freeing() && !is_revived && !is_off(Mechanism::ReturnBeforeEnd) {
+            && self
+                .table
+                .dirty()
+                .has_pending_promise(self.table.records(), at);
+        if record.store_state().awaits_freeing()
+            && !is_revived
+            && !is_off(Mechanism::ReturnBeforeEnd)
+        {
             return None;
         }
         // Leases beyond the end of a shrunk pool are left to expire, like those of a removed pool.
-        let pool = self.table.network().pool(record.pool()).filter(|p| p.range_of(prefix).is_some())?;
-        let is_ours = || self.table.ranges().pool(pool.id).is_some_and(|r| r.may_create(prefix));
+        let pool = self
+            .table
+            .network()
+            .pool(record.pool())
+            .filter(|p| p.range_of(prefix).is_some())?;
+        let is_ours = || {
+            self.table
+                .ranges()
+                .pool(pool.id)
+                .is_some_and(|r| r.may_create(prefix))
+        };
         if is_off(Mechanism::PartnerRenewal) && !is_ours() {
             return None;
         }
-        let promise = self.session.bounded_promise(now, pool, record.acked_until(), lifetimes)?;
+        let promise = self
+            .session
+            .bounded_promise(now, pool, record.acked_until(), lifetimes)?;
         Some((at, pool.id, promise))
     }
 
     /// R2, R6: whether the address cannot be reassigned until this session has seen its lease end. False for leases
     /// created after this session was superseded.
     pub(crate) fn blocks_reuse_of(&self, prefix: Prefix) -> bool {
-        self.table.records().of(prefix).is_some_and(|record| self.blocks_reuse(record))
+        self.table
+            .records()
+            .of(prefix)
+            .is_some_and(|record| self.blocks_reuse(record))
     }
 
     /// Whether no other client can have been assigned the address (R2, R11).
@@ -304,7 +390,8 @@ impl Leases {
     /// R11: confirms a restored lease that its client lists in a Renew or Rebind, if that is sufficient.
     pub(crate) fn confirm_renewed(&mut self, now: LocalTime, prefix: Prefix) {
         let records = self.table.records();
-        let is_sufficient = |r: &Record| r.state() == LeaseState::Active && r.confirmation().awaits_renewal();
+        let is_sufficient =
+            |r: &Record| r.state() == LeaseState::Active && r.confirmation().awaits_renewal();
         if let Some(at) = records.find(prefix)
             && records.get(at).is_some_and(is_sufficient)
             && self.session.may_extend(now)
@@ -320,8 +407,16 @@ impl Leases {
 
     /// Makes the Reply wait for the commit of the queued update of record `at`.
     fn add_commit_wait(&mut self, pool: PoolId, at: u32, effects: &mut ReplyEffects) {
-        let wait_ms = self.table.network().pool(pool).map_or(0, |pool| pool.commit_wait_ms);
-        let position = self.table.records().get(at).map_or(0, |record| record.dirty_at());
+        let wait_ms = self
+            .table
+            .network()
+            .pool(pool)
+            .map_or(0, |pool| pool.commit_wait_ms);
+        let position = self
+            .table
+            .records()
+            .get(at)
+            .map_or(0, |record| record.dirty_at());
         self.table.dirty_mut().await_up_to(position);
         let wait = Duration::from_millis(u64::from(wait_ms));
         effects.await_commit(self.session.epoch(), position, wait);
@@ -330,10 +425,22 @@ impl Leases {
     /// Whether the IA's pool lease, on any link, may be renamed without extending it. The update repeats the last
     /// promise, so the conditions for an extension apply.
     pub(crate) fn may_rename(&self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let record = self.table.records().of(prefix).filter(|record| record.state() == LeaseState::Active);
+        let record = self
+            .table
+            .records()
+            .of(prefix)
+            .filter(|record| record.state() == LeaseState::Active);
         let pool = record.and_then(|record| self.table.network().pool(record.pool()));
-        let ia = pool.map(|pool| IaRef { link: pool.link, client_hash: None, line: None, ..ia });
-        ia.is_some_and(|ia| self.extension(now, ia, prefix, LifetimeHint::default()).is_some())
+        let ia = pool.map(|pool| IaRef {
+            link: pool.link,
+            client_hash: None,
+            line: None,
+            ..ia
+        });
+        ia.is_some_and(|ia| {
+            self.extension(now, ia, prefix, LifetimeHint::default())
+                .is_some()
+        })
     }
 
     /// Changes the name of a lease that was just promised, or for which [`Leases::may_rename`] holds.
@@ -341,8 +448,14 @@ impl Leases {
         if let Some(promise) = self.fixed.unreported_promise(prefix) {
             promise.extra = Some(LeaseExtra::with_name(promise.extra.as_ref(), name));
         } else if let Some(at) = self.table.records().find(prefix) {
-            let old = self.table.records().get(at).and_then(Record::extra).map(StoredExtra::unpack);
-            self.table.replace_extra(at, &LeaseExtra::with_name(old.as_ref(), name));
+            let old = self
+                .table
+                .records()
+                .get(at)
+                .and_then(Record::extra)
+                .map(StoredExtra::unpack);
+            self.table
+                .replace_extra(at, &LeaseExtra::with_name(old.as_ref(), name));
         }
     }
 
@@ -365,13 +478,23 @@ impl Leases {
     pub(crate) fn is_extra_of(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
         match self.fixed.last_extra(self.table.records(), prefix) {
             Some((binding, _)) => binding.duid.as_bytes() == ia.duid,
-            None => self.table.records().of(prefix).is_some_and(|record| record.is_bound_to(ia)),
+            None => self
+                .table
+                .records()
+                .of(prefix)
+                .is_some_and(|record| record.is_bound_to(ia)),
         }
     }
 
     /// See `LeaseTable::release`.
     pub(crate) fn release(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.table.release(&self.session, now, ia, prefix, self.session.read_before_margin())
+        self.table.release(
+            &self.session,
+            now,
+            ia,
+            prefix,
+            self.session.read_before_margin(),
+        )
     }
 
     /// See `LeaseTable::decline`.
@@ -404,11 +527,23 @@ impl Leases {
             &self.session,
             &self.table,
             now,
-            ClaimedLease { ia, prefix, lifetimes, extra },
+            ClaimedLease {
+                ia,
+                prefix,
+                lifetimes,
+                extra,
+            },
         )?;
         let pool = self.table.network().pool(update.pool)?;
-        let timers = pool.timers.for_lifetime(update.valid, pool.desired(lifetimes).1);
-        Some(LeaseTerms { prefix, preferred: update.preferred, valid: update.valid, timers })
+        let timers = pool
+            .timers
+            .for_lifetime(update.valid, pool.desired(lifetimes).1);
+        Some(LeaseTerms {
+            prefix,
+            preferred: update.preferred,
+            valid: update.valid,
+            timers,
+        })
     }
 
     /// See `Claims::adopt`.
@@ -422,7 +557,17 @@ impl Leases {
     ) -> bool {
         // The client is waiting for the store's decision.
         self.session.stop_gathering();
-        self.claims.adopt(&self.session, &self.table, now, ClaimedLease { ia, prefix, lifetimes, extra })
+        self.claims.adopt(
+            &self.session,
+            &self.table,
+            now,
+            ClaimedLease {
+                ia,
+                prefix,
+                lifetimes,
+                extra,
+            },
+        )
     }
 
     /// See `Claims::inquire`.
@@ -433,18 +578,33 @@ impl Leases {
         prefix: Prefix,
         wanted: Option<&LeaseRequest<'_>>,
     ) -> bool {
-        self.claims.inquire(&self.session, &self.table, now, ia, prefix, wanted)
+        self.claims
+            .inquire(&self.session, &self.table, now, ia, prefix, wanted)
     }
 
     /// Answers a partner's inquiry about a lease in one of this session's ranges.
     pub(super) fn answer_inquiry(&mut self, now: LocalTime, inquiry: Inquiry) {
-        let Inquiry { ref binding, prefix, pool, may_assign, is_returning, .. } = inquiry;
+        let Inquiry {
+            ref binding,
+            prefix,
+            pool,
+            may_assign,
+            is_returning,
+            ..
+        } = inquiry;
         let ia = IaRef::of(binding);
         // An authoritative answer requires a complete load, ownership of the range, and autonomy.
-        if !self.session.is_loaded() || self.owner_of(prefix) != Owner::Me || !self.is_autonomous(now, pool) {
+        if !self.session.is_loaded()
+            || self.owner_of(prefix) != Owner::Me
+            || !self.is_autonomous(now, pool)
+        {
             return;
         }
-        let is_free = self.table.records().of(prefix).is_none_or(|record| record.state() == LeaseState::Free);
+        let is_free = self
+            .table
+            .records()
+            .of(prefix)
+            .is_none_or(|record| record.state() == LeaseState::Free);
         let is_theirs = self.table.records().has_record_of(ia, prefix);
         if !is_free && is_theirs {
             // The partner gets the record through its event stream.
@@ -452,11 +612,16 @@ impl Leases {
         }
         if is_free && may_assign && self.session.may_extend(now) {
             let pools = [pool];
-            let wanted = LeaseRequest { hint: Some(prefix), is_returning, ..LeaseRequest::of(&pools) };
+            let wanted = LeaseRequest {
+                hint: Some(prefix),
+                is_returning,
+                ..LeaseRequest::of(&pools)
+            };
             // The partner sends the Reply.
             let mut effects = ReplyEffects::default();
-            let is_assignable =
-                self.offer(now, ia, &wanted, &mut effects).is_ok_and(|terms| terms.prefix == prefix);
+            let is_assignable = self
+                .offer(now, ia, &wanted, &mut effects)
+                .is_ok_and(|terms| terms.prefix == prefix);
             let is_unrecorded = self.table.records().find(prefix).is_none();
             if is_assignable && self.create(now, ia, &wanted, &mut effects).is_ok() {
                 // The partner counts only the renewals that are denied (R11).
@@ -481,7 +646,8 @@ impl Leases {
 
     /// See `Claims::describe_claims`.
     pub(crate) fn describe_claims(&self, link: LinkId, duid: &[u8]) -> Vec<String> {
-        self.claims.describe_claims(&self.session, &self.table, link, duid)
+        self.claims
+            .describe_claims(&self.session, &self.table, link, duid)
     }
 
     /// See `Fixed::offer_fixed`.
@@ -492,7 +658,8 @@ impl Leases {
         request: FixedRequest<'_>,
         lifetimes: LifetimeHint,
     ) -> Result<LeaseTerms, NoFixed> {
-        self.fixed.offer_fixed(&self.session, &self.table, now, ia, request, lifetimes)
+        self.fixed
+            .offer_fixed(&self.session, &self.table, now, ia, request, lifetimes)
     }
 
     /// See `Fixed::promise_fixed`.
@@ -503,7 +670,8 @@ impl Leases {
         terms: LeaseTerms,
         extra: Option<LeaseExtra>,
     ) -> Option<LeaseTerms> {
-        self.fixed.promise_fixed(&self.session, self.table.records(), now, ia, terms, extra)
+        self.fixed
+            .promise_fixed(&self.session, self.table.records(), now, ia, terms, extra)
     }
 
     /// See `Fixed::end_fixed`.
@@ -515,12 +683,25 @@ impl Leases {
         host: Option<&Host>,
         prefix: Prefix,
     ) -> bool {
-        self.fixed.end_fixed(&self.session, self.table.records(), now, kind, ia, (host, prefix))
+        self.fixed.end_fixed(
+            &self.session,
+            self.table.records(),
+            now,
+            kind,
+            ia,
+            (host, prefix),
+        )
     }
 
     /// See `Fixed::record_withdrawal`.
-    pub(crate) fn record_withdrawal(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.fixed.record_withdrawal(&self.session, self.table.records(), now, ia, prefix)
+    pub(crate) fn record_withdrawal(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+    ) -> bool {
+        self.fixed
+            .record_withdrawal(&self.session, self.table.records(), now, ia, prefix)
     }
 
     /// See `Fixed::release_withdrawn`.
@@ -530,14 +711,16 @@ impl Leases {
         ia: IaRef<'_>,
         is_listed: impl Fn(Prefix) -> bool,
     ) {
-        self.fixed.release_withdrawn(&self.session, self.table.records(), now, ia, is_listed);
+        self.fixed
+            .release_withdrawn(&self.session, self.table.records(), now, ia, is_listed);
     }
 
     /// See `Fixed::claim_fixed`.
     pub(crate) fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
         // The client is waiting for the store's decision.
         self.session.stop_gathering();
-        self.fixed.claim_fixed(&self.session, self.table.records(), now, ia, prefix)
+        self.fixed
+            .claim_fixed(&self.session, self.table.records(), now, ia, prefix)
     }
 
     /// Registers a self-assigned address for its valid lifetime. A zero lifetime ends the registration. The caller
@@ -558,7 +741,10 @@ impl Leases {
         if !self.session.is_loaded() || self.session.is_stopping() {
             return Err(NoRegistration::Unavailable);
         }
-        let now = self.session.cluster_time_at_most(now).ok_or(NoRegistration::Unavailable)?;
+        let now = self
+            .session
+            .cluster_time_at_most(now)
+            .ok_or(NoRegistration::Unavailable)?;
         self.table.register(now, link, duid, address, valid, extra)
     }
 
@@ -582,16 +768,29 @@ impl Leases {
             !table.records().is_reserved(*prefix) && table.owner_of(session, *prefix) != Owner::Me
         });
         let client = client_of(table.records(), duid);
-        let may_wait = session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
-        self.handover.admit(client, unknown, if may_wait { message } else { None })
+        let may_wait =
+            session.is_connected() && self.handover.waiting() < self.limits.held_messages_max;
+        self.handover
+            .admit(client, unknown, if may_wait { message } else { None })
     }
 
     /// See `Lookups::lookup_pending_or_request`.
     pub(crate) fn lookup_pending_or_request(&mut self, link: LinkId, duid: &[u8]) -> bool {
-        self.lookups.lookup_pending_or_request(&self.session, self.table.records(), &self.limits, link, duid)
+        self.lookups.lookup_pending_or_request(
+            &self.session,
+            self.table.records(),
+            &self.limits,
+            link,
+            duid,
+        )
     }
 }
 
 fn lease_terms(prefix: Prefix, promise: &Promise) -> LeaseTerms {
-    LeaseTerms { prefix, preferred: promise.preferred, valid: promise.valid, timers: promise.timers }
+    LeaseTerms {
+        prefix,
+        preferred: promise.preferred,
+        valid: promise.valid,
+        timers: promise.timers,
+    }
 }

@@ -15,7 +15,11 @@ impl Leases {
     }
 
     pub(crate) fn journal_write(&mut self, now: LocalTime) -> Option<JournalWrite<'_>> {
-        let unreported = Unreported { session: &self.session, table: &self.table, fixed: &self.fixed };
+        let unreported = Unreported {
+            session: &self.session,
+            table: &self.table,
+            fixed: &self.fixed,
+        };
         let pending = self.journal.update(now, unreported);
         let collects = self.journal.follows(&self.session);
         self.table.restart_changes(collects);
@@ -29,18 +33,30 @@ impl Leases {
 
     pub(crate) fn seal_journal(&mut self) -> Option<JournalWrite<'_>> {
         let is_closed = !self.session.epoch().is_none() && self.is_stopped();
-        let unreported = Unreported { session: &self.session, table: &self.table, fixed: &self.fixed };
+        let unreported = Unreported {
+            session: &self.session,
+            table: &self.table,
+            fixed: &self.fixed,
+        };
         let pending = self.journal.seal(unreported, is_closed)?;
         Some(self.journal.pending(pending))
     }
 
     /// The deadline for sending the current batch of Replies (R4), unless the journal forbids sending them.
     pub(crate) fn send_before(&self) -> LocalTime {
-        if self.journal.is_misleading(&self.session) { LocalTime::ZERO } else { self.session.send_before() }
+        if self.journal.is_misleading(&self.session) {
+            LocalTime::ZERO
+        } else {
+            self.session.send_before()
+        }
     }
 
     pub(crate) fn working_set_write(&mut self, now: LocalTime) -> Option<WorkingSetWrite> {
-        self.working_ranges.get_mut().next_write(now, self.session.author()?, self.session.decided_before())
+        self.working_ranges.get_mut().next_write(
+            now,
+            self.session.author()?,
+            self.session.decided_before(),
+        )
     }
 
     /// Returns the pools whose waiting messages may continue.

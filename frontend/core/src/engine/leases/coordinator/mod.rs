@@ -143,8 +143,9 @@ impl Leases {
 
     /// Whether every update has been sent and answered.
     fn is_fully_synced(&self) -> bool {
-        let has_queued =
-            !self.table.dirty().is_empty() || self.fixed.has_unreported() || self.handover.has_more();
+        let has_queued = !self.table.dirty().is_empty()
+            || self.fixed.has_unreported()
+            || self.handover.has_more();
         self.session.in_flight().next().is_none() && (!has_queued || self.session.is_reverted())
     }
 
@@ -155,7 +156,14 @@ impl Leases {
 
     /// The status, with these figures for the pools.
     pub(crate) fn status_with(&self, now: LocalTime, pools: Arc<[PoolStatus]>) -> LeasesStatus {
-        status_of(&self.session, &self.table, &self.claims, &self.shared_lines, pools, now)
+        status_of(
+            &self.session,
+            &self.table,
+            &self.claims,
+            &self.shared_lines,
+            pools,
+            now,
+        )
     }
 
     pub(crate) fn pool_statuses(&self, now: LocalTime) -> Arc<[PoolStatus]> {
@@ -204,17 +212,28 @@ impl Leases {
     #[cold]
     pub(crate) fn record_refusal(&mut self, ia: IaRef<'_>) {
         let max = self.table.network().limits_of(ia).leases_per_client;
-        let is_at_limit =
-            self.table.records().counts_of_client(ia).is_some_and(|client| client.active() >= max);
+        let is_at_limit = self
+            .table
+            .records()
+            .counts_of_client(ia)
+            .is_some_and(|client| client.active() >= max);
         if is_at_limit && let Ok(duid) = Duid::new(ia.duid) {
-            self.clients_at_limit.entry(ia.link).or_insert(ClientAtLimit { link: ia.link, duid, max });
+            self.clients_at_limit
+                .entry(ia.link)
+                .or_insert(ClientAtLimit {
+                    link: ia.link,
+                    duid,
+                    max,
+                });
         }
     }
 
     /// Records the renewal of an address in this frontend's pools, unless it is known to have been in use.
     #[cold]
     pub(crate) fn record_unclaimed(&mut self, now: LocalTime, prefix: Prefix) {
-        if self.table.network().pool_of(prefix).is_some() && self.table.records().find(prefix).is_none() {
+        if self.table.network().pool_of(prefix).is_some()
+            && self.table.records().find(prefix).is_none()
+        {
             self.claims.unknown.record(now);
         }
     }
@@ -227,6 +246,8 @@ impl Leases {
 
     /// Takes the clients refused because of their limit since the last call.
     pub(crate) fn take_clients_at_limit(&mut self) -> Vec<ClientAtLimit> {
-        std::mem::take(&mut self.clients_at_limit).into_values().collect()
+        std::mem::take(&mut self.clients_at_limit)
+            .into_values()
+            .collect()
     }
 }

@@ -7,8 +7,8 @@ use crate::engine::leases::snapshot::Snapshot;
 use crate::engine::leases::table::Decision;
 use leasehold_model::network::Network;
 use leasehold_model::session::{
-    BatchOutcome, FromStore, LoadChunk, RefusalReason, Refused, SessionBatch, StoreEvent, StreamEntry,
-    UpdateRefusal, Welcome,
+    BatchOutcome, FromStore, LoadChunk, RefusalReason, Refused, SessionBatch, StoreEvent,
+    StreamEntry, UpdateRefusal, Welcome,
 };
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::LocalTime;
@@ -31,7 +31,11 @@ impl Leases {
     fn remember_session(&mut self, now: LocalTime) {
         if !self.session.epoch().is_none() {
             let earlier = self.session.previous.take();
-            let handing_over = if self.handover.is_pending() { earlier } else { None };
+            let handing_over = if self.handover.is_pending() {
+                earlier
+            } else {
+                None
+            };
             let summary = previous::summarize(
                 &self.session,
                 &self.table,
@@ -76,14 +80,25 @@ impl Leases {
             _ if !self.session.is_connected() => {}
             FromStore::Load(chunk) => self.apply_chunk(now, &chunk, notifications),
             FromStore::Entry(entry) => self.apply_entry(now, &entry, notifications),
-            FromStore::HeartbeatAck { successor_ended, .. } => {
+            FromStore::HeartbeatAck {
+                successor_ended, ..
+            } => {
                 self.session.update_successor(now, successor_ended);
-                self.session.check_session_over(now, self.is_fully_synced(), notifications);
+                self.session
+                    .check_session_over(now, self.is_fully_synced(), notifications);
             }
             FromStore::Traces(_) | FromStore::QueryResults(_) => {}
-            FromStore::Liveness(liveness) => self.session.apply_liveness(now, liveness, notifications),
-            FromStore::Lookup { link, duid, leases, index: _ } => {
-                self.lookups.apply_lookup(&self.session, &mut self.table, link, &duid, &leases);
+            FromStore::Liveness(liveness) => {
+                self.session.apply_liveness(now, liveness, notifications)
+            }
+            FromStore::Lookup {
+                link,
+                duid,
+                leases,
+                index: _,
+            } => {
+                self.lookups
+                    .apply_lookup(&self.session, &mut self.table, link, &duid, &leases);
                 notifications.push(Notification::LookedUp { link, duid });
             }
             FromStore::Inquire(inquiry) => {
@@ -100,11 +115,17 @@ impl Leases {
         self.table.work();
     }
 
-    fn handle_welcome(&mut self, now: LocalTime, welcome: &Welcome, notifications: &mut Vec<Notification>) {
+    fn handle_welcome(
+        &mut self,
+        now: LocalTime,
+        welcome: &Welcome,
+        notifications: &mut Vec<Notification>,
+    ) {
         if !self.session.on_welcome(now) {
             return;
         }
-        let after_crash = !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch();
+        let after_crash =
+            !welcome.supersedes.is_none() && welcome.supersedes != self.session.epoch();
         let is_new_session = welcome.epoch != self.session.epoch();
         if is_new_session {
             self.replace_session(welcome.epoch);
@@ -130,7 +151,10 @@ impl Leases {
         if let Some(secret) = &welcome.reconfigure_secret {
             self.handover.kept.secret = Some(secret.clone());
             let requests = welcome.reconfigure_commands;
-            notifications.push(Notification::ReconfigureSecret { secret: secret.clone(), requests });
+            notifications.push(Notification::ReconfigureSecret {
+                secret: secret.clone(),
+                requests,
+            });
         }
         if let Some(network) = &welcome.network {
             self.apply_network(now, network, notifications);
@@ -138,13 +162,18 @@ impl Leases {
         notifications.push(Notification::Welcomed { after_crash });
     }
 
-    fn handle_refusal(&mut self, now: LocalTime, refused: &Refused, notifications: &mut Vec<Notification>) {
+    fn handle_refusal(
+        &mut self,
+        now: LocalTime,
+        refused: &Refused,
+        notifications: &mut Vec<Notification>,
+    ) {
         self.session.on_refusal();
         match refused.reason {
             // The session was superseded after the last event that it read, and will receive no more.
-            RefusalReason::Superseded => {
-                self.session.mark_superseded(self.session.events_read(), notifications)
-            }
+            RefusalReason::Superseded => self
+                .session
+                .mark_superseded(self.session.events_read(), notifications),
             RefusalReason::UnknownSession if !self.session.is_superseded() => {
                 // If the session was still handing over, the earlier snapshot has more than this one would.
                 let (kept, room) = (&self.handover.kept, self.limits.updates_per_batch_max);
@@ -177,13 +206,20 @@ impl Leases {
         self.session.replace(epoch);
     }
 
-    fn apply_chunk(&mut self, now: LocalTime, chunk: &LoadChunk, notifications: &mut Vec<Notification>) {
-        self.fixed.apply_chunk(&mut self.table, chunk, notifications);
+    fn apply_chunk(
+        &mut self,
+        now: LocalTime,
+        chunk: &LoadChunk,
+        notifications: &mut Vec<Notification>,
+    ) {
+        self.fixed
+            .apply_chunk(&mut self.table, chunk, notifications);
         for lease in &chunk.leases {
             self.table.apply_lease(&self.session, lease);
         }
         for range in &chunk.ranges {
-            self.table.apply_range(&self.session, now, range, notifications);
+            self.table
+                .apply_range(&self.session, now, range, notifications);
         }
         for registration in &chunk.registrations {
             self.table.apply_registration(registration);
@@ -203,30 +239,40 @@ impl Leases {
         notifications.push(Notification::Loaded);
     }
 
-    fn apply_entry(&mut self, now: LocalTime, entry: &StreamEntry, notifications: &mut Vec<Notification>) {
+    fn apply_entry(
+        &mut self,
+        now: LocalTime,
+        entry: &StreamEntry,
+        notifications: &mut Vec<Notification>,
+    ) {
         if entry.index <= self.session.events_read() {
             return;
         }
         let mut needs_ack = false;
         for event in &entry.events {
             match event {
-                StoreEvent::Batch(outcome) => self.apply_outcome(now, entry.index, outcome, notifications),
+                StoreEvent::Batch(outcome) => {
+                    self.apply_outcome(now, entry.index, outcome, notifications)
+                }
                 StoreEvent::Lease(lease) => {
                     needs_ack |= lease.state.awaits_freeing();
                     self.table.apply_lease(&self.session, lease);
                     if lease.state == LeaseState::Free {
-                        self.table.trim_free_records(&self.session, lease, entry.index);
+                        self.table
+                            .trim_free_records(&self.session, lease, entry.index);
                     }
                     if lease.state == LeaseState::Active {
                         self.claims.resolve_inquiry(lease.prefix, notifications);
                     }
                 }
                 StoreEvent::Forgotten(lease) => {
-                    self.table.forget_free(&self.session, lease.prefix, entry.index)
+                    self.table
+                        .forget_free(&self.session, lease.prefix, entry.index)
                 }
                 StoreEvent::Range(range) => {
                     needs_ack = true;
-                    self.table.apply_range(&self.session, now, range, notifications);
+                    self.table
+                        .apply_range(&self.session, now, range, notifications);
                 }
                 StoreEvent::PoolExhausted { pool, exhausted } => {
                     if let Some(ranges) = self.table.ranges_mut().pool_mut(*pool) {
@@ -238,16 +284,21 @@ impl Leases {
                     needs_ack = true;
                     self.apply_network(now, network, notifications);
                 }
-                StoreEvent::Superseded { at, .. } => self.session.mark_superseded(*at, notifications),
+                StoreEvent::Superseded { at, .. } => {
+                    self.session.mark_superseded(*at, notifications)
+                }
                 StoreEvent::ReturnRanges { pool, ranges } => {
                     // The partner is waiting, and a range with unreported leases cannot be returned.
                     self.session.stop_gathering();
                     self.table.ranges_mut().request_return(now, *pool, *ranges)
                 }
-                StoreEvent::Registration(registration) => self.table.apply_registration(registration),
+                StoreEvent::Registration(registration) => {
+                    self.table.apply_registration(registration)
+                }
                 StoreEvent::Host(event) => {
                     needs_ack = true;
-                    self.fixed.apply_host_event(&mut self.table, event, notifications);
+                    self.fixed
+                        .apply_host_event(&mut self.table, event, notifications);
                 }
                 StoreEvent::Draining { on } => {
                     self.set_draining(*on);
@@ -256,8 +307,10 @@ impl Leases {
                 // No Reconfigure request precedes the secret.
                 StoreEvent::ReconfigureSecret(secret) => {
                     self.handover.kept.secret = Some(secret.clone());
-                    notifications
-                        .push(Notification::ReconfigureSecret { secret: secret.clone(), requests: 0 });
+                    notifications.push(Notification::ReconfigureSecret {
+                        secret: secret.clone(),
+                        requests: 0,
+                    });
                 }
                 StoreEvent::Reconfigure(order) => {
                     notifications.push(Notification::Reconfigure(Arc::clone(order)))
@@ -266,8 +319,10 @@ impl Leases {
         }
         // The store does not wait for entries that contain only batch outcomes. Acknowledging them would produce
         // another outcome, in an endless loop.
-        self.session.mark_entry_read(self.table.dirty_mut(), entry, needs_ack);
-        self.session.check_session_over(now, self.is_fully_synced(), notifications);
+        self.session
+            .mark_entry_read(self.table.dirty_mut(), entry, needs_ack);
+        self.session
+            .check_session_over(now, self.is_fully_synced(), notifications);
     }
 
     fn apply_network(
@@ -297,28 +352,44 @@ impl Leases {
         outcome: &BatchOutcome,
         notifications: &mut Vec<Notification>,
     ) {
-        let Some((first_sent, batch)) = self.session.take_answered(now, outcome.sequence) else { return };
-        if self.session.cluster_time_at_most(now).is_some_and(|bound| outcome.stamp > bound) {
+        let Some((first_sent, batch)) = self.session.take_answered(now, outcome.sequence) else {
+            return;
+        };
+        if self
+            .session
+            .cluster_time_at_most(now)
+            .is_some_and(|bound| outcome.stamp > bound)
+        {
             // Both local clocks stalled, for example in a suspended virtual machine.
             self.clock_jumped(now, Duration::MAX);
             notifications.push(Notification::ClocksStalled);
         }
-        self.session.apply_outcome(self.table.network(), now, first_sent, outcome);
+        self.session
+            .apply_outcome(self.table.network(), now, first_sent, outcome);
         let kept = &mut self.handover.kept;
-        (kept.unseen, kept.stamp, kept.network_version) =
-            (outcome.unseen, outcome.stamp, self.table.network().version());
-        let mut refused: Vec<(Prefix, UpdateRefusal)> =
-            outcome.refused.iter().map(|r| (r.prefix, r.refusal)).collect();
+        (kept.unseen, kept.stamp, kept.network_version) = (
+            outcome.unseen,
+            outcome.stamp,
+            self.table.network().version(),
+        );
+        let mut refused: Vec<(Prefix, UpdateRefusal)> = outcome
+            .refused
+            .iter()
+            .map(|r| (r.prefix, r.refusal))
+            .collect();
         refused.sort_unstable_by_key(|(prefix, _)| *prefix);
         for update in &batch.updates {
-            let decision = match refused.binary_search_by_key(&update.prefix, |(prefix, _)| *prefix) {
+            let decision = match refused.binary_search_by_key(&update.prefix, |(prefix, _)| *prefix)
+            {
                 Ok(at) => Decision::Refused(refused[at].1),
                 Err(_) => Decision::Accepted(index),
             };
             self.settle(update, decision, notifications);
         }
-        self.fixed.resolve_claims(self.table.records(), &batch.fixed, notifications);
-        self.session.check_caught_up(outcome.sequence, notifications);
+        self.fixed
+            .resolve_claims(self.table.records(), &batch.fixed, notifications);
+        self.session
+            .check_caught_up(outcome.sequence, notifications);
         self.finish_batch(now, &batch, notifications);
     }
 
@@ -337,16 +408,29 @@ impl Leases {
         }
     }
 
-    fn settle(&mut self, update: &LeaseUpdate, decision: Decision, notifications: &mut Vec<Notification>) {
+    fn settle(
+        &mut self,
+        update: &LeaseUpdate,
+        decision: Decision,
+        notifications: &mut Vec<Notification>,
+    ) {
         self.table.settle(&self.session, update, decision);
         if update.kind == UpdateKind::Adopt {
             self.claims.settle_adoption(update, notifications);
         }
     }
 
-    fn finish_batch(&mut self, now: LocalTime, batch: &SessionBatch, notifications: &mut Vec<Notification>) {
+    fn finish_batch(
+        &mut self,
+        now: LocalTime,
+        batch: &SessionBatch,
+        notifications: &mut Vec<Notification>,
+    ) {
         if !self.session.is_reverted() {
-            let pools = self.working_ranges.get_mut().outdate_below(batch.working_set_version);
+            let pools = self
+                .working_ranges
+                .get_mut()
+                .outdate_below(batch.working_set_version);
             notifications.extend(pools.into_iter().map(Notification::RangeGranted));
         }
         self.table.ranges_mut().finish_batch(now, batch);

@@ -22,8 +22,10 @@ impl Leases {
         self.table.work();
         self.table.release_kept(&self.session, now, KEPT_PER_TICK);
         self.session.send_handshake(out);
-        if let Some(batch) =
-            self.journal_request.take().and_then(|sequence| self.journal.recovered_batch(sequence))
+        if let Some(batch) = self
+            .journal_request
+            .take()
+            .and_then(|sequence| self.journal.recovered_batch(sequence))
         {
             out.push(ToStore::JournalBatch(batch));
         }
@@ -38,9 +40,13 @@ impl Leases {
             out.push(ToStore::Batch(batch));
         }
         if let Some(heartbeat) =
-            self.session.take_heartbeat(self.table.network(), now, self.handover.is_pending())
+            self.session
+                .take_heartbeat(self.table.network(), now, self.handover.is_pending())
         {
-            out.push(ToStore::Heartbeat(Heartbeat { dirty_leases: self.unacknowledged(), ..heartbeat }));
+            out.push(ToStore::Heartbeat(Heartbeat {
+                dirty_leases: self.unacknowledged(),
+                ..heartbeat
+            }));
         }
     }
 
@@ -59,7 +65,10 @@ impl Leases {
         if self.session.is_stopping() {
             return for_session;
         }
-        for_session.into_iter().chain(self.batch_for_journal_at()).min()
+        for_session
+            .into_iter()
+            .chain(self.batch_for_journal_at())
+            .min()
     }
 
     /// Starts a clean shutdown: stops promising, reports all updates, then returns all ranges in a closing batch.
@@ -95,8 +104,14 @@ impl Leases {
         self.session.update_acknowledgeable(self.table.dirty_mut());
         let returned = self.ranges_to_return(now);
         let wants_ranges = self.may_request_ranges()
-            && self.table.ranges_mut().wants_ranges(now, self.session.ranges_in_flight());
-        let is_due = self.session.flush_at(queued, &self.limits).is_some_and(|at| at <= now)
+            && self
+                .table
+                .ranges_mut()
+                .wants_ranges(now, self.session.ranges_in_flight());
+        let is_due = self
+            .session
+            .flush_at(queued, &self.limits)
+            .is_some_and(|at| at <= now)
             || !returned.is_empty()
             || self.claims.adoptions.is_queued()
             || self.claims.inquiries.wants_batch()
@@ -113,7 +128,12 @@ impl Leases {
         Some(self.make_batch(now, returned, false))
     }
 
-    fn make_batch(&mut self, now: LocalTime, returned: Vec<RangeId>, closing: bool) -> Arc<SessionBatch> {
+    fn make_batch(
+        &mut self,
+        now: LocalTime,
+        returned: Vec<RangeId>,
+        closing: bool,
+    ) -> Arc<SessionBatch> {
         let sequence = self.session.next_sequence();
         let room = self.limits.updates_per_batch_max;
         let mut updates = self.table.next_updates(room);
@@ -127,7 +147,9 @@ impl Leases {
         updates.extend(adoptions);
         self.session.update_acknowledgeable(self.table.dirty_mut());
         let requests = if self.may_request_ranges() {
-            self.table.ranges_mut().requests(now, sequence, self.session.ranges_in_flight())
+            self.table
+                .ranges_mut()
+                .requests(now, sequence, self.session.ranges_in_flight())
         } else {
             Vec::new()
         };
@@ -149,7 +171,8 @@ impl Leases {
             working_set_version: self.working_ranges.get_mut().version_to_report(now),
         });
         self.claims.inquiries.on_batch_built();
-        self.session.record_sent(now, Arc::clone(&batch), sent_before, &self.limits);
+        self.session
+            .record_sent(now, Arc::clone(&batch), sent_before, &self.limits);
         batch
     }
 
@@ -167,8 +190,10 @@ impl Leases {
         updates.extend(self.table.next_updates(usize::MAX));
         fixed.extend(self.fixed.next_updates(usize::MAX));
         let is_promise = |update: &LeaseUpdate| update.kind == UpdateKind::Promise;
-        let (mut updates, mut fixed) =
-            (updates.into_iter().filter(is_promise), fixed.into_iter().filter(is_promise));
+        let (mut updates, mut fixed) = (
+            updates.into_iter().filter(is_promise),
+            fixed.into_iter().filter(is_promise),
+        );
         let room = self.limits.updates_per_batch_max;
         loop {
             let batch = SessionBatch {
@@ -182,7 +207,8 @@ impl Leases {
                 ..SessionBatch::default()
             };
             let is_last = batch.updates.len() < room && batch.fixed.len() < room;
-            self.session.record_sent(now, Arc::new(batch), 0, &self.limits);
+            self.session
+                .record_sent(now, Arc::new(batch), 0, &self.limits);
             if is_last {
                 return;
             }
@@ -191,8 +217,12 @@ impl Leases {
 
     fn queued(&self) -> Queued {
         let dirty = self.table.dirty();
-        let updates = dirty.len() + self.fixed.unreported() + self.table.records().registered.unreported();
-        Queued { updates, is_awaited: dirty.is_awaited() }
+        let updates =
+            dirty.len() + self.fixed.unreported() + self.table.records().registered.unreported();
+        Queued {
+            updates,
+            is_awaited: dirty.is_awaited(),
+        }
     }
 
     fn may_request_ranges(&self) -> bool {
@@ -208,25 +238,36 @@ impl Leases {
             return Vec::new();
         }
         let chosen = if self.session.is_draining() {
-            let Some(busy) = self.table.busy_ranges(&self.session) else { return Vec::new() };
-            self.table.ranges().synced_ranges(self.session.epoch(), &busy, self.unacknowledged() == 0)
+            let Some(busy) = self.table.busy_ranges(&self.session) else {
+                return Vec::new();
+            };
+            self.table.ranges().synced_ranges(
+                self.session.epoch(),
+                &busy,
+                self.unacknowledged() == 0,
+            )
         } else {
             let pools = self.table.ranges_mut().pools_with_returns(now);
             if pools.is_empty() {
                 return Vec::new();
             }
-            let Some(busy) = self.table.busy_ranges(&self.session) else { return Vec::new() };
+            let Some(busy) = self.table.busy_ranges(&self.session) else {
+                return Vec::new();
+            };
             self.table.ranges_mut().choose_returns(now, pools, &busy)
         };
         for range in &chosen {
-            self.table.ranges_mut().start_return(*range, self.session.next_sequence());
+            self.table
+                .ranges_mut()
+                .start_return(*range, self.session.next_sequence());
         }
         chosen
     }
 
     /// Number of queued or in-flight updates.
     fn unacknowledged(&self) -> u64 {
-        (self.table.dirty().len() + self.fixed.unreported() + self.session.updates_in_flight()) as u64
+        (self.table.dirty().len() + self.fixed.unreported() + self.session.updates_in_flight())
+            as u64
     }
 }
 

@@ -34,14 +34,24 @@ impl Fixed {
         table: &LeaseTable,
         now: LocalTime,
         ia: IaRef<'_>,
-        FixedRequest { host, prefix, is_renewed, is_by_line, interface }: FixedRequest<'_>,
+        FixedRequest {
+            host,
+            prefix,
+            is_renewed,
+            is_by_line,
+            interface,
+        }: FixedRequest<'_>,
         lifetimes: LifetimeHint,
     ) -> Result<LeaseTerms, NoFixed> {
         // During a load, the host may be newer than the reservation.
-        let reservation =
-            table.records().reservations.get(prefix).filter(|r| r.host.as_ref() == Some(&host.key));
-        let reservation =
-            reservation.filter(|r| !self.has_declined(session, now, ia, r)).ok_or(NoFixed::Withheld)?;
+        let reservation = table
+            .records()
+            .reservations
+            .get(prefix)
+            .filter(|r| r.host.as_ref() == Some(&host.key));
+        let reservation = reservation
+            .filter(|r| !self.has_declined(session, now, ia, r))
+            .ok_or(NoFixed::Withheld)?;
         if !(reservation.confirmation.is_confirmed()
             || is_renewed && reservation.confirmation.awaits_renewal())
         {
@@ -57,10 +67,16 @@ impl Fixed {
             Access::Only(_) if is_port => return Err(NoFixed::OtherClient),
             Access::Only(_) | Access::Paused(_) | Access::Nobody => return Err(NoFixed::Withheld),
         }
-        let (extended_from, network) =
-            self.extended_from(session, now).zip(table.network().network()).ok_or(NoFixed::Unavailable)?;
+        let (extended_from, network) = self
+            .extended_from(session, now)
+            .zip(table.network().network())
+            .ok_or(NoFixed::Unavailable)?;
         let terms = network.fixed_terms(host, ia.link, prefix, lifetimes);
-        let valid = terms.valid.min(reservation.bounds.valid_after(now.saturating_since(extended_from)));
+        let valid = terms.valid.min(
+            reservation
+                .bounds
+                .valid_after(now.saturating_since(extended_from)),
+        );
         if valid == Lifetime::ZERO {
             return Err(NoFixed::Unavailable);
         }
@@ -82,15 +98,27 @@ impl Fixed {
         terms: LeaseTerms,
         extra: Option<LeaseExtra>,
     ) -> Option<LeaseTerms> {
-        let LeaseTerms { prefix, preferred, valid, .. } = terms;
+        let LeaseTerms {
+            prefix,
+            preferred,
+            valid,
+            ..
+        } = terms;
         let update = fixed_update(session, records, now, UpdateKind::Promise, ia, prefix)?;
         let valid_until = update.client_last_contact.after_lifetime(valid);
         let interface = LeaseExtra::interface(extra.as_ref());
         if self.holder(records, prefix) != Some((&update.binding, interface)) {
-            self.new_holders.insert(prefix, (update.binding.clone(), interface));
+            self.new_holders
+                .insert(prefix, (update.binding.clone(), interface));
         }
         self.withdrawn.forget(&update.binding, prefix);
-        self.unreported.add(LeaseUpdate { valid_until, preferred, valid, extra, ..update });
+        self.unreported.add(LeaseUpdate {
+            valid_until,
+            preferred,
+            valid,
+            extra,
+            ..update
+        });
         Some(terms)
     }
 
@@ -122,16 +150,26 @@ impl Fixed {
         ia: IaRef<'_>,
         (host, prefix): (Option<&Host>, Prefix),
     ) -> bool {
-        let Some(reservation) = records.reservations.get(prefix) else { return false };
+        let Some(reservation) = records.reservations.get(prefix) else {
+            return false;
+        };
         let is_host = host.is_some_and(|host| reservation.host.as_ref() == Some(&host.key));
-        if !is_host && !reservation.lease.as_ref().is_some_and(|lease| matches_ia(&lease.binding, ia)) {
+        if !is_host
+            && !reservation
+                .lease
+                .as_ref()
+                .is_some_and(|lease| matches_ia(&lease.binding, ia))
+        {
             return false;
         }
         if let Some(kind) = kind
             && !session.is_stopping()
             && let Some(update) = fixed_update(session, records, now, kind, ia, prefix)
         {
-            self.unreported.add(LeaseUpdate { base_version: session.events_read(), ..update });
+            self.unreported.add(LeaseUpdate {
+                base_version: session.events_read(),
+                ..update
+            });
         }
         true
     }
@@ -197,14 +235,20 @@ impl Fixed {
         ia: IaRef<'_>,
         reservation: &Reservation,
     ) -> bool {
-        let unreported =
-            self.unreported.get(reservation.prefix, Step::End).filter(|end| end.kind == UpdateKind::Decline);
-        let stored = reservation.lease.as_deref().filter(|lease| lease.state == LeaseState::Abandoned);
+        let unreported = self
+            .unreported
+            .get(reservation.prefix, Step::End)
+            .filter(|end| end.kind == UpdateKind::Decline);
+        let stored = reservation
+            .lease
+            .as_deref()
+            .filter(|lease| lease.state == LeaseState::Abandoned);
         let last = unreported
             .map(|end| (&end.binding, end.client_last_contact))
             .or(stored.map(|l| (&l.binding, l.state_since)));
         last.is_some_and(|(binding, at)| {
-            matches_ia(binding, ia) && session.cluster_time_at_most(now) < Some(at + DECLINE_BACKOFF)
+            matches_ia(binding, ia)
+                && session.cluster_time_at_most(now) < Some(at + DECLINE_BACKOFF)
         })
     }
 }

@@ -25,8 +25,14 @@ impl PortClaims {
     pub(super) fn resolve(&mut self, duid: &Duid, prefix: Prefix) -> Option<Notification> {
         let key = (duid.clone(), prefix);
         let (link, _) = self.pending.remove(&key)?;
-        let neighbours = [self.pending.range(..&key).next_back(), self.pending.range(&key..).next()];
-        let has_more = neighbours.into_iter().flatten().any(|((other, _), _)| other == duid);
+        let neighbours = [
+            self.pending.range(..&key).next_back(),
+            self.pending.range(&key..).next(),
+        ];
+        let has_more = neighbours
+            .into_iter()
+            .flatten()
+            .any(|((other, _), _)| other == duid);
         (!has_more).then_some(Notification::Decided { link, duid: key.0 })
     }
 
@@ -36,8 +42,10 @@ impl PortClaims {
             self.next_sweep = now + CLAIM_TTL;
         }
         if self.pending.len() < CLAIMS_MAX {
-            self.pending
-                .insert((claim.binding.duid.clone(), claim.prefix), (claim.binding.link, now + CLAIM_TTL));
+            self.pending.insert(
+                (claim.binding.duid.clone(), claim.prefix),
+                (claim.binding.link, now + CLAIM_TTL),
+            );
         }
     }
 }

@@ -39,16 +39,23 @@ impl Fixed {
             if let Some(promise) = promise {
                 reservation.lease = Some(Arc::new(promised(promise)));
             }
-            let is_proven =
-                reservation.confirmation.is_confirmed() && self.may_assign(session, table, now, reservation);
-            let lease = reservation.lease.as_mut().filter(|lease| lease.state == LeaseState::Active);
+            let is_proven = reservation.confirmation.is_confirmed()
+                && self.may_assign(session, table, now, reservation);
+            let lease = reservation
+                .lease
+                .as_mut()
+                .filter(|lease| lease.state == LeaseState::Active);
             let is_unexpired = lease.as_ref().is_some_and(|lease| time < lease.valid_until);
             if let Some(lease) = lease.map(Arc::make_mut) {
                 // Frontends do not see renewals, so one may just have happened.
                 lease.valid_until = lease.valid_until.max(time.after_lifetime(lease.valid));
             }
             if !is_proven {
-                let doubt = if is_unexpired { Confirmation::HandedOver } else { Confirmation::Outdated };
+                let doubt = if is_unexpired {
+                    Confirmation::HandedOver
+                } else {
+                    Confirmation::Outdated
+                };
                 reservation.confirmation = reservation.confirmation.max(doubt);
             }
         }
@@ -71,11 +78,17 @@ impl Fixed {
         if self.is_partial() {
             return false;
         }
-        let is_in_bounds = |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
-        let is_by_line = self.hosts.with_key(key).is_some_and(|host| network.is_identified_by_line(host));
+        let is_in_bounds =
+            |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
+        let is_by_line = self
+            .hosts
+            .with_key(key)
+            .is_some_and(|host| network.is_identified_by_line(host));
         let is_served = match key.link() {
             "" => true,
-            name => network.link_named(name).is_some_and(|link| network.serves(session.frontend(), link.id)),
+            name => network
+                .link_named(name)
+                .is_some_and(|link| network.serves(session.frontend(), link.id)),
         };
         !(key.is_port() && !is_by_line && reservation.access == Access::Open)
             && self.extended_from(session, now).is_some_and(is_in_bounds)

@@ -39,7 +39,10 @@ impl Hosts {
         iaids: impl Iterator<Item = u32> + Clone,
     ) -> Option<&Arc<Host>> {
         self.try_keys(fields, link_layers, iaids, |key| {
-            self.from_file.get(key).or_else(|| self.stored(key)).filter(|host| host.answer().is_none())
+            self.from_file
+                .get(key)
+                .or_else(|| self.stored(key))
+                .filter(|host| host.answer().is_none())
         })
     }
 
@@ -64,10 +67,16 @@ impl Hosts {
             visit(&key)
         };
         self.shapes.iter().rev().find_map(|&shape| {
-            let link_layers = if KeyField::LinkLayer.is_in(shape) { link_layers } else { &[&[] as &[u8]] };
+            let link_layers = if KeyField::LinkLayer.is_in(shape) {
+                link_layers
+            } else {
+                &[&[] as &[u8]]
+            };
             link_layers.iter().find_map(|link_layer| {
                 if KeyField::Iaid.is_in(shape) {
-                    iaids.clone().find_map(|iaid| look_up(shape, link_layer, &iaid.to_be_bytes()))
+                    iaids
+                        .clone()
+                        .find_map(|iaid| look_up(shape, link_layer, &iaid.to_be_bytes()))
                 } else {
                     look_up(shape, link_layer, &[])
                 }
@@ -77,17 +86,23 @@ impl Hosts {
 
     fn stored(&self, key: &[u8]) -> Option<&Arc<Host>> {
         let (host, load) = self.from_store.get_with_value(key)?;
-        self.only_from.is_none_or(|only| only == load).then_some(host)
+        self.only_from
+            .is_none_or(|only| only == load)
+            .then_some(host)
     }
 
     /// The stored answer to a client's lookup.
     pub(crate) fn answer(&self, keys: &AnswerKeys) -> Option<&Arc<Host>> {
         let by_alias = || self.stored(self.by_alias.get(keys.alias.as_ref()?)?.as_bytes());
-        self.stored(keys.key.as_bytes()).or_else(by_alias).filter(|host| host.answer().is_some())
+        self.stored(keys.key.as_bytes())
+            .or_else(by_alias)
+            .filter(|host| host.answer().is_some())
     }
 
     pub(super) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
-        self.from_file.get(key.as_bytes()).or_else(|| self.from_store.get(key.as_bytes()))
+        self.from_file
+            .get(key.as_bytes())
+            .or_else(|| self.from_store.get(key.as_bytes()))
     }
 
     /// The store's hosts, ordered by name.
@@ -106,9 +121,9 @@ impl Hosts {
     pub(super) fn put(&mut self, host: &Arc<Host>, load: u32) {
         self.remove_alias(&host.key);
         match host.answer() {
-            Some(answer) => {
-                self.by_alias.extend(HostKey::from_bytes(&answer.alias).zip(Some(host.key.clone())))
-            }
+            Some(answer) => self
+                .by_alias
+                .extend(HostKey::from_bytes(&answer.alias).zip(Some(host.key.clone()))),
             None => self.add_shapes_of(&host.key),
         }
         self.from_store.insert(host, load);
@@ -121,7 +136,10 @@ impl Hosts {
 
     fn remove_alias(&mut self, key: &HostKey) {
         if !self.by_alias.is_empty()
-            && let Some(answer) = self.from_store.get(key.as_bytes()).and_then(|host| host.answer())
+            && let Some(answer) = self
+                .from_store
+                .get(key.as_bytes())
+                .and_then(|host| host.answer())
             && self.by_alias.get(&answer.alias[..]) == Some(key)
         {
             self.by_alias.remove(&answer.alias[..]);
@@ -131,7 +149,8 @@ impl Hosts {
     /// Drops store hosts that this load did not include.
     pub(super) fn drop_unconfirmed(&mut self, load: u32) {
         self.from_store.retain(|seen_in| seen_in == load);
-        self.by_alias.retain(|_, key| self.from_store.get(key.as_bytes()).is_some());
+        self.by_alias
+            .retain(|_, key| self.from_store.get(key.as_bytes()).is_some());
     }
 
     fn add_shapes_of(&mut self, key: &HostKey) {
@@ -142,7 +161,8 @@ impl Hosts {
 
     pub(super) fn add_shapes(&mut self, shapes: impl Iterator<Item = u8>) {
         self.shapes.extend(shapes);
-        self.shapes.sort_unstable_by_key(|shape| HostKey::precedence(*shape));
+        self.shapes
+            .sort_unstable_by_key(|shape| HostKey::precedence(*shape));
         self.shapes.dedup();
     }
 }

@@ -58,7 +58,12 @@ impl Fixed {
 
     /// Drops queued updates and claims at the end of a session.
     pub(super) fn reset(&mut self) {
-        (self.unreported, self.claims, self.withdrawn, self.new_holders) = Default::default();
+        (
+            self.unreported,
+            self.claims,
+            self.withdrawn,
+            self.new_holders,
+        ) = Default::default();
     }
 
     /// Invalidates earlier session extensions, because the machine may have been paused.
@@ -107,7 +112,11 @@ impl Fixed {
     }
 
     pub(super) fn host_count(&self) -> usize {
-        if self.is_partial() { 0 } else { self.hosts.len() }
+        if self.is_partial() {
+            0
+        } else {
+            self.hosts.len()
+        }
     }
 
     /// R10: whether every reservation in a usable range is known. During a load, only ranges without records are
@@ -126,7 +135,9 @@ impl Fixed {
         (self.requests, self.hosts.only_from) = Default::default();
         self.freshness = match self.freshness {
             _ if is_new_session => Freshness::None,
-            Freshness::Current => Freshness::Outdated { extended_from: session.time().extended_from() },
+            Freshness::Current => Freshness::Outdated {
+                extended_from: session.time().extended_from(),
+            },
             // The next store node may be too old for requests.
             Freshness::OnRequest => Freshness::None,
             unfinished => unfinished,
@@ -162,7 +173,9 @@ impl Fixed {
         }
         if let Some(tag) = chunk.host_request {
             self.requests.mark_answered(tag);
-            notifications.push(Notification::MayAdmit { message: tag.message });
+            notifications.push(Notification::MayAdmit {
+                message: tag.message,
+            });
         }
         if chunk.hosts_done {
             self.finish_host_load(table);
@@ -196,8 +209,15 @@ impl Fixed {
 
     /// Notes that the store has applied these updates.
     pub(super) fn finish_batch(&mut self, updates: &[LeaseUpdate]) {
-        for update in updates.iter().filter(|update| update.kind == UpdateKind::Promise) {
-            if self.new_holders.get(&update.prefix).is_some_and(|(binding, _)| *binding == update.binding) {
+        for update in updates
+            .iter()
+            .filter(|update| update.kind == UpdateKind::Promise)
+        {
+            if self
+                .new_holders
+                .get(&update.prefix)
+                .is_some_and(|(binding, _)| *binding == update.binding)
+            {
                 self.new_holders.remove(&update.prefix);
             }
         }
@@ -210,8 +230,14 @@ impl Fixed {
         updates: &[LeaseUpdate],
         notifications: &mut Vec<Notification>,
     ) {
-        for claim in updates.iter().filter(|update| update.kind == UpdateKind::Adopt) {
-            let access = records.reservations.get(claim.prefix).map(|reservation| &reservation.access);
+        for claim in updates
+            .iter()
+            .filter(|update| update.kind == UpdateKind::Adopt)
+        {
+            let access = records
+                .reservations
+                .get(claim.prefix)
+                .map(|reservation| &reservation.access);
             if !matches!(access, Some(Access::Paused(_))) {
                 notifications.extend(self.claims.resolve(&claim.binding.duid, claim.prefix));
             }

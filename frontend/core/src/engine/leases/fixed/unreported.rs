@@ -43,8 +43,13 @@ impl UpdateQueue {
     }
 
     /// A reservation's updates, in order.
-    pub(in crate::engine::leases) fn updates_of(&self, prefix: Prefix) -> impl Iterator<Item = &LeaseUpdate> {
-        self.updates.range((prefix, Step::Promise)..=(prefix, Step::Claim)).map(|(_, update)| update)
+    pub(in crate::engine::leases) fn updates_of(
+        &self,
+        prefix: Prefix,
+    ) -> impl Iterator<Item = &LeaseUpdate> {
+        self.updates
+            .range((prefix, Step::Promise)..=(prefix, Step::Claim))
+            .map(|(_, update)| update)
     }
 
     pub(super) fn add(&mut self, mut update: LeaseUpdate) {
@@ -62,8 +67,11 @@ impl UpdateQueue {
                 // A promise to another DUID or IAID of the host stays valid if this one releases the lease.
                 let is_same = earlier.binding == update.binding;
                 update.requested |= is_same && earlier.requested;
-                update.ack_until =
-                    update.ack_until.max(if is_same { earlier.ack_until } else { earlier.valid_until });
+                update.ack_until = update.ack_until.max(if is_same {
+                    earlier.ack_until
+                } else {
+                    earlier.valid_until
+                });
             }
         }
         self.changed.add(update.prefix);

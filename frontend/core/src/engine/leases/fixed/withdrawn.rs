@@ -48,26 +48,40 @@ impl Fixed {
         ia: IaRef<'_>,
         prefix: Prefix,
     ) -> bool {
-        let lease = records.reservations.get(prefix).and_then(|reservation| reservation.lease.as_ref());
-        let Some(lease) =
-            lease.filter(|lease| lease.state == LeaseState::Active && matches_ia(&lease.binding, ia))
+        let lease = records
+            .reservations
+            .get(prefix)
+            .and_then(|reservation| reservation.lease.as_ref());
+        let Some(lease) = lease
+            .filter(|lease| lease.state == LeaseState::Active && matches_ia(&lease.binding, ia))
         else {
             return false;
         };
         let clients = &mut self.withdrawn.0;
         if clients.len() >= CLIENTS_MAX {
-            clients
-                .retain(|_, withdrawals| withdrawals.iter().any(|withdrawal| now < withdrawal.at + KEPT_FOR));
+            clients.retain(|_, withdrawals| {
+                withdrawals
+                    .iter()
+                    .any(|withdrawal| now < withdrawal.at + KEPT_FOR)
+            });
         }
         if clients.len() >= CLIENTS_MAX {
             return false;
         }
         let withdrawals = clients.entry(lease.binding.duid.clone()).or_default();
-        if withdrawals.iter().any(|withdrawal| withdrawal.prefix == prefix) {
+        if withdrawals
+            .iter()
+            .any(|withdrawal| withdrawal.prefix == prefix)
+        {
             return true;
         }
         let events_read = session.events_read();
-        withdrawals.push(Withdrawal { binding: lease.binding.clone(), prefix, at: now, events_read });
+        withdrawals.push(Withdrawal {
+            binding: lease.binding.clone(),
+            prefix,
+            at: now,
+            events_read,
+        });
         true
     }
 
@@ -80,7 +94,9 @@ impl Fixed {
         ia: IaRef<'_>,
         is_listed: impl Fn(Prefix) -> bool,
     ) {
-        let Some(withdrawals) = self.withdrawn.0.get_mut(ia.duid) else { return };
+        let Some(withdrawals) = self.withdrawn.0.get_mut(ia.duid) else {
+            return;
+        };
         // An earlier message may have been sent before the client even got the lease.
         let is_dropped = |withdrawal: &mut Withdrawal| {
             matches_ia(&withdrawal.binding, ia)
@@ -89,9 +105,21 @@ impl Fixed {
                 && now > withdrawal.at + session.round_trip_max()
                 && !session.is_stopping()
         };
-        for Withdrawal { binding, prefix, events_read, .. } in withdrawals.extract_if(.., is_dropped) {
-            if let Some(update) = fixed_update(session, records, now, UpdateKind::Release, ia, prefix) {
-                self.unreported.add(LeaseUpdate { binding, base_version: events_read, ..update });
+        for Withdrawal {
+            binding,
+            prefix,
+            events_read,
+            ..
+        } in withdrawals.extract_if(.., is_dropped)
+        {
+            if let Some(update) =
+                fixed_update(session, records, now, UpdateKind::Release, ia, prefix)
+            {
+                self.unreported.add(LeaseUpdate {
+                    binding,
+                    base_version: events_read,
+                    ..update
+                });
             }
         }
         if withdrawals.is_empty() {

@@ -79,7 +79,9 @@ pub(super) fn push_record(out: &mut Vec<u8>, tag: Tag, body: impl FnOnce(&mut Ve
 
 pub(super) fn push_message(out: &mut Vec<u8>, tag: Tag, message: &impl prost::Message) {
     // Encoding fails only if the buffer cannot grow, and a vector can.
-    push_record(out, tag, |out| message.encode(out).expect("a vector always has room"));
+    push_record(out, tag, |out| {
+        message.encode(out).expect("a vector always has room")
+    });
 }
 
 /// Identifies a write: the offset and the checksum of the end that it leaves.
@@ -90,7 +92,9 @@ pub(super) const ERASED: Marker = [0xff; 12];
 
 /// The marker of an unsealed write from [`Tail::finish`].
 pub(super) fn marker(offset: u64, write: &[u8]) -> Marker {
-    let Some((records, &[_, checksum @ ..])) = write.split_last_chunk::<5>() else { return ERASED };
+    let Some((records, &[_, checksum @ ..])) = write.split_last_chunk::<5>() else {
+        return ERASED;
+    };
     let mut marker = [0; 12];
     marker[..8].copy_from_slice(&(offset + records.len() as u64).to_le_bytes());
     marker[8..].copy_from_slice(&checksum);
@@ -99,9 +103,13 @@ pub(super) fn marker(offset: u64, write: &[u8]) -> Marker {
 
 /// Whether a file starts with the records that it had after a write.
 pub(super) fn includes(bytes: &[u8], marker: &[u8]) -> bool {
-    let Some((offset, checksum)) = marker.split_first_chunk() else { return false };
+    let Some((offset, checksum)) = marker.split_first_chunk() else {
+        return false;
+    };
     let len = usize::try_from(u64::from_le_bytes(*offset)).unwrap_or(usize::MAX);
-    let Some(records) = bytes.get(..len) else { return false };
+    let Some(records) = bytes.get(..len) else {
+        return false;
+    };
     let mut tail = Tail::default();
     tail.checksum.update(records);
     tail.checksum_with(END) == checksum
@@ -123,12 +131,20 @@ pub(super) fn parse(bytes: &[u8]) -> Option<File<'_>> {
         rest = after;
     }
     let len = bytes.len() - rest.len();
-    let mut tail = Tail { offset: len as u64, checksum: Hasher::new() };
+    let mut tail = Tail {
+        offset: len as u64,
+        checksum: Hasher::new(),
+    };
     tail.checksum.update(&bytes[..len]);
-    let ends_with = |end| rest.first() == Some(&end) && rest[1..].starts_with(&tail.checksum_with(end));
+    let ends_with =
+        |end| rest.first() == Some(&end) && rest[1..].starts_with(&tail.checksum_with(end));
     let is_sealed = ends_with(SEALED);
     let is_complete = is_sealed || ends_with(END) || is_off(Mechanism::JournalChecksum);
-    is_complete.then_some(File { records, tail, is_sealed })
+    is_complete.then_some(File {
+        records,
+        tail,
+        is_sealed,
+    })
 }
 
 fn split_record(bytes: &[u8]) -> Option<(Record<'_>, &[u8])> {
@@ -159,7 +175,13 @@ mod tests {
     #[test]
     fn r12_truncated_or_damaged_file_is_refused() {
         let file = versions().pop().unwrap();
-        assert_eq!(parse(&[&file[..], b"left from a longer file"].concat()).unwrap().records.len(), 3);
+        assert_eq!(
+            parse(&[&file[..], b"left from a longer file"].concat())
+                .unwrap()
+                .records
+                .len(),
+            3
+        );
         for len in 0..file.len() {
             assert!(parse(&file[..len]).is_none(), "{len} bytes");
         }

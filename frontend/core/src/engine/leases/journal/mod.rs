@@ -72,9 +72,17 @@ enum Contents {
     /// Nothing that a store accepts. It is written again from this time.
     Nothing(LocalTime),
     /// Every unreported update of a session, which may be an earlier one.
-    Complete { author: FileAuthor, last_batch: UpdateSeq, tail: Tail },
+    Complete {
+        author: FileAuthor,
+        last_batch: UpdateSeq,
+        tail: Tail,
+    },
     /// It may lack updates, and could not be erased.
-    Outdated { author: FileAuthor, last_batch: UpdateSeq, retry_at: LocalTime },
+    Outdated {
+        author: FileAuthor,
+        last_batch: UpdateSeq,
+        retry_at: LocalTime,
+    },
 }
 
 #[derive(Debug, Default)]
@@ -98,11 +106,18 @@ impl Journal {
                 || is_off(Mechanism::JournalMarker))
         {
             let (author, last_batch) = (recovered.summary.author, recovered.summary.last_batch);
-            self.contents = Contents::Complete { author, last_batch, tail };
+            self.contents = Contents::Complete {
+                author,
+                last_batch,
+                tail,
+            };
             self.recovered = Some(recovered);
         }
         Predecessor {
-            journal: self.recovered.as_ref().map(|recovered| Box::new(recovered.summary.clone())),
+            journal: self
+                .recovered
+                .as_ref()
+                .map(|recovered| Box::new(recovered.summary.clone())),
             working_set: files.working_set.and_then(read_working_set).map(Box::new),
         }
     }
@@ -125,7 +140,12 @@ impl Journal {
     /// Whether the store could accept a journal that lacks this session's updates. No Reply may be sent then. The store
     /// refuses it once it has applied a later batch.
     pub(super) fn is_misleading(&self, session: &Session) -> bool {
-        let Contents::Outdated { author, last_batch, .. } = self.contents else { return false };
+        let Contents::Outdated {
+            author, last_batch, ..
+        } = self.contents
+        else {
+            return false;
+        };
         Some(author) == session.author()
             && session.last_answered() <= last_batch
             && !is_off(Mechanism::JournalInvalidated)
@@ -141,11 +161,17 @@ impl Journal {
             Contents::Disabled => None,
             Contents::Nothing(from) if now < *from || !may_rewrite => None,
             Contents::Outdated { retry_at, .. } if now < *retry_at => None,
-            Contents::Outdated { author, last_batch, .. } => {
+            Contents::Outdated {
+                author, last_batch, ..
+            } => {
                 self.if_failed = Some((*author, *last_batch));
                 Some(self.erase(now))
             }
-            Contents::Complete { author: known, last_batch, tail } if *known == author => {
+            Contents::Complete {
+                author: known,
+                last_batch,
+                tail,
+            } if *known == author => {
                 if tail.offset > REWRITE_LEN.max(LEN_PER_UPDATE * count as u64) && may_rewrite {
                     unreported.encode_all(author, &mut self.buffer);
                     return Some(self.finish(author, unreported.session, Tail::default(), false));
@@ -182,7 +208,13 @@ impl Journal {
         }
     }
 
-    fn finish(&mut self, author: FileAuthor, session: &Session, mut tail: Tail, is_sealed: bool) -> Pending {
+    fn finish(
+        &mut self,
+        author: FileAuthor,
+        session: &Session,
+        mut tail: Tail,
+        is_sealed: bool,
+    ) -> Pending {
         // A write that fails may still have taken effect.
         let last_batch = session.last_built();
         self.if_failed = Some((author, last_batch));
@@ -191,7 +223,11 @@ impl Journal {
         if tail.offset > JOURNAL_LEN_MAX {
             return self.erase(LocalTime::ZERO);
         }
-        self.contents = Contents::Complete { author, last_batch, tail };
+        self.contents = Contents::Complete {
+            author,
+            last_batch,
+            tail,
+        };
         Pending::At(offset)
     }
 
@@ -210,9 +246,11 @@ impl Journal {
     /// Records that the last write failed or was too slow, and whether the shell could erase the file instead.
     pub(super) fn on_failure(&mut self, now: LocalTime, is_erased: bool) {
         self.contents = match self.if_failed {
-            Some((author, last_batch)) if !is_erased => {
-                Contents::Outdated { author, last_batch, retry_at: now + RETRY_ERASE }
-            }
+            Some((author, last_batch)) if !is_erased => Contents::Outdated {
+                author,
+                last_batch,
+                retry_at: now + RETRY_ERASE,
+            },
             _ => Contents::Nothing(now + RETRY_WRITE),
         };
     }

@@ -18,19 +18,30 @@ pub(in crate::engine::leases) struct Unreported<'a> {
 
 impl Unreported<'_> {
     pub(super) fn count(self) -> usize {
-        let queued =
-            self.table.dirty().len() + self.fixed.unreported() + self.table.records().registered.unreported();
+        let queued = self.table.dirty().len()
+            + self.fixed.unreported()
+            + self.table.records().registered.unreported();
         queued + self.session.updates_in_flight()
     }
 
     /// Encodes a whole journal.
     pub(super) fn encode_all(self, author: FileAuthor, out: &mut Vec<u8>) {
         let last_batch = self.session.last_answered();
-        let summary = JournalSummary { author, last_batch, nonces: Vec::new(), is_sealed: false };
+        let summary = JournalSummary {
+            author,
+            last_batch,
+            nonces: Vec::new(),
+            is_sealed: false,
+        };
         push_message(out, Tag::Journal, &v1::JournalSummary::from(&summary));
         self.encode_batches(last_batch, out);
         let records = self.table.records();
-        for record in self.table.dirty().records().filter_map(|at| records.get(at)) {
+        for record in self
+            .table
+            .dirty()
+            .records()
+            .filter_map(|at| records.get(at))
+        {
             self.encode_lease(record.prefix(), out);
         }
         for prefix in self.fixed.queue().prefixes() {
@@ -57,7 +68,11 @@ impl Unreported<'_> {
 
     /// Keeps only the updates. The session will be closed, which makes its requests and acknowledgements pointless.
     fn encode_batches(self, after: UpdateSeq, out: &mut Vec<u8>) {
-        for batch in self.session.in_flight().filter(|batch| batch.sequence > after) {
+        for batch in self
+            .session
+            .in_flight()
+            .filter(|batch| batch.sequence > after)
+        {
             let updates = v1::SessionBatch {
                 requests: Vec::new(),
                 returned: Vec::new(),
@@ -71,7 +86,9 @@ impl Unreported<'_> {
 
     fn encode_lease(self, prefix: Prefix, out: &mut Vec<u8>) {
         push_prefix(out, Tag::LeaseChanged, prefix);
-        let Some(record) = self.table.records().of(prefix) else { return };
+        let Some(record) = self.table.records().of(prefix) else {
+            return;
+        };
         for update in self.table.dirty().updates_of(record) {
             push_record(out, Tag::Lease, |out| update.encode(out));
         }
@@ -86,7 +103,12 @@ impl Unreported<'_> {
 
     fn encode_registration(self, address: Prefix, out: &mut Vec<u8>) {
         push_prefix(out, Tag::RegistrationChanged, address);
-        if let Some(update) = self.table.records().registered.unreported_update(address.bits()) {
+        if let Some(update) = self
+            .table
+            .records()
+            .registered
+            .unreported_update(address.bits())
+        {
             push_message(out, Tag::Registration, &v1::Registration::from(&update));
         }
     }

@@ -25,9 +25,16 @@ pub(super) struct Recovered {
 impl Recovered {
     /// Returns `None` if the file is incomplete or damaged.
     pub(super) fn read(bytes: &[u8]) -> Option<(Self, Tail)> {
-        let File { records, tail, is_sealed } = format::parse(bytes)?;
-        let Some((&(Tag::Journal, header), records)) = records.split_first() else { return None };
-        let mut summary = JournalSummary::try_from(&v1::JournalSummary::decode(header).ok()?).ok()?;
+        let File {
+            records,
+            tail,
+            is_sealed,
+        } = format::parse(bytes)?;
+        let Some((&(Tag::Journal, header), records)) = records.split_first() else {
+            return None;
+        };
+        let mut summary =
+            JournalSummary::try_from(&v1::JournalSummary::decode(header).ok()?).ok()?;
         let mut built = VecDeque::new();
         let mut queued = Queued::default();
         for &(tag, body) in records {
@@ -40,8 +47,12 @@ impl Recovered {
                     built.push_back(body);
                     summary.last_batch = summary.last_batch.next();
                 }
-                Tag::LeaseChanged | Tag::FixedChanged | Tag::RegistrationChanged => queued.replace(tag, body),
-                Tag::Lease | Tag::Fixed | Tag::Registration => queued.changes.last_mut()?.push((tag, body)),
+                Tag::LeaseChanged | Tag::FixedChanged | Tag::RegistrationChanged => {
+                    queued.replace(tag, body)
+                }
+                Tag::Lease | Tag::Fixed | Tag::Registration => {
+                    queued.changes.last_mut()?.push((tag, body))
+                }
                 Tag::Journal | Tag::WorkingSet => return None,
             }
         }
@@ -57,7 +68,9 @@ impl Recovered {
             ..SessionBatch::default()
         };
         for (tag, body) in queued.changes.into_iter().flatten() {
-            if batch.updates.len() + batch.fixed.len() + batch.registrations.len() == UPDATES_PER_BATCH {
+            if batch.updates.len() + batch.fixed.len() + batch.registrations.len()
+                == UPDATES_PER_BATCH
+            {
                 let next = SessionBatch {
                     epoch: batch.epoch,
                     sequence: batch.sequence.next(),
@@ -68,18 +81,30 @@ impl Recovered {
             match tag {
                 Tag::Lease => batch.updates.push(LeaseUpdate::decode(body).ok()?),
                 Tag::Fixed => batch.fixed.push(LeaseUpdate::decode(body).ok()?),
-                _ => batch
-                    .registrations
-                    .push(RegistrationUpdate::try_from(&v1::Registration::decode(body).ok()?).ok()?),
+                _ => batch.registrations.push(
+                    RegistrationUpdate::try_from(&v1::Registration::decode(body).ok()?).ok()?,
+                ),
             }
         }
-        batches.push(SessionBatch { closing: true, ..batch });
+        batches.push(SessionBatch {
+            closing: true,
+            ..batch
+        });
         summary.is_sealed = is_sealed;
-        Some((Self { summary, batches: batches.into_iter().map(Arc::new).collect() }, tail))
+        Some((
+            Self {
+                summary,
+                batches: batches.into_iter().map(Arc::new).collect(),
+            },
+            tail,
+        ))
     }
 
     pub(super) fn batch(&self, sequence: UpdateSeq) -> Option<&Arc<SessionBatch>> {
-        let at = self.batches.binary_search_by_key(&sequence, |batch| batch.sequence).ok()?;
+        let at = self
+            .batches
+            .binary_search_by_key(&sequence, |batch| batch.sequence)
+            .ok()?;
         self.batches.get(at)
     }
 }
@@ -103,6 +128,8 @@ impl<'b> Queued<'b> {
 
 /// Returns `None` if the file is incomplete or damaged.
 pub(super) fn read_working_set(bytes: &[u8]) -> Option<WorkingSet> {
-    let [(Tag::WorkingSet, body)] = format::parse(bytes)?.records[..] else { return None };
+    let [(Tag::WorkingSet, body)] = format::parse(bytes)?.records[..] else {
+        return None;
+    };
     WorkingSet::try_from(&v1::WorkingSet::decode(body).ok()?).ok()
 }

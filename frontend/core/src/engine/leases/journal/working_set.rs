@@ -85,7 +85,12 @@ impl WorkingRanges {
     /// Empties the set for a new session.
     pub(in crate::engine::leases) fn reset(&mut self) {
         (self.members, self.last_used, self.waiting_pools) = Default::default();
-        (self.is_changed, self.waiting_since, self.needed, self.reported) = (true, None, 0, 0);
+        (
+            self.is_changed,
+            self.waiting_since,
+            self.needed,
+            self.reported,
+        ) = (true, None, 0, 0);
     }
 
     /// The range that keeps the set small, with the number of its open offers.
@@ -95,23 +100,48 @@ impl WorkingRanges {
     }
 
     /// Adds the range of a slot that was picked for a client.
-    pub(in crate::engine::leases) fn add(&mut self, now: LocalTime, pool: &Pool, index: u64) -> RangeUse {
+    pub(in crate::engine::leases) fn add(
+        &mut self,
+        now: LocalTime,
+        pool: &Pool,
+        index: u64,
+    ) -> RangeUse {
         let range_use = self.include(now, pool, index);
-        if let Some(member) = self.members.get_mut(&RangeId { pool: pool.id, index }) {
+        if let Some(member) = self.members.get_mut(&RangeId {
+            pool: pool.id,
+            index,
+        }) {
             member.offers += 1;
         }
         range_use
     }
 
     /// Like [`Self::add`], without counting an offer.
-    pub(in crate::engine::leases) fn include(&mut self, now: LocalTime, pool: &Pool, index: u64) -> RangeUse {
+    pub(in crate::engine::leases) fn include(
+        &mut self,
+        now: LocalTime,
+        pool: &Pool,
+        index: u64,
+    ) -> RangeUse {
         if !self.is_enabled {
             return RangeUse::Now;
         }
-        let member = self.members.entry(RangeId { pool: pool.id, index }).or_insert_with(|| {
-            (self.is_changed, self.needed) = (true, self.written + 1);
-            Member { version: self.needed, added_at: now, idle_at: now, queued_before: 0, offers: 0 }
-        });
+        let member = self
+            .members
+            .entry(RangeId {
+                pool: pool.id,
+                index,
+            })
+            .or_insert_with(|| {
+                (self.is_changed, self.needed) = (true, self.written + 1);
+                Member {
+                    version: self.needed,
+                    added_at: now,
+                    idle_at: now,
+                    queued_before: 0,
+                    offers: 0,
+                }
+            });
         if pool.is_large() {
             member.idle_at = now + IDLE_TIMEOUT_LARGE;
         } else {
@@ -125,7 +155,11 @@ impl WorkingRanges {
             self.waiting_since.get_or_insert(now);
         }
         self.waiting_pools.insert(pool.id);
-        if now < member.added_at + WAIT_MAX { RangeUse::Soon } else { RangeUse::Blocked }
+        if now < member.added_at + WAIT_MAX {
+            RangeUse::Soon
+        } else {
+            RangeUse::Blocked
+        }
     }
 
     /// Keeps a range until the updates below `queued_before` are reported.
@@ -164,16 +198,26 @@ impl WorkingRanges {
         let mut bytes = Vec::new();
         // A file without a record proves nothing.
         if self.members.len() <= WorkingSet::RANGES_MAX {
-            let set =
-                WorkingSet { author, version: self.written, ranges: self.members.keys().copied().collect() };
+            let set = WorkingSet {
+                author,
+                version: self.written,
+                ranges: self.members.keys().copied().collect(),
+            };
             push_message(&mut bytes, Tag::WorkingSet, &v1::WorkingSet::from(&set));
         }
         Tail::default().finish(&mut bytes, false);
-        Some(WorkingSetWrite { version: self.written, bytes })
+        Some(WorkingSetWrite {
+            version: self.written,
+            bytes,
+        })
     }
 
     /// Returns the pools whose messages may continue.
-    pub(in crate::engine::leases) fn on_synced(&mut self, now: LocalTime, version: u64) -> Vec<PoolId> {
+    pub(in crate::engine::leases) fn on_synced(
+        &mut self,
+        now: LocalTime,
+        version: u64,
+    ) -> Vec<PoolId> {
         self.synced = self.synced.max(version);
         if self.waiting_since.is_some() {
             self.waiting_since = (self.needed > self.synced).then_some(now);

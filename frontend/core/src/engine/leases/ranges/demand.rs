@@ -178,7 +178,8 @@ impl Demand {
 
     /// Whether a range has been or is about to be requested, and so may be granted soon.
     pub(in crate::engine::leases) fn may_be_granted(&self, now: LocalTime) -> bool {
-        !self.exhausted && (self.outstanding.is_some() || now >= self.not_before || now < self.grant_deadline)
+        !self.exhausted
+            && (self.outstanding.is_some() || now >= self.not_before || now < self.grant_deadline)
     }
 
     /// Whether the store has yet to answer a request that it will probably grant.
@@ -206,7 +207,11 @@ impl Demand {
     fn roll_window(&mut self, now: LocalTime) {
         let elapsed = now.saturating_since(self.window_start);
         if elapsed >= RATE_WINDOW {
-            self.created_before = if elapsed < RATE_WINDOW * 2 { self.created } else { 0 };
+            self.created_before = if elapsed < RATE_WINDOW * 2 {
+                self.created
+            } else {
+                0
+            };
             self.created = 0;
             self.window_start = now;
         }
@@ -223,8 +228,15 @@ impl Demand {
 
     /// Number of ranges in the first request.
     fn first_request(&self) -> u64 {
-        let share = if self.scale.scarce { FIRST_SHARE_SCARCE } else { SHARE };
-        FIRST_SLOTS.div_ceil(self.scale.range_slots).min(self.scale.pool_ranges.div_ceil(share)).max(1)
+        let share = if self.scale.scarce {
+            FIRST_SHARE_SCARCE
+        } else {
+            SHARE
+        };
+        FIRST_SLOTS
+            .div_ceil(self.scale.range_slots)
+            .min(self.scale.pool_ranges.div_ceil(share))
+            .max(1)
     }
 
     fn first_request_slots(&self) -> u64 {
@@ -232,13 +244,23 @@ impl Demand {
     }
 
     fn low_water(&self, now: LocalTime, stock: Stock) -> u64 {
-        let floor = if self.scale.scarce { self.first_request_slots() / 4 } else { stock.slots / 4 };
+        let floor = if self.scale.scarce {
+            self.first_request_slots() / 4
+        } else {
+            stock.slots / 4
+        };
         floor.max(self.rate(now)).max(1)
     }
 
     /// Records a client's hint for an address in an unowned range. Returns whether the range may be granted.
-    pub(in crate::engine::leases) fn request_hinted(&self, now: LocalTime, range_index: u64) -> bool {
-        self.hinted.borrow_mut().request(now, range_index, self.scale.pool_ranges)
+    pub(in crate::engine::leases) fn request_hinted(
+        &self,
+        now: LocalTime,
+        range_index: u64,
+    ) -> bool {
+        self.hinted
+            .borrow_mut()
+            .request(now, range_index, self.scale.pool_ranges)
     }
 
     /// How many ranges to request now just to fill the reserve.
@@ -246,9 +268,13 @@ impl Demand {
         if self.outstanding.is_some() {
             return None;
         }
-        let slots = self.reserve.due(now, stock.free.saturating_add(stock.unscanned))?;
+        let slots = self
+            .reserve
+            .due(now, stock.free.saturating_add(stock.unscanned))?;
         let max = self.scale.pool_ranges.div_ceil(SHARE).min(RANGES_MAX);
-        u32::try_from((slots / self.scale.range_slots).min(max)).ok().filter(|ranges| *ranges > 0)
+        u32::try_from((slots / self.scale.range_slots).min(max))
+            .ok()
+            .filter(|ranges| *ranges > 0)
     }
 
     /// Called when a batch that requested specific ranges is answered or its response is lost.
@@ -262,7 +288,11 @@ impl Demand {
             return Some(Urgency::ClientWaiting);
         }
         if self.due(now, stock).is_some() {
-            return Some(if self.missed.get() > 0 { Urgency::ClientWaiting } else { Urgency::RunningLow });
+            return Some(if self.missed.get() > 0 {
+                Urgency::ClientWaiting
+            } else {
+                Urgency::RunningLow
+            });
         }
         self.due_for_reserve(now, stock).map(|_| Urgency::Reserve)
     }
@@ -270,7 +300,9 @@ impl Demand {
     /// When a request that is being delayed becomes due.
     pub(super) fn retry_at(&self, now: LocalTime, stock: Stock) -> Option<LocalTime> {
         let delays = [self.not_before, self.reserve.not_before].into_iter();
-        delays.filter(|at| now < *at && self.urgency(*at, stock).is_some()).min()
+        delays
+            .filter(|at| now < *at && self.urgency(*at, stock).is_some())
+            .min()
     }
 
     /// How many ranges to request now, if any.
@@ -282,8 +314,13 @@ impl Demand {
             // In a scarce pool, request the partner's ranges only when a client needs one. Otherwise the partners
             // would pass ranges back and forth, and a client could arrive during the delay between requests.
             let is_fully_granted = self.scale.scarce && self.reserve.supply.ungranted == 0;
-            let expected = if self.missed.get() == 0 { stock.unscanned } else { 0 };
-            if is_fully_granted || stock.free.saturating_add(expected) >= self.low_water(now, stock) {
+            let expected = if self.missed.get() == 0 {
+                stock.unscanned
+            } else {
+                0
+            };
+            if is_fully_granted || stock.free.saturating_add(expected) >= self.low_water(now, stock)
+            {
                 return None;
             }
         }
@@ -291,11 +328,15 @@ impl Demand {
             (0, _) => self.first_request(),
             (_, true) => {
                 let slots = self.rate(now).max(self.missed.get());
-                slots.div_ceil(self.scale.range_slots).max(self.first_request())
+                slots
+                    .div_ceil(self.scale.range_slots)
+                    .max(self.first_request())
             }
             (owned, false) => owned,
         };
-        let ranges = wanted.min(self.scale.pool_ranges.div_ceil(SHARE)).clamp(1, RANGES_MAX);
+        let ranges = wanted
+            .min(self.scale.pool_ranges.div_ceil(SHARE))
+            .clamp(1, RANGES_MAX);
         u32::try_from(ranges).ok()
     }
 
@@ -310,10 +351,18 @@ impl Demand {
         if self.reserve.is_configured() {
             let level = self.reserve.target();
             let has_excess = stock.free > high.max(level + level / 4);
-            return if has_excess { (stock.free - level.max(high)).div_ceil(2) } else { 0 };
+            return if has_excess {
+                (stock.free - level.max(high)).div_ceil(2)
+            } else {
+                0
+            };
         }
         let is_quiet = now >= self.active_at.get() + IDLE_AFTER;
-        if is_quiet { stock.free.saturating_sub(high) } else { 0 }
+        if is_quiet {
+            stock.free.saturating_sub(high)
+        } else {
+            0
+        }
     }
 
     /// Schedules the next check for idle ranges. `found`: some are being returned. `has_offers`: others may be idle
@@ -331,13 +380,20 @@ impl Demand {
     pub(super) fn keeps_last(&self, now: LocalTime) -> bool {
         self.granted_at.is_some_and(|granted| {
             now < granted + OFFER_GRACE
-                && self.missed_at.get().is_some_and(|missed| granted <= missed + OFFER_GRACE)
+                && self
+                    .missed_at
+                    .get()
+                    .is_some_and(|missed| granted <= missed + OFFER_GRACE)
         })
     }
 
     /// When to check the demand again even if nothing happens.
     pub(in crate::engine::leases) fn not_before(&self) -> Option<LocalTime> {
-        if self.outstanding.is_some() { None } else { Some(self.not_before) }
+        if self.outstanding.is_some() {
+            None
+        } else {
+            Some(self.not_before)
+        }
     }
 
     pub(super) fn on_request(&mut self, batch: UpdateSeq) {
@@ -369,7 +425,11 @@ impl Demand {
 
     pub(in crate::engine::leases) fn set_exhausted(&mut self, now: LocalTime, exhausted: bool) {
         self.exhausted = exhausted;
-        self.not_before = if exhausted { now + EXHAUSTED_RETRY } else { LocalTime::ZERO };
+        self.not_before = if exhausted {
+            now + EXHAUSTED_RETRY
+        } else {
+            LocalTime::ZERO
+        };
         self.paused.set(exhausted);
     }
 

@@ -28,7 +28,9 @@ impl FreeMap {
             let mut level = vec![if all_free { u64::MAX } else { 0 }; words];
             let spare = words * 64 - bits;
             if all_free && let Some(last) = level.last_mut() {
-                *last = u64::MAX.checked_shr(u32::try_from(spare).unwrap_or(64)).unwrap_or(0);
+                *last = u64::MAX
+                    .checked_shr(u32::try_from(spare).unwrap_or(64))
+                    .unwrap_or(0);
             }
             levels.push(level);
             if words == 1 {
@@ -36,7 +38,11 @@ impl FreeMap {
             }
             bits = words;
         }
-        Self { levels, len, free: if all_free { len } else { 0 } }
+        Self {
+            levels,
+            len,
+            free: if all_free { len } else { 0 },
+        }
     }
 
     /// How many slots are free.
@@ -132,7 +138,11 @@ pub(super) struct KeptSlots {
 impl KeptSlots {
     /// An empty set for a range of `len` slots.
     pub(super) fn new(len: usize) -> Self {
-        Self { map: FreeMap::new(len, false), queue: BinaryHeap::new(), queued: FreeMap::new(len, false) }
+        Self {
+            map: FreeMap::new(len, false),
+            queue: BinaryHeap::new(),
+            queued: FreeMap::new(len, false),
+        }
     }
 
     /// How many slots are kept.
@@ -191,7 +201,10 @@ pub(super) struct RangesWithRoom {
 
 impl RangesWithRoom {
     pub(super) fn new(in_order: bool) -> Self {
-        Self { positions: FreeMap::new(0, false), in_order: in_order.then(BTreeSet::new) }
+        Self {
+            positions: FreeMap::new(0, false),
+            in_order: in_order.then(BTreeSet::new),
+        }
     }
 
     /// Grows the set to hold this many ranges.
@@ -218,14 +231,21 @@ impl RangesWithRoom {
 
     /// The n-th lowest range with free slots. Only for pools that assign in order.
     pub(super) fn lowest(&self, n: usize) -> Option<usize> {
-        self.in_order.as_ref()?.iter().nth(n).map(|(_, position)| *position)
+        self.in_order
+            .as_ref()?
+            .iter()
+            .nth(n)
+            .map(|(_, position)| *position)
     }
 
     /// The range with the highest weight.
     pub(super) fn heaviest(&self, weight: impl Fn(usize) -> u64) -> Option<usize> {
-        let positions =
-            std::iter::successors(self.positions.first_from(0), |at| self.positions.first_from(at + 1));
-        positions.take(CANDIDATES_MAX).max_by_key(|position| weight(*position))
+        let positions = std::iter::successors(self.positions.first_from(0), |at| {
+            self.positions.first_from(at + 1)
+        });
+        positions
+            .take(CANDIDATES_MAX)
+            .max_by_key(|position| weight(*position))
     }
 }
 
@@ -235,7 +255,10 @@ mod tests {
     use proptest::prelude::*;
 
     fn naive_next(free: &BTreeSet<usize>, start: usize) -> Option<usize> {
-        free.range(start..).next().or_else(|| free.iter().next()).copied()
+        free.range(start..)
+            .next()
+            .or_else(|| free.iter().next())
+            .copied()
     }
 
     proptest! {
@@ -285,7 +308,11 @@ mod tests {
         }
         kept.keep(3, ClusterTime::from_millis(100));
         assert_eq!((kept.len(), kept.queue.len()), (1, 1));
-        assert_eq!(kept.next_due(), Some(ClusterTime::from_millis(1)), "the earliest entry remains");
+        assert_eq!(
+            kept.next_due(),
+            Some(ClusterTime::from_millis(1)),
+            "the earliest entry remains"
+        );
         assert_eq!((kept.pop(), kept.pop()), (Some(3), None));
         assert!(kept.contains(3));
     }

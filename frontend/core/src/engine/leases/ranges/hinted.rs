@@ -80,7 +80,8 @@ impl HintedRanges {
         }
         self.is_waiting = true;
         let due = std::mem::take(&mut self.queued);
-        self.requested.extend(due.iter().map(|range_index| (*range_index, now)));
+        self.requested
+            .extend(due.iter().map(|range_index| (*range_index, now)));
         due
     }
 
@@ -100,7 +101,10 @@ mod tests {
         assert!(hinted.request(at(0), 7, 256) && hinted.request(at(1), 7, 256));
         assert_eq!(hinted.take_due(at(1)), BTreeSet::from([7]));
         assert!(hinted.request(at(2), 7, 256), "the request is in flight");
-        assert!(hinted.request(at(2), 8, 256) && hinted.take_due(at(2)).is_empty(), "one batch at a time");
+        assert!(
+            hinted.request(at(2), 8, 256) && hinted.take_due(at(2)).is_empty(),
+            "one batch at a time"
+        );
         hinted.on_response();
         assert!(!hinted.request(at(3), 7, 256));
         assert_eq!(hinted.take_due(at(3)), BTreeSet::from([8]));
@@ -110,7 +114,9 @@ mod tests {
     #[test]
     fn hints_cannot_claim_whole_pool() {
         let (mut hinted, at) = (HintedRanges::default(), LocalTime::from_millis(100_000));
-        let requested = (0..4096).filter(|range_index| hinted.request(at, *range_index, 4096)).count();
+        let requested = (0..4096)
+            .filter(|range_index| hinted.request(at, *range_index, 4096))
+            .count();
         assert!(requested <= BUDGET as usize + 1, "{requested}");
         hinted.on_lease();
         assert!(

@@ -98,7 +98,9 @@ impl Ranges {
 
     /// The owner of a range, as seen by session `me` of `frontend`.
     pub(super) fn owner_of(&self, range: RangeId, me: Epoch, frontend: &FrontendId) -> Owner<'_> {
-        let Some(info) = self.infos.get(&range) else { return Owner::Nobody };
+        let Some(info) = self.infos.get(&range) else {
+            return Owner::Nobody;
+        };
         if info.is_owned_by(me) {
             return Owner::Me;
         }
@@ -134,8 +136,14 @@ impl Ranges {
                 Some(ranges) => (*ranges).reconfigured(pool, special),
                 None => PoolRanges::new(pool, special),
             };
-            let first = RangeId { pool: pool.id, index: 0 };
-            let last = RangeId { pool: pool.id, index: u64::MAX };
+            let first = RangeId {
+                pool: pool.id,
+                index: 0,
+            };
+            let last = RangeId {
+                pool: pool.id,
+                index: u64::MAX,
+            };
             for (id, info) in self.infos.range(first..=last) {
                 if info.is_owned_by(me) {
                     ranges.add(id.index, false, loaded);
@@ -158,11 +166,19 @@ impl Ranges {
     }
 
     /// Applies the store's record of a range. Returns whether the range is new to this session.
-    pub(super) fn apply(&mut self, now: LocalTime, record: &RangeRecord, me: Epoch, loaded: bool) -> bool {
+    pub(super) fn apply(
+        &mut self,
+        now: LocalTime,
+        record: &RangeRecord,
+        me: Epoch,
+        loaded: bool,
+    ) -> bool {
         let before = self.infos.get(&record.range);
         // A pending return stays pending. A load may show the state from before the store applied it, and so may a
         // withdrawn declaration (R4).
-        let returning = before.filter(|b| b.owner == record.owner).and_then(|b| b.returning);
+        let returning = before
+            .filter(|b| b.owner == record.owner)
+            .and_then(|b| b.returning);
         let is_own_return = before.is_some_and(RangeInfo::is_returning);
         let info = RangeInfo {
             owner: record.owner,
@@ -183,7 +199,9 @@ impl Ranges {
         if loaded {
             self.outdated.insert(record.range.pool);
         }
-        let Some(pool) = self.pools.get_mut(&record.range.pool) else { return false };
+        let Some(pool) = self.pools.get_mut(&record.range.pool) else {
+            return false;
+        };
         if !mine {
             pool.remove(record.range.index);
             if record.owner.is_none() && !is_own_return {
@@ -246,30 +264,50 @@ impl Ranges {
     /// Recomputes the [`Supply`] of each pool whose ranges have changed.
     fn refresh_supply(&mut self) {
         for id in std::mem::take(&mut self.outdated) {
-            let Some(pool) = self.pools.get_mut(&id) else { continue };
-            let (first, last) = (RangeId { pool: id, index: 0 }, RangeId { pool: id, index: u64::MAX });
-            let owned = self.infos.range(first..=last).filter(|(_, info)| !info.owner.is_none());
+            let Some(pool) = self.pools.get_mut(&id) else {
+                continue;
+            };
+            let (first, last) = (
+                RangeId { pool: id, index: 0 },
+                RangeId {
+                    pool: id,
+                    index: u64::MAX,
+                },
+            );
+            let owned = self
+                .infos
+                .range(first..=last)
+                .filter(|(_, info)| !info.owner.is_none());
             let (mut ranges, mut closed) = (0, 0);
             for (_, info) in owned {
                 ranges += 1;
                 closed += u64::from(info.closed);
             }
-            let left = pool.geometry.last_range_index().saturating_add(1).saturating_sub(ranges);
+            let left = pool
+                .geometry
+                .last_range_index()
+                .saturating_add(1)
+                .saturating_sub(ranges);
             let ungranted = left.saturating_mul(1 << pool.geometry.range_bits());
-            pool.demand.reserve.supply =
-                Supply { ungranted, is_largely_closed: pool.geometry.is_largely_closed(closed) };
+            pool.demand.reserve.supply = Supply {
+                ungranted,
+                is_largely_closed: pool.geometry.is_largely_closed(closed),
+            };
             self.to_check.get_mut().insert(id);
         }
     }
 
     /// Scans a bounded number of slots in previously owned ranges.
     pub(super) fn scan(&mut self, vacancy: &dyn Fn(Prefix) -> Vacancy) {
-        self.removed.truncate(self.removed.len().saturating_sub(POOLS_FREED_MAX));
+        self.removed
+            .truncate(self.removed.len().saturating_sub(POOLS_FREED_MAX));
         let mut budget = SCAN_BUDGET;
         while budget > 0
             && let Some(id) = self.to_scan.pop_first()
         {
-            let Some(pool) = self.pools.get_mut(&id) else { continue };
+            let Some(pool) = self.pools.get_mut(&id) else {
+                continue;
+            };
             budget = pool.scan(budget, vacancy);
             if budget == 0 {
                 self.to_scan.insert(id);
@@ -286,7 +324,9 @@ impl Ranges {
 
     /// Records a change in a prefix's vacancy.
     pub(super) fn set(&mut self, pool: PoolId, prefix: Prefix, before: Vacancy, now: Vacancy) {
-        let Some(ranges) = self.pools.get_mut(&pool) else { return };
+        let Some(ranges) = self.pools.get_mut(&pool) else {
+            return;
+        };
         if ranges.set(prefix, (before, now)).is_some() {
             self.kept.set(pool, ranges.next_due());
         }
@@ -303,7 +343,9 @@ impl Ranges {
         while budget > 0
             && let Some(id) = self.kept.pop_up_to(now)
         {
-            let Some(pool) = self.pools.get_mut(&id) else { continue };
+            let Some(pool) = self.pools.get_mut(&id) else {
+                continue;
+            };
             budget = pool.release_kept(now, budget, vacancy);
             self.kept.set(id, pool.next_due());
             self.to_check.get_mut().insert(id);
@@ -321,12 +363,17 @@ impl Ranges {
 
     /// This session's ranges.
     pub(super) fn owned_by(&self, me: Epoch) -> impl Iterator<Item = RangeId> {
-        self.infos.iter().filter(move |(_, info)| info.is_owned_by(me)).map(|(id, _)| *id)
+        self.infos
+            .iter()
+            .filter(move |(_, info)| info.is_owned_by(me))
+            .map(|(id, _)| *id)
     }
 
     /// R1: whether this session owns every range of a pool that is ready for use.
     pub(super) fn assigns_only_from_own(&self, pool: PoolId, me: Epoch) -> bool {
-        let Some(ranges) = self.pool(pool) else { return true };
+        let Some(ranges) = self.pool(pool) else {
+            return true;
+        };
         for (index, _) in ranges.usable() {
             match self.infos.get(&RangeId { pool, index }) {
                 Some(info) if info.is_owned_by(me) && !info.unconfirmed => {}
@@ -338,8 +385,10 @@ impl Ranges {
 
     /// The ranges that other sessions own, and those that are closed.
     pub(super) fn owned_by_others(&self, me: Epoch) -> Vec<RangeRecord> {
-        let owned =
-            self.infos.iter().filter(|(_, info)| info.closed || ![me, Epoch::NONE].contains(&info.owner));
+        let owned = self
+            .infos
+            .iter()
+            .filter(|(_, info)| info.closed || ![me, Epoch::NONE].contains(&info.owner));
         let record = |(range, info): (&RangeId, &RangeInfo)| RangeRecord {
             range: *range,
             owner: info.owner,

@@ -129,7 +129,16 @@ impl OwnedRange {
             Slots::Sparse { .. } => 0,
         };
         let offered_at = Cell::default();
-        Some(Self { first, last, readiness, suspended: false, replaced: false, slots, usable, offered_at })
+        Some(Self {
+            first,
+            last,
+            readiness,
+            suspended: false,
+            replaced: false,
+            slots,
+            usable,
+            offered_at,
+        })
     }
 
     /// Records that a slot was picked for a client.
@@ -139,7 +148,9 @@ impl OwnedRange {
 
     /// Whether a client may be about to request what it was offered.
     pub(super) fn has_offer(&self, now: LocalTime) -> bool {
-        self.offered_at.get().is_some_and(|at| now < at + OFFER_GRACE)
+        self.offered_at
+            .get()
+            .is_some_and(|at| now < at + OFFER_GRACE)
     }
 
     pub(super) fn is_ready(&self) -> bool {
@@ -164,7 +175,11 @@ impl OwnedRange {
 
     /// The size of the range until it has been scanned, then 0.
     pub(super) fn unscanned(&self) -> u64 {
-        if self.readiness == Readiness::Ready { 0 } else { self.size_in_stock() }
+        if self.readiness == Readiness::Ready {
+            0
+        } else {
+            self.size_in_stock()
+        }
     }
 
     pub(super) fn is_scanning(&self) -> bool {
@@ -179,7 +194,9 @@ impl OwnedRange {
         budget: u64,
         vacancy: &dyn Fn(Prefix) -> Vacancy,
     ) -> u64 {
-        let Readiness::Scanning(from) = self.readiness else { return 0 };
+        let Readiness::Scanning(from) = self.readiness else {
+            return 0;
+        };
         let Slots::Dense(map, kept) = &mut self.slots else {
             // Too large to scan. Probing checks the records directly.
             self.readiness = Readiness::Ready;
@@ -197,7 +214,11 @@ impl OwnedRange {
                 map.set(offset, false);
             }
         }
-        self.readiness = if to > self.last - self.first { Readiness::Ready } else { Readiness::Scanning(to) };
+        self.readiness = if to > self.last - self.first {
+            Readiness::Ready
+        } else {
+            Readiness::Scanning(to)
+        };
         to - from
     }
 
@@ -217,7 +238,9 @@ impl OwnedRange {
         match (&self.slots, kind) {
             _ if !self.is_ready() || self.replaced => 0,
             (Slots::Dense(map, _), SlotKind::Common) => map.free() as u64,
-            (Slots::Dense(_, kept), SlotKind::Kept) => kept.as_ref().map_or(0, |kept| kept.len() as u64),
+            (Slots::Dense(_, kept), SlotKind::Kept) => {
+                kept.as_ref().map_or(0, |kept| kept.len() as u64)
+            }
             (Slots::Sparse { taken }, SlotKind::Common) => self.size().saturating_sub(*taken),
             (Slots::Sparse { .. }, SlotKind::Kept) => 0,
         }
@@ -258,8 +281,12 @@ impl OwnedRange {
         now: ClusterTime,
         vacancy: &dyn Fn(Prefix) -> Vacancy,
     ) {
-        let Slots::Dense(map, Some(kept)) = &mut self.slots else { return };
-        let Some(offset) = kept.pop().filter(|offset| kept.contains(*offset)) else { return };
+        let Slots::Dense(map, Some(kept)) = &mut self.slots else {
+            return;
+        };
+        let Some(offset) = kept.pop().filter(|offset| kept.contains(*offset)) else {
+            return;
+        };
         let slot = self.first + offset as u64;
         match vacancy(geometry.prefix_at(slot)).kept_until(affinity) {
             Some(until) if until > now => kept.keep(offset, until),
@@ -305,15 +332,21 @@ impl OwnedRange {
     }
 
     /// R1: whether this slot may be assigned to a new client. The caller checks the records.
-    pub(super) fn may_create(&self, geometry: &Geometry, special: &SpecialAddresses, slot: u64) -> bool {
+    pub(super) fn may_create(
+        &self,
+        geometry: &Geometry,
+        special: &SpecialAddresses,
+        slot: u64,
+    ) -> bool {
         if slot < self.first || slot > self.last {
             return false;
         }
         let offset = slot - self.first;
         self.is_ready()
             && match &self.slots {
-                Slots::Dense(map, kept) => usize::try_from(offset)
-                    .is_ok_and(|o| map.is_free(o) || kept.as_ref().is_some_and(|kept| kept.contains(o))),
+                Slots::Dense(map, kept) => usize::try_from(offset).is_ok_and(|o| {
+                    map.is_free(o) || kept.as_ref().is_some_and(|kept| kept.contains(o))
+                }),
                 Slots::Sparse { .. } => !special.contains(geometry.prefix_at(slot)),
             }
     }
@@ -351,15 +384,18 @@ impl OwnedRange {
             }
             Slots::Sparse { .. } => {
                 let last = self.last - self.first;
-                let is_eligible =
-                    |found: Vacancy| found.is_free() && (kind == SlotKind::Kept || !(check.is_kept)(found));
+                let is_eligible = |found: Vacancy| {
+                    found.is_free() && (kind == SlotKind::Kept || !(check.is_kept)(found))
+                };
                 // An odd step reaches every slot if the size of the range is a power of two.
                 let step = start.rotate_left(32) | 1;
                 (0..SPARSE_TRIES)
                     .map(|n| start.wrapping_add(n.wrapping_mul(step)))
                     .map(|h| if last == u64::MAX { h } else { h % (last + 1) })
                     .map(|offset| geometry.prefix_at(self.first + offset))
-                    .find(|prefix| !special.contains(*prefix) && is_eligible((check.vacancy)(*prefix)))
+                    .find(|prefix| {
+                        !special.contains(*prefix) && is_eligible((check.vacancy)(*prefix))
+                    })
             }
         }
     }
@@ -368,5 +404,6 @@ impl OwnedRange {
 /// Keeps a free slot for its last client.
 fn keep(map: &mut FreeMap, kept: &mut Option<Box<KeptSlots>>, offset: usize, until: ClusterTime) {
     map.set(offset, false);
-    kept.get_or_insert_with(|| Box::new(KeptSlots::new(map.len()))).keep(offset, until);
+    kept.get_or_insert_with(|| Box::new(KeptSlots::new(map.len())))
+        .keep(offset, until);
 }

@@ -91,7 +91,10 @@ impl PoolRanges {
     pub(super) fn reconfigured(self, pool: &Pool, special: SpecialAddresses) -> Self {
         let mut demand = self.demand;
         demand.reconfigure(pool);
-        Self { demand, ..Self::new(pool, special) }
+        Self {
+            demand,
+            ..Self::new(pool, special)
+        }
     }
 
     /// How many ranges are owned.
@@ -110,7 +113,12 @@ impl PoolRanges {
     }
 
     pub(super) fn stock(&self) -> Stock {
-        Stock { ranges: self.count(), slots: self.slots, free: self.free, unscanned: self.unscanned }
+        Stock {
+            ranges: self.count(),
+            slots: self.slots,
+            free: self.free,
+            unscanned: self.unscanned,
+        }
     }
 
     /// Whether the totals equal the sums over the ranges. A total that has saturated is only an estimate.
@@ -137,12 +145,16 @@ impl PoolRanges {
         let at = |(range_index, position): (&u64, &usize)| {
             Some((*range_index, self.owned.get(*position)?.as_ref()?))
         };
-        self.by_index.iter().filter_map(at).filter(|(_, range)| range.is_ready())
+        self.by_index
+            .iter()
+            .filter_map(at)
+            .filter(|(_, range)| range.is_ready())
     }
 
     /// Whether the free maps are still valid for this pool configuration.
     pub(super) fn matches_config(&self, pool: &Pool, special: &SpecialAddresses) -> bool {
-        (self.geometry, self.in_order, self.affinity) == (pool.geometry, pool.in_order, pool.affinity)
+        (self.geometry, self.in_order, self.affinity)
+            == (pool.geometry, pool.in_order, pool.affinity)
             && self.special == *special
     }
 
@@ -159,10 +171,15 @@ impl PoolRanges {
         let result = f(range, &self.geometry, &self.special);
         self.slots = others_slots.saturating_add(range.size_in_stock());
         self.unscanned = others_unscanned.saturating_add(range.unscanned());
-        self.free = self.free.saturating_sub(before).saturating_add(range.free());
+        self.free = self
+            .free
+            .saturating_sub(before)
+            .saturating_add(range.free());
         let range_index = self.geometry.range_index_of(range.first());
-        self.common.set(position, range_index, range.room(SlotKind::Common) > 0);
-        self.kept.set(position, range_index, range.room(SlotKind::Kept) > 0);
+        self.common
+            .set(position, range_index, range.room(SlotKind::Common) > 0);
+        self.kept
+            .set(position, range_index, range.room(SlotKind::Kept) > 0);
         let due = range.next_due();
         if due != due_before {
             if let Some(at) = due_before {
@@ -185,7 +202,9 @@ impl PoolRanges {
         if self.by_index.contains_key(&range_index) {
             return false;
         }
-        let Some(range) = OwnedRange::new(&self.geometry, &self.special, range_index, fresh, loaded) else {
+        let Some(range) =
+            OwnedRange::new(&self.geometry, &self.special, range_index, fresh, loaded)
+        else {
             return false;
         };
         let position = self.vacant.pop().unwrap_or_else(|| {
@@ -197,7 +216,8 @@ impl PoolRanges {
         self.slots = self.slots.saturating_add(range.size());
         self.unscanned = self.unscanned.saturating_add(range.unscanned());
         self.free = self.free.saturating_add(range.free());
-        self.common.set(position, range_index, range.room(SlotKind::Common) > 0);
+        self.common
+            .set(position, range_index, range.room(SlotKind::Common) > 0);
         self.owned[position] = Some(range);
         self.by_index.insert(range_index, position);
         true
@@ -213,14 +233,17 @@ impl PoolRanges {
     /// Excludes a range from allocation, unless the pool has shrunk so much that it is needed.
     pub(super) fn mark_replaced(&mut self, range_index: u64) {
         let last = self.geometry.last_range_index();
-        let is_spare = !self.demand.is_scarce() && (range_index <= last / 2 || last >= AMPLE_RANGES);
+        let is_spare =
+            !self.demand.is_scarce() && (range_index <= last / 2 || last >= AMPLE_RANGES);
         if is_spare && let Some(position) = self.by_index.get(&range_index) {
             self.change(*position, |range, _, _| range.mark_replaced());
         }
     }
 
     pub(super) fn remove(&mut self, range_index: u64) {
-        let Some(position) = self.by_index.remove(&range_index) else { return };
+        let Some(position) = self.by_index.remove(&range_index) else {
+            return;
+        };
         if let Some(range) = self.owned.get_mut(position).and_then(Option::take) {
             self.slots = self.slots.saturating_sub(range.size_in_stock());
             self.unscanned = self.unscanned.saturating_sub(range.unscanned());
@@ -249,14 +272,22 @@ impl PoolRanges {
 
     /// Records that a slot was picked for a client. An offer will probably be followed by a Request.
     pub(in crate::engine::leases) fn record_offer(&self, now: LocalTime, prefix: Prefix) {
-        if let Some((_, range)) = self.geometry.slot_of(prefix).and_then(|slot| self.at_slot(slot)) {
+        if let Some((_, range)) = self
+            .geometry
+            .slot_of(prefix)
+            .and_then(|slot| self.at_slot(slot))
+        {
             range.record_offer(now);
         }
     }
 
     /// Records a change in a prefix's vacancy. Returns when its range's kept slots are next due; `None` if the range
     /// is not owned or has none.
-    pub(super) fn set(&mut self, prefix: Prefix, vacancy: (Vacancy, Vacancy)) -> Option<ClusterTime> {
+    pub(super) fn set(
+        &mut self,
+        prefix: Prefix,
+        vacancy: (Vacancy, Vacancy),
+    ) -> Option<ClusterTime> {
         let slot = self.geometry.slot_of(prefix)?;
         let (position, _) = self.at_slot(slot)?;
         let affinity = self.affinity;
@@ -276,11 +307,13 @@ impl PoolRanges {
     ) -> Option<Prefix> {
         match kind {
             SlotKind::Common => self.pick_in(now, &self.common, kind, start_at, check),
-            SlotKind::Kept => self.pick_in(now, &self.kept, kind, start_at, check).or_else(|| {
-                // Ranges without maps do not count their kept slots, so `kept` does not list them.
-                let is_probed = self.geometry.range_bits() > DENSE_BITS_MAX;
-                is_probed.then(|| self.pick_in(now, &self.common, kind, start_at, check))?
-            }),
+            SlotKind::Kept => self
+                .pick_in(now, &self.kept, kind, start_at, check)
+                .or_else(|| {
+                    // Ranges without maps do not count their kept slots, so `kept` does not list them.
+                    let is_probed = self.geometry.range_bits() > DENSE_BITS_MAX;
+                    is_probed.then(|| self.pick_in(now, &self.common, kind, start_at, check))?
+                }),
         }
     }
 
@@ -334,9 +367,14 @@ impl PoolRanges {
     pub(super) fn scan(&mut self, mut budget: u64, vacancy: &dyn Fn(Prefix) -> Vacancy) -> u64 {
         let affinity = self.affinity;
         for position in 0..self.owned.len() {
-            while budget > 0 && self.owned[position].as_ref().is_some_and(OwnedRange::is_scanning) {
-                let scanned = self
-                    .change(position, |range, geometry, _| range.scan(geometry, affinity, budget, vacancy));
+            while budget > 0
+                && self.owned[position]
+                    .as_ref()
+                    .is_some_and(OwnedRange::is_scanning)
+            {
+                let scanned = self.change(position, |range, geometry, _| {
+                    range.scan(geometry, affinity, budget, vacancy)
+                });
                 budget = budget.saturating_sub(scanned.unwrap_or(0).max(1));
             }
         }
@@ -351,8 +389,15 @@ impl PoolRanges {
         vacancy: &dyn Fn(Prefix) -> Vacancy,
     ) -> u32 {
         let affinity = self.affinity;
-        while let Some((_, position)) = self.due.first().copied().filter(|(at, _)| *at <= now && budget > 0) {
-            self.change(position, |range, geometry, _| range.release_next(geometry, affinity, now, vacancy));
+        while let Some((_, position)) = self
+            .due
+            .first()
+            .copied()
+            .filter(|(at, _)| *at <= now && budget > 0)
+        {
+            self.change(position, |range, geometry, _| {
+                range.release_next(geometry, affinity, now, vacancy)
+            });
             budget -= 1;
         }
         budget
@@ -367,7 +412,10 @@ impl PoolRanges {
 /// The weight of a range for a relay; the heaviest range is tried first. It uses the finalizer of SplitMix64, which is
 /// enough since both numbers are hashes or small.
 fn weight(relay: u64, range_index: u64) -> u64 {
-    let mut z = relay ^ range_index.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mut z = relay
+        ^ range_index
+            .wrapping_add(1)
+            .wrapping_mul(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)

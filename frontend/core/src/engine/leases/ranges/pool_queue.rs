@@ -12,7 +12,10 @@ pub(super) struct PoolQueue<K> {
 
 impl<K> Default for PoolQueue<K> {
     fn default() -> Self {
-        Self { keys: BTreeMap::new(), in_order: BTreeSet::new() }
+        Self {
+            keys: BTreeMap::new(),
+            in_order: BTreeSet::new(),
+        }
     }
 }
 

@@ -12,9 +12,15 @@ use leasehold_proto::types::UpdateSeq;
 
 impl Ranges {
     /// Whether any pool needs ranges now. `in_flight` is the number of ranges that unanswered batches request.
-    pub(in crate::engine::leases) fn wants_ranges(&mut self, now: LocalTime, in_flight: usize) -> bool {
+    pub(in crate::engine::leases) fn wants_ranges(
+        &mut self,
+        now: LocalTime,
+        in_flight: usize,
+    ) -> bool {
         self.check_demand(now);
-        self.due.first().is_some_and(|urgency| urgency <= lowest_admitted(in_flight))
+        self.due
+            .first()
+            .is_some_and(|urgency| urgency <= lowest_admitted(in_flight))
     }
 
     /// Builds the range requests for a batch, the most urgent first.
@@ -29,9 +35,14 @@ impl Ranges {
         while requested < RANGES_PER_BATCH
             && let Some(id) = self.due.pop_up_to(lowest_admitted(in_flight))
         {
-            let Some(pool) = self.pools.get_mut(&id) else { continue };
+            let Some(pool) = self.pools.get_mut(&id) else {
+                continue;
+            };
             for range_index in pool.demand.hinted.get_mut().take_due(now) {
-                requests.push(RangeRequest { index: Some(range_index), ..RangeRequest::new(id, 1) });
+                requests.push(RangeRequest {
+                    index: Some(range_index),
+                    ..RangeRequest::new(id, 1)
+                });
                 requested += 1;
             }
             let stock = pool.stock();
@@ -41,7 +52,10 @@ impl Ranges {
                 requested += ranges as usize;
             } else if let Some(ranges) = pool.demand.due_for_reserve(now, stock) {
                 pool.demand.reserve.on_request();
-                requests.push(RangeRequest { is_spare: true, ..RangeRequest::new(id, ranges) });
+                requests.push(RangeRequest {
+                    is_spare: true,
+                    ..RangeRequest::new(id, ranges)
+                });
                 requested += ranges as usize;
             }
         }
@@ -76,5 +90,9 @@ impl Ranges {
 
 /// Once a batch's worth of ranges is in flight, only waiting clients justify more.
 fn lowest_admitted(in_flight: usize) -> Urgency {
-    if in_flight < RANGES_PER_BATCH { Urgency::Reserve } else { Urgency::ClientWaiting }
+    if in_flight < RANGES_PER_BATCH {
+        Urgency::Reserve
+    } else {
+        Urgency::ClientWaiting
+    }
 }

@@ -35,7 +35,12 @@ impl PoolRanges {
     fn spares(&self, now: LocalTime, id: PoolId, busy: &BTreeSet<RangeId>) -> Vec<Spare> {
         let mut spares: Vec<Spare> = self
             .usable()
-            .filter(|(range_index, _)| !busy.contains(&RangeId { pool: id, index: *range_index }))
+            .filter(|(range_index, _)| {
+                !busy.contains(&RangeId {
+                    pool: id,
+                    index: *range_index,
+                })
+            })
             .map(|(range_index, range)| Spare {
                 range_index,
                 free: range.free(),
@@ -44,14 +49,19 @@ impl PoolRanges {
             })
             .filter(|spare| spare.free > 0)
             .collect();
-        spares.sort_by_key(|s| std::cmp::Reverse((!s.has_offer, s.is_empty, s.free, s.range_index)));
+        spares
+            .sort_by_key(|s| std::cmp::Reverse((!s.has_offer, s.is_empty, s.free, s.range_index)));
         spares
     }
 
     /// Chooses ranges with half of the free slots for the partner. If only one range has free slots, it is returned
     /// whole, so that a pool of one address goes to whichever partner has a client (FO-211).
     fn for_partner(&self, now: LocalTime, request: ReturnRequest, spares: &[Spare]) -> Vec<u64> {
-        let is_last = self.usable().filter(|(_, range)| range.free() > 0).nth(1).is_none();
+        let is_last = self
+            .usable()
+            .filter(|(_, range)| range.free() > 0)
+            .nth(1)
+            .is_none();
         if is_last {
             return match spares.first() {
                 Some(last) if !self.demand.keeps_last(now) => vec![last.range_index],
@@ -73,16 +83,27 @@ impl PoolRanges {
 
 impl Ranges {
     /// Records the store's request to return ranges for the partner.
-    pub(in crate::engine::leases) fn request_return(&mut self, now: LocalTime, id: PoolId, ranges: u32) {
+    pub(in crate::engine::leases) fn request_return(
+        &mut self,
+        now: LocalTime,
+        id: PoolId,
+        ranges: u32,
+    ) {
         if let Some(pool) = self.pool_mut(id) {
-            pool.return_request = (ranges > 0).then_some(ReturnRequest { ranges, until: now + REQUEST_TTL });
+            pool.return_request = (ranges > 0).then_some(ReturnRequest {
+                ranges,
+                until: now + REQUEST_TTL,
+            });
             self.asked_to_return.insert(id);
             self.next_return_check = LocalTime::ZERO;
         }
     }
 
     /// The pools that were asked to return ranges, and those of the next few that have idle ones.
-    pub(in crate::engine::leases) fn pools_with_returns(&mut self, now: LocalTime) -> BTreeSet<PoolId> {
+    pub(in crate::engine::leases) fn pools_with_returns(
+        &mut self,
+        now: LocalTime,
+    ) -> BTreeSet<PoolId> {
         self.refresh_supply();
         self.asked_to_return.retain(|id| {
             let request = self.pools.get(id).and_then(|pool| pool.return_request);
@@ -111,7 +132,9 @@ impl Ranges {
             if chosen.len() >= RANGES_PER_BATCH {
                 break;
             }
-            let Some(pool) = self.pools.get_mut(&id) else { continue };
+            let Some(pool) = self.pools.get_mut(&id) else {
+                continue;
+            };
             let request = pool.return_request.filter(|request| now < request.until);
             let idle = pool.demand.idle(now, pool.stock());
             let spares = pool.spares(now, id, busy);
@@ -127,10 +150,14 @@ impl Ranges {
                 }
                 None => {
                     let has_offers = spares.iter().any(|spare| spare.has_offer);
-                    pool.demand.schedule_idle_check(now, !indexes.is_empty(), has_offers);
+                    pool.demand
+                        .schedule_idle_check(now, !indexes.is_empty(), has_offers);
                 }
             }
-            chosen.extend(indexes.into_iter().map(|range_index| RangeId { pool: id, index: range_index }));
+            chosen.extend(indexes.into_iter().map(|range_index| RangeId {
+                pool: id,
+                index: range_index,
+            }));
         }
         chosen
     }
@@ -145,10 +172,15 @@ impl Ranges {
         all_synced: bool,
     ) -> Vec<RangeId> {
         let is_configured = |range: &RangeId| {
-            self.pool(range.pool).is_some_and(|p| p.geometry.slots_of(range.index).is_some())
+            self.pool(range.pool)
+                .is_some_and(|p| p.geometry.slots_of(range.index).is_some())
         };
-        let is_synced = |range: &RangeId| !busy.contains(range) && (all_synced || is_configured(range));
-        self.owned_by(me).filter(is_synced).take(RANGES_PER_BATCH).collect()
+        let is_synced =
+            |range: &RangeId| !busy.contains(range) && (all_synced || is_configured(range));
+        self.owned_by(me)
+            .filter(is_synced)
+            .take(RANGES_PER_BATCH)
+            .collect()
     }
 
     /// Returns whether to look for ranges to return now, and if so schedules the next check.
@@ -174,7 +206,10 @@ impl Ranges {
 /// free slots stay above the high-water mark.
 fn idle_ranges(spares: &[Spare], mut above: u64) -> Vec<u64> {
     let mut indexes = Vec::new();
-    for spare in spares.iter().filter(|spare| spare.is_empty && !spare.has_offer) {
+    for spare in spares
+        .iter()
+        .filter(|spare| spare.is_empty && !spare.has_offer)
+    {
         if indexes.len() < IDLE_STEP && spare.free <= above {
             above -= spare.free;
             indexes.push(spare.range_index);

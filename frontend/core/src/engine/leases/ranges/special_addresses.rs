@@ -8,8 +8,11 @@ use leasehold_model::pool::Pool;
 use leasehold_proto::types::{IaKind, Prefix};
 
 /// Reserved interface ids: subnet-router anycast; reserved subnet anycast; the block under IANA's Ethernet OUI.
-const RESERVED: [(u64, u64); 3] =
-    [(0, 0), (0xfdff_ffff_ffff_ff80, 0xfdff_ffff_ffff_ffff), (0x0200_5eff_fe00_0000, 0x0200_5eff_feff_ffff)];
+const RESERVED: [(u64, u64); 3] = [
+    (0, 0),
+    (0xfdff_ffff_ffff_ff80, 0xfdff_ffff_ffff_ffff),
+    (0x0200_5eff_fe00_0000, 0x0200_5eff_feff_ffff),
+];
 /// Prefixes of this length or longer have no special addresses.
 const SMALL_BITS: u8 = 127;
 
@@ -27,12 +30,19 @@ pub(in crate::engine::leases) struct SpecialAddresses {
 impl SpecialAddresses {
     /// The special addresses of a pool. `on_link`: the prefixes of its link.
     pub(in crate::engine::leases) fn of(pool: &Pool, on_link: &[Prefix]) -> Self {
-        let mut special = Self { kind: pool.kind, anycast: Vec::new(), small: Vec::new() };
+        let mut special = Self {
+            kind: pool.kind,
+            anycast: Vec::new(),
+            small: Vec::new(),
+        };
         if pool.kind == IaKind::Pd {
             return special;
         }
         let (first, last) = (pool.geometry.first_bits(), pool.geometry.last_bits());
-        for prefix in on_link.iter().filter(|p| p.bits() <= last && first <= p.last_bits()) {
+        for prefix in on_link
+            .iter()
+            .filter(|p| p.bits() <= last && first <= p.last_bits())
+        {
             if prefix.len_bits() >= SMALL_BITS {
                 special.small.push(*prefix);
             } else if prefix.bits() >= first {
@@ -51,7 +61,9 @@ impl SpecialAddresses {
         // The mask leaves 64 bits, so this never fails.
         let iid = u64::try_from(prefix.bits() & IID).unwrap_or(0);
         self.anycast.binary_search(&prefix.bits()).is_ok()
-            || RESERVED.iter().any(|(first, last)| (*first..=*last).contains(&iid))
+            || RESERVED
+                .iter()
+                .any(|(first, last)| (*first..=*last).contains(&iid))
                 && !self.small.iter().any(|small| small.contains(prefix))
     }
 }

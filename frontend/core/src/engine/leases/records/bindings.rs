@@ -32,7 +32,11 @@ impl Records {
     }
 
     /// Some records of a client, newest first.
-    pub(super) fn of_client(&self, client: ClientRef<'_>, subset: Subset) -> impl Iterator<Item = &Record> {
+    pub(super) fn of_client(
+        &self,
+        client: ClientRef<'_>,
+        subset: Subset,
+    ) -> impl Iterator<Item = &Record> {
         self.read(self.clients.find(&self.slab, client, subset))
     }
 
@@ -53,7 +57,16 @@ impl Records {
 
     /// Whether there is any record of a client on a link.
     pub(crate) fn knows_client(&self, link: LinkId, duid: &[u8]) -> bool {
-        self.clients.duid(&self.slab, ClientRef { link, duid, hash: self.key.client(link, duid) }).is_some()
+        self.clients
+            .duid(
+                &self.slab,
+                ClientRef {
+                    link,
+                    duid,
+                    hash: self.key.client(link, duid),
+                },
+            )
+            .is_some()
     }
 
     /// A shared copy of the client's DUID, if the client has a record.
@@ -63,23 +76,33 @@ impl Records {
 
     /// Whether the IA's client found this address in use, and it has not been leased since.
     pub(in crate::engine::leases) fn is_refused_by(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        self.of(prefix).is_some_and(|r| r.usage == LeaseUse::Refused && r.binding.duid.as_bytes() == ia.duid)
+        self.of(prefix)
+            .is_some_and(|r| r.usage == LeaseUse::Refused && r.binding.duid.as_bytes() == ia.duid)
     }
 
     fn client_of<'a>(&self, ia: IaRef<'a>) -> ClientRef<'a> {
-        let hash = ia.client_hash.unwrap_or_else(|| self.key.client(ia.link, ia.duid));
-        ClientRef { link: ia.link, duid: ia.duid, hash }
+        let hash = ia
+            .client_hash
+            .unwrap_or_else(|| self.key.client(ia.link, ia.duid));
+        ClientRef {
+            link: ia.link,
+            duid: ia.duid,
+            hash,
+        }
     }
 
     /// Where the search for an IA's new lease starts. `declines` is the number of addresses that its client found in
     /// use.
     pub(in crate::engine::leases) fn search_start(&self, ia: IaRef<'_>, declines: u32) -> u64 {
-        self.key.search_start(self.client_of(ia).hash, ia.kind, ia.iaid, declines)
+        self.key
+            .search_start(self.client_of(ia).hash, ia.kind, ia.iaid, declines)
     }
 
     /// The non-Free leases of the client or its line on its link; `None` if it has no record.
     pub(in crate::engine::leases) fn counts_of_client(&self, ia: IaRef<'_>) -> Option<LeaseCounts> {
-        let Some(line) = ia.line else { return self.clients.counts(&self.slab, self.client_of(ia)) };
+        let Some(line) = ia.line else {
+            return self.clients.counts(&self.slab, self.client_of(ia));
+        };
         let mut counts = None::<LeaseCounts>;
         for record in self.on_line(line) {
             counts.get_or_insert_default().count(record.category());

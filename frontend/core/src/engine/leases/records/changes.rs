@@ -5,7 +5,9 @@
 use super::Records;
 use super::counts::LeaseUse;
 use super::record::{NewAssignment, Record};
-use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{
+    Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
+};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, LogIndex, PoolId, Prefix};
@@ -69,7 +71,9 @@ impl Records {
 
     /// Whether the load has not confirmed this record and it has no pending update.
     pub(in crate::engine::leases) fn is_unconfirmed(&self, at: u32) -> bool {
-        self.slab.get(at).is_some_and(|record| record.load != self.load && record.is_synced())
+        self.slab
+            .get(at)
+            .is_some_and(|record| record.load != self.load && record.is_synced())
     }
 
     /// Inserts a lease from the store that has no local record.
@@ -86,7 +90,9 @@ impl Records {
 
     fn copy(&mut self, at: u32, lease: &Lease) {
         let load = self.load;
-        let Some(record) = self.slab.get_mut(at) else { return };
+        let Some(record) = self.slab.get_mut(at) else {
+            return;
+        };
         record.pool = lease.pool;
         record.valid_until.set(lease.valid_until);
         record.acked_until.set(lease.acked_until);
@@ -113,7 +119,9 @@ impl Records {
         lease: &Lease,
         with_extra: bool,
     ) {
-        let Some(record) = self.slab.get_mut(at) else { return };
+        let Some(record) = self.slab.get_mut(at) else {
+            return;
+        };
         record.pool = lease.pool;
         record.version = lease.version;
         record.store_state = lease.state;
@@ -134,7 +142,10 @@ impl Records {
                 if with_extra {
                     self.set_extra(at, lease.extra.as_ref());
                 }
-                if matches!(state, LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset) {
+                if matches!(
+                    state,
+                    LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset
+                ) {
                     self.set_state(at, state);
                 }
             }
@@ -163,7 +174,9 @@ impl Records {
         client: &BindingKey,
     ) -> bool {
         let is_same_client = self.binding_of(at) == Some(client);
-        let Some(record) = self.slab.get_mut(at) else { return false };
+        let Some(record) = self.slab.get_mut(at) else {
+            return false;
+        };
         record.in_flight = record.in_flight.saturating_sub(1);
         if is_same_client && kind == UpdateKind::Promise {
             record.promises_in_flight = record.promises_in_flight.saturating_sub(1);
@@ -190,7 +203,9 @@ impl Records {
         if with_extra && update.extra.is_some() {
             self.set_extra(at, update.extra.as_ref());
         }
-        let Some(record) = self.slab.get_mut(at) else { return true };
+        let Some(record) = self.slab.get_mut(at) else {
+            return true;
+        };
         record.version = index;
         match update.kind {
             UpdateKind::Promise | UpdateKind::Adopt => {
@@ -210,9 +225,13 @@ impl Records {
 
     /// Reverts to the store's state, unless an update of this session is still undecided.
     pub(in crate::engine::leases) fn revert_state(&mut self, at: u32) {
-        let Some(record) = self.slab.get(at) else { return };
-        let (state, is_decided) =
-            (record.store_state, record.dirty_at == 0 && record.promises_in_flight == 0);
+        let Some(record) = self.slab.get(at) else {
+            return;
+        };
+        let (state, is_decided) = (
+            record.store_state,
+            record.dirty_at == 0 && record.promises_in_flight == 0,
+        );
         if is_decided {
             self.set_state(at, state);
         }
@@ -230,19 +249,35 @@ impl Records {
             return false;
         }
         let is_new = known.is_none();
-        let at = known
-            .unwrap_or_else(|| self.insert(update.prefix, update.pool, &update.binding, LeaseState::Active));
-        if self.slab.get(at).is_none_or(|record| record.version > index) {
+        let at = known.unwrap_or_else(|| {
+            self.insert(
+                update.prefix,
+                update.pool,
+                &update.binding,
+                LeaseState::Active,
+            )
+        });
+        if self
+            .slab
+            .get(at)
+            .is_none_or(|record| record.version > index)
+        {
             return false;
         }
-        if self.slab.get(at).is_some_and(|record| record.state.is_revivable()) {
+        if self
+            .slab
+            .get(at)
+            .is_some_and(|record| record.state.is_revivable())
+        {
             self.set_state(at, LeaseState::Active);
         }
         if is_new {
             self.set_extra(at, update.extra.as_ref());
         }
         self.confirm(at);
-        let Some(record) = self.slab.get_mut(at) else { return false };
+        let Some(record) = self.slab.get_mut(at) else {
+            return false;
+        };
         if is_new {
             record.preferred = update.preferred;
             record.contact.set(update.client_last_contact);
@@ -256,8 +291,16 @@ impl Records {
     }
 
     /// Adds a record that is not dirty and has no store version.
-    fn insert(&mut self, prefix: Prefix, pool: PoolId, binding: &BindingKey, state: LeaseState) -> u32 {
-        let at = self.slab.insert(Record::new(prefix, pool, binding.clone(), state));
+    fn insert(
+        &mut self,
+        prefix: Prefix,
+        pool: PoolId,
+        binding: &BindingKey,
+        state: LeaseState,
+    ) -> u32 {
+        let at = self
+            .slab
+            .insert(Record::new(prefix, pool, binding.clone(), state));
         self.by_prefix.insert(self.key.prefix(prefix), at);
         self.last_found.set(at);
         self.link(at);
@@ -275,15 +318,21 @@ impl Records {
 
     /// Adds a record to its client, and to the counts of its link and ports.
     fn link(&mut self, at: u32) {
-        let Some(record) = self.slab.get(at) else { return };
-        self.clients.insert(&self.slab, at, record.client_hash(self.key));
+        let Some(record) = self.slab.get(at) else {
+            return;
+        };
+        self.clients
+            .insert(&self.slab, at, record.client_hash(self.key));
         self.link_counts.count(record.binding.link, record.state);
         self.count_at_port(at);
     }
 
     fn unlink(&mut self, at: u32) {
-        let Some(record) = self.slab.get(at) else { return };
-        self.clients.remove(record, at, record.client_hash(self.key));
+        let Some(record) = self.slab.get(at) else {
+            return;
+        };
+        self.clients
+            .remove(record, at, record.client_hash(self.key));
         self.link_counts.uncount(record.binding.link, record.state);
         self.uncount_at_port(at);
     }
@@ -316,40 +365,65 @@ impl Records {
 
     /// Does nothing to an unconfirmed lease.
     pub(in crate::engine::leases) fn set_usage(&mut self, at: u32, usage: LeaseUse) {
-        if let Some(record) = self.slab.get(at).filter(|record| record.confirmation().is_confirmed()) {
+        if let Some(record) = self
+            .slab
+            .get(at)
+            .filter(|record| record.confirmation().is_confirmed())
+        {
             self.set_category(at, record.state, usage);
         }
     }
 
     pub(in crate::engine::leases) fn set_confirmation(&mut self, at: u32, new: Confirmation) {
-        if let Some(record) = self.slab.get(at).filter(|record| record.confirmation() != new) {
-            let usage = if new.is_confirmed() { LeaseUse::New } else { LeaseUse::Unconfirmed(new) };
+        if let Some(record) = self
+            .slab
+            .get(at)
+            .filter(|record| record.confirmation() != new)
+        {
+            let usage = if new.is_confirmed() {
+                LeaseUse::New
+            } else {
+                LeaseUse::Unconfirmed(new)
+            };
             self.set_category(at, record.state, usage);
         }
     }
 
     fn set_category(&mut self, at: u32, state: LeaseState, usage: LeaseUse) {
         let before = self.slab.get(at).map(Record::category);
-        let Some(before) = before.filter(|old| (old.state, old.usage) != (state, usage)) else { return };
+        let Some(before) = before.filter(|old| (old.state, old.usage) != (state, usage)) else {
+            return;
+        };
         let is_relinked = (before.state == LeaseState::Free) != (state == LeaseState::Free);
         if is_relinked {
             self.unlink(at);
         } else {
             self.uncount_at_port(at);
         }
-        let Some(record) = self.slab.get_mut(at) else { return };
+        let Some(record) = self.slab.get_mut(at) else {
+            return;
+        };
         (record.state, record.usage) = (state, usage);
         if is_relinked {
             self.link(at);
         } else {
-            self.clients.recount(record, before, record.client_hash(self.key));
+            self.clients
+                .recount(record, before, record.client_hash(self.key));
             self.count_at_port(at);
         }
     }
 
     /// Sets a record's extra fields, and updates the port counts. Returns whether the fields changed.
-    pub(in crate::engine::leases) fn set_extra(&mut self, at: u32, extra: Option<&LeaseExtra>) -> bool {
-        if self.slab.get(at).is_some_and(|record| record.has_extra(extra)) {
+    pub(in crate::engine::leases) fn set_extra(
+        &mut self,
+        at: u32,
+        extra: Option<&LeaseExtra>,
+    ) -> bool {
+        if self
+            .slab
+            .get(at)
+            .is_some_and(|record| record.has_extra(extra))
+        {
             return false;
         }
         self.uncount_at_port(at);

@@ -36,7 +36,11 @@ pub(super) struct ClientRef<'a> {
 
 impl<'a> ClientRef<'a> {
     fn of(binding: &'a BindingKey, hash: u64) -> Self {
-        Self { link: binding.link, duid: binding.duid.as_bytes(), hash }
+        Self {
+            link: binding.link,
+            duid: binding.duid.as_bytes(),
+            hash,
+        }
     }
 
     fn is(self, link: LinkId, duid: &Duid) -> bool {
@@ -63,7 +67,11 @@ impl Subset {
     }
 
     fn max_len(self) -> usize {
-        if matches!(self, Self::FreedBy(..)) { FREE_MAX } else { HELD_MAX }
+        if matches!(self, Self::FreedBy(..)) {
+            FREE_MAX
+        } else {
+            HELD_MAX
+        }
     }
 }
 
@@ -101,7 +109,9 @@ impl LargeClient {
     }
 
     fn remove(&mut self, at: u32, record: &Record) {
-        let Some(number) = self.sequence.remove(&at) else { return };
+        let Some(number) = self.sequence.remove(&at) else {
+            return;
+        };
         for subset in Subset::containing(record).into_iter().flatten() {
             self.subsets.remove(&(subset, number));
         }
@@ -119,11 +129,15 @@ pub(super) struct Clients {
 
 impl Clients {
     fn large(&self, client: ClientRef<'_>) -> Option<&LargeClient> {
-        self.large.find(client.hash, |large| client.is(large.link, &large.duid)).map(Box::as_ref)
+        self.large
+            .find(client.hash, |large| client.is(large.link, &large.duid))
+            .map(Box::as_ref)
     }
 
     fn large_mut(&mut self, client: ClientRef<'_>) -> Option<&mut LargeClient> {
-        self.large.find_mut(client.hash, |large| client.is(large.link, &large.duid)).map(Box::as_mut)
+        self.large
+            .find_mut(client.hash, |large| client.is(large.link, &large.duid))
+            .map(Box::as_mut)
     }
 
     fn small<'r>(
@@ -131,7 +145,10 @@ impl Clients {
         slab: &'r Slab<Record>,
         client: ClientRef<'_>,
     ) -> impl Iterator<Item = (u32, &'r Record)> {
-        let records = self.small.candidates(client.hash).filter_map(|at| Some((at, slab.get(at)?)));
+        let records = self
+            .small
+            .candidates(client.hash)
+            .filter_map(|at| Some((at, slab.get(at)?)));
         records.filter(move |(_, record)| client.is(record.binding.link, &record.binding.duid))
     }
 
@@ -157,8 +174,15 @@ impl Clients {
     }
 
     /// The stored DUID; `None` if the client has no record.
-    pub(super) fn duid<'r>(&'r self, slab: &'r Slab<Record>, client: ClientRef<'_>) -> Option<&'r Duid> {
-        let small = self.small(slab, client).next().map(|(_, record)| &record.binding.duid);
+    pub(super) fn duid<'r>(
+        &'r self,
+        slab: &'r Slab<Record>,
+        client: ClientRef<'_>,
+    ) -> Option<&'r Duid> {
+        let small = self
+            .small(slab, client)
+            .next()
+            .map(|(_, record)| &record.binding.duid);
         small.or_else(|| Some(&self.large(client)?.duid))
     }
 
@@ -192,7 +216,10 @@ impl Clients {
 
     pub(super) fn remove(&mut self, record: &Record, at: u32, hash: u64) {
         let client = ClientRef::of(&record.binding, hash);
-        let Ok(mut large) = self.large.find_entry(hash, |large| client.is(large.link, &large.duid)) else {
+        let Ok(mut large) = self
+            .large
+            .find_entry(hash, |large| client.is(large.link, &large.duid))
+        else {
             return self.small.remove(hash, at);
         };
         large.get_mut().remove(at, record);

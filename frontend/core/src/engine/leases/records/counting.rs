@@ -11,7 +11,10 @@ use leasehold_proto::types::LinkId;
 impl Records {
     /// Enables counting for each kind of port identifier that has a limit in `limits`. Existing records are counted
     /// incrementally.
-    pub(in crate::engine::leases) fn count_ports<'l>(&mut self, limits: impl Iterator<Item = &'l Limits>) {
+    pub(in crate::engine::leases) fn count_ports<'l>(
+        &mut self,
+        limits: impl Iterator<Item = &'l Limits>,
+    ) {
         self.ports.set_kinds(PortKinds::of(limits), self.slab.end());
     }
 
@@ -22,7 +25,9 @@ impl Records {
 
     /// Adds up to `budget` more records to the port counts.
     pub(in crate::engine::leases) fn count_more_ports(&mut self, budget: u32) {
-        let Some(from) = self.ports.counted_to() else { return };
+        let Some(from) = self.ports.counted_to() else {
+            return;
+        };
         let end = self.slab.end();
         let to = from.saturating_add(budget).min(end);
         self.ports.mark_counted(to, end);
@@ -59,10 +64,14 @@ impl Records {
         if !self.ports.is_counted(at) {
             return;
         }
-        let Some(record) = self.slab.get(at).filter(|r| r.state != LeaseState::Free) else { return };
+        let Some(record) = self.slab.get(at).filter(|r| r.state != LeaseState::Free) else {
+            return;
+        };
         let Some(extra) = record.extra() else { return };
         extra.with_relay(|relay| {
-            self.ports.change(record.binding.link, relay, |leases| change(leases, record.category()));
+            self.ports.change(record.binding.link, relay, |leases| {
+                change(leases, record.category())
+            });
         });
     }
 }

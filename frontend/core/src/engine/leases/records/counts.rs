@@ -80,19 +80,25 @@ impl LeaseCounts {
         if let Some(count) = self.counter_mut(lease) {
             *count = count.saturating_add(1);
         }
-        self.refused = self.refused.saturating_add(u32::from(lease.usage == LeaseUse::Refused));
+        self.refused = self
+            .refused
+            .saturating_add(u32::from(lease.usage == LeaseUse::Refused));
     }
 
     pub(super) fn uncount(&mut self, lease: Category) {
         if let Some(count) = self.counter_mut(lease) {
             *count = count.saturating_sub(1);
         }
-        self.refused = self.refused.saturating_sub(u32::from(lease.usage == LeaseUse::Refused));
+        self.refused = self
+            .refused
+            .saturating_sub(u32::from(lease.usage == LeaseUse::Refused));
     }
 
     /// Leases that a client may be using.
     pub(in crate::engine::leases) fn active(self) -> u32 {
-        self.renewed.saturating_add(self.new_addresses).saturating_add(self.new_prefixes)
+        self.renewed
+            .saturating_add(self.new_addresses)
+            .saturating_add(self.new_prefixes)
     }
 
     pub(in crate::engine::leases) fn renewed(self) -> u32 {
@@ -136,7 +142,11 @@ pub(in crate::engine::leases) struct LinkCounts {
 
 impl LinkCounts {
     fn counter_mut(&mut self, state: LeaseState) -> &mut u32 {
-        if state == LeaseState::Free { &mut self.free } else { &mut self.leases }
+        if state == LeaseState::Free {
+            &mut self.free
+        } else {
+            &mut self.leases
+        }
     }
 }
 
@@ -148,11 +158,16 @@ pub(super) struct LinkCountTable {
 
 impl LinkCountTable {
     pub(super) fn of(&self, link: LinkId) -> LinkCounts {
-        self.table.find(hash(link), |(id, _)| *id == link).map(|(_, counts)| *counts).unwrap_or_default()
+        self.table
+            .find(hash(link), |(id, _)| *id == link)
+            .map(|(_, counts)| *counts)
+            .unwrap_or_default()
     }
 
     pub(super) fn count(&mut self, link: LinkId, state: LeaseState) {
-        let entry = self.table.entry(hash(link), |(id, _)| *id == link, |(id, _)| hash(*id));
+        let entry = self
+            .table
+            .entry(hash(link), |(id, _)| *id == link, |(id, _)| hash(*id));
         let mut entry = entry.or_insert_with(|| (link, LinkCounts::default()));
         let count = entry.get_mut().1.counter_mut(state);
         *count = count.saturating_add(1);

@@ -17,7 +17,10 @@ struct Entry {
 }
 
 /// No tag is greater, so a gap ends a search.
-const GAP: Entry = Entry { tag: u32::MAX, at: NONE };
+const GAP: Entry = Entry {
+    tag: u32::MAX,
+    at: NONE,
+};
 
 #[derive(Default)]
 struct Shard {
@@ -37,7 +40,10 @@ impl Shard {
     /// Where the entries with this tag start, or would start.
     fn start(&self, tag: u32) -> usize {
         let home = self.home(tag);
-        home + self.entries[home..].iter().take_while(|entry| entry.tag < tag).count()
+        home + self.entries[home..]
+            .iter()
+            .take_while(|entry| entry.tag < tag)
+            .count()
     }
 
     fn insert(&mut self, mut entry: Entry) {
@@ -79,8 +85,12 @@ impl Shard {
 
     fn remove(&mut self, entry: Entry) {
         let start = self.start(entry.tag);
-        let mut same_tag = self.entries[start..].iter().take_while(|other| other.tag == entry.tag);
-        let Some(offset) = same_tag.position(|other| *other == entry) else { return };
+        let mut same_tag = self.entries[start..]
+            .iter()
+            .take_while(|other| other.tag == entry.tag);
+        let Some(offset) = same_tag.position(|other| *other == entry) else {
+            return;
+        };
         let mut gap = start + offset;
         while let Some(&next) = self.entries.get(gap + 1)
             && next != GAP
@@ -109,8 +119,14 @@ impl Index {
     /// The entries with this hash, newest first, and rarely others.
     pub(super) fn candidates(&self, hash: u64) -> impl Iterator<Item = u32> {
         let (shard, tag) = split(hash);
-        let entries = self.shards.get(shard).map_or(&[][..], |shard| &shard.entries[shard.start(tag)..]);
-        entries.iter().take_while(move |entry| entry.tag == tag && entry.at != NONE).map(|entry| entry.at)
+        let entries = self
+            .shards
+            .get(shard)
+            .map_or(&[][..], |shard| &shard.entries[shard.start(tag)..]);
+        entries
+            .iter()
+            .take_while(move |entry| entry.tag == tag && entry.at != NONE)
+            .map(|entry| entry.at)
     }
 
     pub(super) fn find(&self, hash: u64, matches: impl Fn(u32) -> bool) -> Option<u32> {
@@ -151,7 +167,10 @@ mod tests {
             index.remove(hash(at), at);
         }
         for at in 0..50_000 {
-            assert_eq!(index.find(hash(at), |other| other == at), (at % 3 != 0).then_some(at));
+            assert_eq!(
+                index.find(hash(at), |other| other == at),
+                (at % 3 != 0).then_some(at)
+            );
         }
     }
 

@@ -34,7 +34,10 @@ pub(super) struct Lines {
 impl Lines {
     /// An empty index with the same settings.
     pub(super) fn emptied(&self) -> Self {
-        Self { settings: self.settings.clone(), ..Self::default() }
+        Self {
+            settings: self.settings.clone(),
+            ..Self::default()
+        }
     }
 
     fn key_of(&self, at: u32) -> Option<LineKey> {
@@ -59,9 +62,15 @@ impl Lines {
         let mut found = Found::new();
         for (position, scope) in line.scopes.into_iter().enumerate() {
             if !line.scopes[..position].contains(&scope) {
-                let key = LineKey { value: line.value, scope };
+                let key = LineKey {
+                    value: line.value,
+                    scope,
+                };
                 found.extend(
-                    self.records.range((key, 0)..=(key, u32::MAX)).take(RECORDS_MAX).map(|(_, at)| *at),
+                    self.records
+                        .range((key, 0)..=(key, u32::MAX))
+                        .take(RECORDS_MAX)
+                        .map(|(_, at)| *at),
                 );
             }
         }
@@ -69,17 +78,26 @@ impl Lines {
     }
 
     fn has_value(&self, value: u64) -> bool {
-        let next = self.records.range((LineKey { value, scope: 0 }, 0)..).next();
+        let next = self
+            .records
+            .range((LineKey { value, scope: 0 }, 0)..)
+            .next();
         next.is_some_and(|(key, _)| key.value == value)
     }
 }
 
 impl Records {
     pub(in crate::engine::leases) fn identify_by_lines(&mut self, links: &[Link]) {
-        let settings = links.iter().filter_map(|link| Some((link.id, link.identify_by.clone()?))).collect();
+        let settings = links
+            .iter()
+            .filter_map(|link| Some((link.id, link.identify_by.clone()?)))
+            .collect();
         if settings != self.lines.settings {
-            self.lines =
-                Lines { next: (!BTreeMap::is_empty(&settings)).then_some(0), settings, ..Lines::default() };
+            self.lines = Lines {
+                next: (!BTreeMap::is_empty(&settings)).then_some(0),
+                settings,
+                ..Lines::default()
+            };
         }
     }
 
@@ -109,10 +127,16 @@ impl Records {
 
     fn line_of(&self, record: &Record) -> Option<LineKey> {
         let setting = self.lines.settings.get(&record.binding.link)?;
-        let line_of =
-            |relay: Option<RelayData<'_>>| setting.line_of_lease(relay, record.binding.duid.as_bytes());
-        let relayed = record.extra().and_then(|extra| extra.with_relay(|relay| line_of(Some(relay))));
-        Some(self.line_key(record.binding.link, &relayed.unwrap_or_else(|| line_of(None))?))
+        let line_of = |relay: Option<RelayData<'_>>| {
+            setting.line_of_lease(relay, record.binding.duid.as_bytes())
+        };
+        let relayed = record
+            .extra()
+            .and_then(|extra| extra.with_relay(|relay| line_of(Some(relay))));
+        Some(self.line_key(
+            record.binding.link,
+            &relayed.unwrap_or_else(|| line_of(None))?,
+        ))
     }
 
     fn line_key(&self, link: LinkId, line: &Line) -> LineKey {
@@ -123,13 +147,19 @@ impl Records {
         };
         LineKey {
             value: hash(&line.value),
-            scope: if line.scope.is_empty() { ANY_SCOPE } else { hash(&line.scope) },
+            scope: if line.scope.is_empty() {
+                ANY_SCOPE
+            } else {
+                hash(&line.scope)
+            },
         }
     }
 
     /// Whether the lease records a line.
     pub(crate) fn has_line(&self, prefix: Prefix) -> bool {
-        self.find(prefix).and_then(|at| self.lines.key_of(at)).is_some()
+        self.find(prefix)
+            .and_then(|at| self.lines.key_of(at))
+            .is_some()
     }
 
     /// Finds the records of the line from which a client has sent a message.
@@ -143,21 +173,38 @@ impl Records {
         let LineKey { value, scope } = self.line_key(link, line);
         // With redundant relays, the client's lease shows the relay that forwarded its message last.
         let mut recorded_scope = scope;
-        let client = ClientRef { link, duid, hash: self.key.client(link, duid) };
+        let client = ClientRef {
+            link,
+            duid,
+            hash: self.key.client(link, duid),
+        };
         // Leases that are not free come last, so that they decide.
-        let subsets = ias.iter().map(|&(kind, iaid)| Subset::FreedBy(kind, iaid)).chain([Subset::Held]);
+        let subsets = ias
+            .iter()
+            .map(|&(kind, iaid)| Subset::FreedBy(kind, iaid))
+            .chain([Subset::Held]);
         for at in subsets.flat_map(|subset| self.clients.find(&self.slab, client, subset)) {
-            if let Some(key) = self.lines.key_of(at).filter(|key| key.value == value && key.scope != scope)
+            if let Some(key) = self
+                .lines
+                .key_of(at)
+                .filter(|key| key.value == value && key.scope != scope)
                 && let Some(record) = self.slab.get(at)
             {
-                let peer = record.extra().and_then(|extra| extra.with_relay(|relay| relay.peer_address));
+                let peer = record
+                    .extra()
+                    .and_then(|extra| extra.with_relay(|relay| relay.peer_address));
                 if peer == Some(peer_address) || is_listed(record.prefix()) {
                     recorded_scope = key.scope;
                 }
             }
         }
         let scopes = [scope, recorded_scope, ANY_SCOPE];
-        let mut line = ClientLine { value, scopes, predecessors: Default::default(), is_ambiguous: false };
+        let mut line = ClientLine {
+            value,
+            scopes,
+            predecessors: Default::default(),
+            is_ambiguous: false,
+        };
         line.is_ambiguous = self.lines.of(&line).is_empty() && self.lines.has_value(value);
         line
     }
@@ -172,7 +219,15 @@ impl Records {
     ) {
         let on_line = self.lines.of(line);
         for &(kind, iaid) in ias {
-            let ia = IaRef { link, duid, kind, iaid, client_hash: None, limits: None, line: Some(line) };
+            let ia = IaRef {
+                link,
+                duid,
+                kind,
+                iaid,
+                client_hash: None,
+                limits: None,
+                line: Some(line),
+            };
             if self.has_lease(ia) {
                 continue;
             }
@@ -187,10 +242,18 @@ impl Records {
             };
             let rank = |record: &&Record| {
                 let is_active = record.state() == LeaseState::Active;
-                (is_active, is_listed(record.prefix()), record.contact(), record.valid_until())
+                (
+                    is_active,
+                    is_listed(record.prefix()),
+                    record.contact(),
+                    record.valid_until(),
+                )
             };
-            if let Some(best) =
-                on_line.iter().filter_map(|at| self.slab.get(*at)).filter(is_available).max_by_key(rank)
+            if let Some(best) = on_line
+                .iter()
+                .filter_map(|at| self.slab.get(*at))
+                .filter(is_available)
+                .max_by_key(rank)
             {
                 line.predecessors.push((iaid, best.binding.clone()));
             }
@@ -199,10 +262,18 @@ impl Records {
 
     /// Whether the record is this IA's, given the line of its client. A record without a line goes by its binding.
     pub(super) fn belongs_on_line(&self, at: u32, ia: IaRef<'_>, line: &ClientLine) -> bool {
-        let Some(binding) = self.binding_of(at) else { return false };
+        let Some(binding) = self.binding_of(at) else {
+            return false;
+        };
         let is_own = IaRef::of(binding) == ia;
-        let Some(key) = self.lines.key_of(at) else { return is_own };
-        let is_predecessor = || line.predecessors.iter().any(|(heir, of)| *heir == ia.iaid && of == binding);
+        let Some(key) = self.lines.key_of(at) else {
+            return is_own;
+        };
+        let is_predecessor = || {
+            line.predecessors
+                .iter()
+                .any(|(heir, of)| *heir == ia.iaid && of == binding)
+        };
         key.value == line.value
             && line.scopes.contains(&key.scope)
             && binding.kind == ia.kind
@@ -219,8 +290,10 @@ impl Records {
     ) {
         found.retain(|at| self.lines.key_of(*at).is_none());
         for at in self.lines.of(line) {
-            let has_state =
-                self.slab.get(at).is_some_and(|record| (record.state() == LeaseState::Free) == is_free);
+            let has_state = self
+                .slab
+                .get(at)
+                .is_some_and(|record| (record.state() == LeaseState::Free) == is_free);
             if has_state && self.belongs_on_line(at, ia, line) {
                 found.push(at);
             }
@@ -228,6 +301,9 @@ impl Records {
     }
 
     pub(super) fn on_line(&self, line: &ClientLine) -> impl Iterator<Item = &Record> {
-        self.lines.of(line).into_iter().filter_map(|at| self.slab.get(at))
+        self.lines
+            .of(line)
+            .into_iter()
+            .filter_map(|at| self.slab.get(at))
     }
 }

@@ -98,7 +98,11 @@ impl Records {
 
     /// Frees some of the memory of former sessions.
     pub(super) fn free_more(&mut self) {
-        if self.to_free.last_mut().is_some_and(|old| old.free_some(FREED_PER_STEP)) {
+        if self
+            .to_free
+            .last_mut()
+            .is_some_and(|old| old.free_some(FREED_PER_STEP))
+        {
             self.to_free.pop();
         }
     }
@@ -132,9 +136,14 @@ impl Records {
     }
 
     pub(super) fn find(&self, prefix: Prefix) -> Option<u32> {
-        let same = |at: u32| self.slab.get(at).is_some_and(|record| record.prefix() == prefix);
+        let same = |at: u32| {
+            self.slab
+                .get(at)
+                .is_some_and(|record| record.prefix() == prefix)
+        };
         if !same(self.last_found.get()) {
-            self.last_found.set(self.by_prefix.find(self.key.prefix(prefix), same)?);
+            self.last_found
+                .set(self.by_prefix.find(self.key.prefix(prefix), same)?);
         }
         Some(self.last_found.get())
     }
@@ -146,7 +155,8 @@ impl Records {
     }
 
     pub(super) fn is_indexed_by_client(&self, at: u32, record: &Record) -> bool {
-        self.clients.contains(record, at, record.client_hash(self.key))
+        self.clients
+            .contains(record, at, record.client_hash(self.key))
     }
 
     pub(super) fn get(&self, at: u32) -> Option<&Record> {

@@ -65,7 +65,12 @@ pub(super) struct Ports {
 
 impl Ports {
     pub(super) fn new(key: HashKey) -> Self {
-        Self { key, kinds: PortKinds::default(), counted_to: None, table: ShardedTable::default() }
+        Self {
+            key,
+            kinds: PortKinds::default(),
+            counted_to: None,
+            table: ShardedTable::default(),
+        }
     }
 
     pub(super) fn kinds(&self) -> PortKinds {
@@ -102,15 +107,24 @@ impl Ports {
     }
 
     /// Changes the counts of a client's ports.
-    pub(super) fn change(&mut self, link: LinkId, relay: RelayData<'_>, change: impl Fn(&mut LeaseCounts)) {
+    pub(super) fn change(
+        &mut self,
+        link: LinkId,
+        relay: RelayData<'_>,
+        change: impl Fn(&mut LeaseCounts),
+    ) {
         let ids = self.ids(link, relay);
-        for id in [ids.link_layer, ids.interface_id, ids.remote_id].into_iter().flatten() {
+        for id in [ids.link_layer, ids.interface_id, ids.remote_id]
+            .into_iter()
+            .flatten()
+        {
             let changed = |port: Option<Port>| {
                 let mut leases = port.map(|port| port.leases).unwrap_or_default();
                 change(&mut leases);
                 (leases != LeaseCounts::default()).then_some(Port { id, leases })
             };
-            self.table.update(id, |port| port.id == id, |port| port.id, changed);
+            self.table
+                .update(id, |port| port.id == id, |port| port.id, changed);
         }
     }
 
@@ -135,30 +149,55 @@ impl Ports {
     }
 
     fn leases(&self, id: u64) -> LeaseCounts {
-        self.table.find(id, |port| port.id == id).map(|port| port.leases).unwrap_or_default()
+        self.table
+            .find(id, |port| port.id == id)
+            .map(|port| port.leases)
+            .unwrap_or_default()
     }
 
     fn ids(&self, link: LinkId, relay: RelayData<'_>) -> PortIds {
         // Another release may have stored the chain in a different format, in which case the port is unidentified.
-        let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else { return PortIds::default() };
+        let Ok(chain) = RelayChain::decode_stored(relay.relay_chain) else {
+            return PortIds::default();
+        };
         let levels = chain.levels();
         let id = |kind: u8, write: &dyn Fn(&mut SipHasher13)| {
             let mut hash = self.key.port(kind, link);
             write(&mut hash);
             hash.finish()
         };
-        let link_layer = || chain.client_link_layer().map(|value| id(1, &|hash| write_bytes(hash, value)));
+        let link_layer = || {
+            chain
+                .client_link_layer()
+                .map(|value| id(1, &|hash| write_bytes(hash, value)))
+        };
         let interface_id = || {
             let path = path_to_port(levels)?;
             Some(id(2, &|hash| write_path(hash, path)))
         };
         let remote_id = || {
-            levels.iter().rev().find_map(|l| l.remote_id).map(|value| id(3, &|hash| write_bytes(hash, value)))
+            levels
+                .iter()
+                .rev()
+                .find_map(|l| l.remote_id)
+                .map(|value| id(3, &|hash| write_bytes(hash, value)))
         };
         PortIds {
-            link_layer: if self.kinds.link_layer { link_layer() } else { None },
-            interface_id: if self.kinds.interface_id { interface_id() } else { None },
-            remote_id: if self.kinds.remote_id { remote_id() } else { None },
+            link_layer: if self.kinds.link_layer {
+                link_layer()
+            } else {
+                None
+            },
+            interface_id: if self.kinds.interface_id {
+                interface_id()
+            } else {
+                None
+            },
+            remote_id: if self.kinds.remote_id {
+                remote_id()
+            } else {
+                None
+            },
         }
     }
 }
@@ -167,8 +206,12 @@ impl Ports {
 ///
 /// An Interface-Id is meaningful only to its own relay, and many relays are identified only by the interface on which
 /// the next relay receives them (RFC 6221). The path therefore includes all levels from there outward.
-pub(in crate::engine) fn path_to_port<'r, 'a>(levels: &'r [RelayLevel<'a>]) -> Option<&'r [RelayLevel<'a>]> {
-    let at = levels.iter().rposition(|level| level.interface_id.is_some())?;
+pub(in crate::engine) fn path_to_port<'r, 'a>(
+    levels: &'r [RelayLevel<'a>],
+) -> Option<&'r [RelayLevel<'a>]> {
+    let at = levels
+        .iter()
+        .rposition(|level| level.interface_id.is_some())?;
     Some(&levels[..=at])
 }
 

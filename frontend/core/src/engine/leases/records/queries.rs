@@ -19,7 +19,12 @@ impl Records {
     /// Builds an IA's binding key, sharing the DUID's allocation if the client is known.
     pub(in crate::engine::leases) fn binding_key(&self, ia: IaRef<'_>) -> Option<BindingKey> {
         let duid = self.shared_duid(ia).or_else(|| Duid::new(ia.duid).ok())?;
-        Some(BindingKey { link: ia.link, duid, kind: ia.kind, iaid: ia.iaid })
+        Some(BindingKey {
+            link: ia.link,
+            duid,
+            kind: ia.kind,
+            iaid: ia.iaid,
+        })
     }
 
     /// Replaces the contents of `out` with the IA's leases, sorted by prefix: at most 64 held and 16 free ones. A
@@ -27,7 +32,10 @@ impl Records {
     pub(crate) fn leases_of(&self, ia: IaRef<'_>, out: &mut SmallVec<[KnownLease; 2]>) {
         out.clear();
         for record in self.held(ia).chain(self.free(ia)) {
-            out.push(KnownLease { is_reserved: self.is_reserved(record.prefix()), ..record.known() });
+            out.push(KnownLease {
+                is_reserved: self.is_reserved(record.prefix()),
+                ..record.known()
+            });
         }
         out.sort_unstable_by_key(|known| known.prefix);
     }
@@ -40,7 +48,14 @@ impl Records {
         duid: &[u8],
         client_hash: u64,
     ) -> impl Iterator<Item = (&BindingKey, KnownLease)> {
-        let held = self.of_client(ClientRef { link, duid, hash: client_hash }, Subset::Held);
+        let held = self.of_client(
+            ClientRef {
+                link,
+                duid,
+                hash: client_hash,
+            },
+            Subset::Held,
+        );
         held.filter(|record| record.state() == LeaseState::Active)
             .map(|record| (&record.binding, record.known()))
     }
@@ -63,7 +78,10 @@ impl Records {
         mut ias: impl Iterator<Item = IaRef<'a>>,
         read: LogIndex,
     ) -> bool {
-        ias.any(|ia| self.held(ia).any(|record| record.version() > read || !record.is_synced()))
+        ias.any(|ia| {
+            self.held(ia)
+                .any(|record| record.version() > read || !record.is_synced())
+        })
     }
 
     /// Whether the IA is the current or most recent owner of this address or prefix.
@@ -73,7 +91,8 @@ impl Records {
 
     /// Whether an IA has an Active lease.
     pub(crate) fn has_lease(&self, ia: IaRef<'_>) -> bool {
-        self.held(ia).any(|record| record.state() == LeaseState::Active)
+        self.held(ia)
+            .any(|record| record.state() == LeaseState::Active)
     }
 
     /// Whether a lease of this IA has ended, and the store may revive it.
@@ -90,20 +109,31 @@ impl Records {
 
     /// Whether the last fixed lease of a reservation is another client's.
     pub(crate) fn is_fixed_for_other(&self, prefix: Prefix, duid: &[u8]) -> bool {
-        let lease = self.reservations.get(prefix).and_then(|reservation| reservation.lease.as_ref());
+        let lease = self
+            .reservations
+            .get(prefix)
+            .and_then(|reservation| reservation.lease.as_ref());
         lease.is_some_and(|lease| lease.binding.duid.as_bytes() != duid)
     }
 
     /// The IA's most recent lease, if it is free and the IA has no other.
     pub(crate) fn last_freed(&self, ia: IaRef<'_>) -> Option<KnownLease> {
-        let last = self.free(ia).map(Record::known).max_by_key(KnownLease::recency)?;
+        let last = self
+            .free(ia)
+            .map(Record::known)
+            .max_by_key(KnownLease::recency)?;
         self.held(ia).next().is_none().then_some(last)
     }
 
     /// R11: the confirmation of the reservation of this address or prefix, or else of its lease.
     pub(crate) fn confirmation_of(&self, prefix: Prefix) -> Confirmation {
-        let reserved = self.reservations.get(prefix).map(|reservation| reservation.confirmation);
-        reserved.or_else(|| Some(self.of(prefix)?.confirmation())).unwrap_or_default()
+        let reserved = self
+            .reservations
+            .get(prefix)
+            .map(|reservation| reservation.confirmation);
+        reserved
+            .or_else(|| Some(self.of(prefix)?.confirmation()))
+            .unwrap_or_default()
     }
 
     /// R11: whether this client's claim starts a dispute about another client's unconfirmed lease.
@@ -131,16 +161,21 @@ impl Records {
 
     /// Whether this DUID may use the reservation. The caller must have matched the client to its host.
     pub(crate) fn is_open_to(&self, prefix: Prefix, duid: &[u8]) -> bool {
-        self.reservations.get(prefix).is_some_and(|reservation| match &reservation.access {
-            Access::Open => true,
-            Access::Only(only) => only.as_bytes() == duid,
-            Access::Paused(_) | Access::Nobody => false,
-        })
+        self.reservations
+            .get(prefix)
+            .is_some_and(|reservation| match &reservation.access {
+                Access::Open => true,
+                Access::Only(only) => only.as_bytes() == duid,
+                Access::Paused(_) | Access::Nobody => false,
+            })
     }
 
     /// Whether this client has a recorded fixed lease that it may keep.
     pub(crate) fn has_fixed(&self, ia: IaRef<'_>, prefix: Prefix) -> bool {
-        let lease = self.reservations.get(prefix).and_then(|reservation| reservation.lease.as_ref());
+        let lease = self
+            .reservations
+            .get(prefix)
+            .and_then(|reservation| reservation.lease.as_ref());
         lease.is_some_and(|lease| {
             lease.state == LeaseState::Active && lease.binding.duid.as_bytes() == ia.duid
         }) && self.is_open_to(prefix, ia.duid)

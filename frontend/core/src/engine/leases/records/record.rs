@@ -6,7 +6,9 @@
 use super::counts::{Category, LeaseUse};
 use super::hash::HashKey;
 use crate::engine::leases::api::{IaRef, KnownLease};
-use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, LeaseUpdate, StoredExtra, UpdateKind};
+use leasehold_proto::lease::{
+    Confirmation, LeaseExtra, LeaseState, LeaseUpdate, StoredExtra, UpdateKind,
+};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime};
@@ -30,7 +32,8 @@ impl PackedTime {
     }
 
     pub(super) fn set(&mut self, time: ClusterTime) {
-        self.0.copy_from_slice(&time.as_millis().min(Self::NEVER).to_le_bytes()[..6]);
+        self.0
+            .copy_from_slice(&time.as_millis().min(Self::NEVER).to_le_bytes()[..6]);
     }
 
     pub(super) fn raise_to(&mut self, time: ClusterTime) {
@@ -79,7 +82,12 @@ const _: () = assert!(size_of::<Option<Record>>() <= 160);
 
 impl Record {
     /// A record that is not dirty and has no store version.
-    pub(super) fn new(prefix: Prefix, pool: PoolId, binding: BindingKey, state: LeaseState) -> Self {
+    pub(super) fn new(
+        prefix: Prefix,
+        pool: PoolId,
+        binding: BindingKey,
+        state: LeaseState,
+    ) -> Self {
         Self {
             prefix,
             valid_until: PackedTime::default(),
@@ -104,7 +112,11 @@ impl Record {
     }
 
     pub(super) fn category(&self) -> Category {
-        Category { kind: self.binding.kind, state: self.state, usage: self.usage }
+        Category {
+            kind: self.binding.kind,
+            state: self.state,
+            usage: self.usage,
+        }
     }
 
     pub(super) fn client_hash(&self, key: HashKey) -> u64 {
@@ -181,7 +193,11 @@ impl Record {
             prefix: self.prefix(),
             kind: self.binding.kind,
             pool: self.pool,
-            state: if is_refused { LeaseState::Abandoned } else { self.state },
+            state: if is_refused {
+                LeaseState::Abandoned
+            } else {
+                self.state
+            },
             valid_until: self.valid_until.get(),
             preferred: self.preferred,
             valid: self.valid,
@@ -229,7 +245,11 @@ impl Record {
     }
 
     /// The record as an update.
-    pub(in crate::engine::leases) fn update(&self, kind: UpdateKind, with_extra: bool) -> LeaseUpdate {
+    pub(in crate::engine::leases) fn update(
+        &self,
+        kind: UpdateKind,
+        with_extra: bool,
+    ) -> LeaseUpdate {
         LeaseUpdate {
             requested: false,
             kind,
@@ -242,7 +262,11 @@ impl Record {
             ack_until: ClusterTime::ZERO,
             client_last_contact: self.contact.get(),
             base_version: LogIndex(0),
-            extra: if with_extra { self.extra().map(StoredExtra::unpack) } else { None },
+            extra: if with_extra {
+                self.extra().map(StoredExtra::unpack)
+            } else {
+                None
+            },
         }
     }
 
@@ -283,7 +307,11 @@ impl Record {
         binding: &BindingKey,
         extra: Option<&LeaseExtra>,
     ) -> bool {
-        self.binding.shares_assignment(self.first_binding(), binding, LeaseExtra::first_binding(extra))
+        self.binding.shares_assignment(
+            self.first_binding(),
+            binding,
+            LeaseExtra::first_binding(extra),
+        )
     }
 
     /// Whether the record's binding is exactly this IA's.
@@ -312,9 +340,13 @@ mod tests {
     #[test]
     fn packed_time_is_exact_or_never() {
         let last = PackedTime::NEVER - 1;
-        for (ms, expected) in
-            [(0, 0), (1 << 42, 1 << 42), (last, last), (1 << 48, u64::MAX), (u64::MAX, u64::MAX)]
-        {
+        for (ms, expected) in [
+            (0, 0),
+            (1 << 42, 1 << 42),
+            (last, last),
+            (1 << 48, u64::MAX),
+            (u64::MAX, u64::MAX),
+        ] {
             let mut time = PackedTime::default();
             time.set(ClusterTime::from_millis(ms));
             assert_eq!(time.get().as_millis(), expected);

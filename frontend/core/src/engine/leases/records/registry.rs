@@ -27,7 +27,13 @@ pub(in crate::engine::leases) struct Entry {
 impl Entry {
     fn update(&self, address: u128) -> RegistrationUpdate {
         let (link, duid, extra) = (self.link, self.duid.clone(), self.extra.clone());
-        RegistrationUpdate { address, link, duid, valid_until: self.valid_until, extra }
+        RegistrationUpdate {
+            address,
+            link,
+            duid,
+            valid_until: self.valid_until,
+            extra,
+        }
     }
 }
 
@@ -49,7 +55,9 @@ pub(in crate::engine::leases) struct Registry {
 impl Registry {
     /// Whether the address has an active registration.
     pub(super) fn contains(&self, address: u128) -> bool {
-        self.by_address.get(&address).is_some_and(|entry| entry.valid_until > ClusterTime::ZERO)
+        self.by_address
+            .get(&address)
+            .is_some_and(|entry| entry.valid_until > ClusterTime::ZERO)
     }
 
     pub(in crate::engine::leases) fn get(&self, address: u128) -> Option<&Entry> {
@@ -78,31 +86,53 @@ impl Registry {
 
     /// Ends a registration. Nothing is reported if the store never knew of it.
     pub(in crate::engine::leases) fn end(&mut self, address: u128) {
-        let Some(entry) = self.by_address.get(&address) else { return };
+        let Some(entry) = self.by_address.get(&address) else {
+            return;
+        };
         if entry.is_dirty && entry.version == LogIndex(0) {
             self.remove(address);
             return;
         }
         let (link, duid) = (entry.link, entry.duid.clone());
-        self.put(&RegistrationUpdate { address, link, duid, valid_until: ClusterTime::ZERO, extra: None });
+        self.put(&RegistrationUpdate {
+            address,
+            link,
+            duid,
+            valid_until: ClusterTime::ZERO,
+            extra: None,
+        });
     }
 
     /// The registered addresses in `first..=last`.
-    pub(in crate::engine::leases) fn between(&self, first: u128, last: u128) -> impl Iterator<Item = u128> {
+    pub(in crate::engine::leases) fn between(
+        &self,
+        first: u128,
+        last: u128,
+    ) -> impl Iterator<Item = u128> {
         let entries = self.by_address.range(first..=last);
-        entries.filter(|(_, entry)| entry.valid_until > ClusterTime::ZERO).map(|(address, _)| *address)
+        entries
+            .filter(|(_, entry)| entry.valid_until > ClusterTime::ZERO)
+            .map(|(address, _)| *address)
     }
 
     pub(in crate::engine::leases) fn all(&self) -> impl Iterator<Item = RegistrationUpdate> {
-        self.by_address.iter().map(|(address, entry)| entry.update(*address))
+        self.by_address
+            .iter()
+            .map(|(address, entry)| entry.update(*address))
     }
 
     pub(in crate::engine::leases) fn unreported_addresses(&self) -> impl Iterator<Item = u128> {
         self.dirty.iter().map(|(_, address)| *address)
     }
 
-    pub(in crate::engine::leases) fn unreported_update(&self, address: u128) -> Option<RegistrationUpdate> {
-        self.by_address.get(&address).filter(|entry| entry.is_dirty).map(|entry| entry.update(address))
+    pub(in crate::engine::leases) fn unreported_update(
+        &self,
+        address: u128,
+    ) -> Option<RegistrationUpdate> {
+        self.by_address
+            .get(&address)
+            .filter(|entry| entry.is_dirty)
+            .map(|entry| entry.update(address))
     }
 
     /// The number of unreported changes.
@@ -111,12 +141,17 @@ impl Registry {
     }
 
     /// Takes up to `room` updates for the next batch.
-    pub(in crate::engine::leases) fn next_updates(&mut self, room: usize) -> Vec<RegistrationUpdate> {
+    pub(in crate::engine::leases) fn next_updates(
+        &mut self,
+        room: usize,
+    ) -> Vec<RegistrationUpdate> {
         let mut updates = Vec::with_capacity(self.dirty.len().min(room));
         while updates.len() < room
             && let Some((_, address)) = self.dirty.pop_first()
         {
-            let Some(entry) = self.by_address.get_mut(&address) else { continue };
+            let Some(entry) = self.by_address.get_mut(&address) else {
+                continue;
+            };
             (entry.is_dirty, entry.is_confirmed) = (false, true);
             updates.push(entry.update(address));
             entry.extra = None;
@@ -130,7 +165,11 @@ impl Registry {
 
     /// Requeues an update that the store may not have received, unless a newer one is queued.
     pub(in crate::engine::leases) fn requeue(&mut self, update: &RegistrationUpdate) {
-        if !self.by_address.get(&update.address).is_some_and(|entry| entry.is_dirty) {
+        if !self
+            .by_address
+            .get(&update.address)
+            .is_some_and(|entry| entry.is_dirty)
+        {
             self.put(update);
         }
     }
@@ -138,7 +177,9 @@ impl Registry {
     /// Records what a client registered, and queues it for the store.
     pub(in crate::engine::leases) fn put(&mut self, update: &RegistrationUpdate) {
         self.last_seen += 1;
-        let version = self.remove(update.address).map_or(LogIndex(0), |entry| entry.version);
+        let version = self
+            .remove(update.address)
+            .map_or(LogIndex(0), |entry| entry.version);
         self.dirty.insert((self.last_seen, update.address));
         self.changed.add(Prefix::address(update.address));
         self.insert(
@@ -166,7 +207,12 @@ impl Registry {
         }
         self.remove(registration.address);
         if !registration.has_ended() {
-            let Registration { link, valid_until, version, .. } = *registration;
+            let Registration {
+                link,
+                valid_until,
+                version,
+                ..
+            } = *registration;
             let duid = registration.duid.clone();
             let last_seen = version.0;
             self.last_seen = self.last_seen.max(last_seen);
@@ -193,12 +239,17 @@ impl Registry {
 
     /// The registrations that the load did not include.
     pub(in crate::engine::leases) fn unconfirmed(&self) -> Vec<u128> {
-        self.by_address.iter().filter(|(_, entry)| !entry.is_confirmed).map(|(address, _)| *address).collect()
+        self.by_address
+            .iter()
+            .filter(|(_, entry)| !entry.is_confirmed)
+            .map(|(address, _)| *address)
+            .collect()
     }
 
     fn insert(&mut self, address: u128, entry: Entry) {
         if entry.valid_until > ClusterTime::ZERO {
-            self.of_client.insert((entry.link, entry.duid.clone(), entry.last_seen, address));
+            self.of_client
+                .insert((entry.link, entry.duid.clone(), entry.last_seen, address));
             self.by_age.insert((entry.last_seen, address));
         }
         self.by_address.insert(address, entry);
@@ -207,7 +258,8 @@ impl Registry {
     pub(in crate::engine::leases) fn remove(&mut self, address: u128) -> Option<Entry> {
         let entry = self.by_address.remove(&address)?;
         self.by_age.remove(&(entry.last_seen, address));
-        self.of_client.remove(&(entry.link, entry.duid.clone(), entry.last_seen, address));
+        self.of_client
+            .remove(&(entry.link, entry.duid.clone(), entry.last_seen, address));
         if self.dirty.remove(&(entry.last_seen, address)) {
             self.changed.add(Prefix::address(address));
         }

@@ -29,7 +29,11 @@ pub(in crate::engine::leases) struct Reservations {
 
 impl Default for Reservations {
     fn default() -> Self {
-        Self { slab: Slab::new(), by_prefix: SortedTable::default(), lengths: PrefixLengths::default() }
+        Self {
+            slab: Slab::new(),
+            by_prefix: SortedTable::default(),
+            lengths: PrefixLengths::default(),
+        }
     }
 }
 
@@ -47,7 +51,9 @@ impl Reservations {
         self.slab.end()
     }
 
-    pub(in crate::engine::leases) fn in_order(&self) -> impl DoubleEndedIterator<Item = &Reservation> {
+    pub(in crate::engine::leases) fn in_order(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = &Reservation> {
         self.by_prefix.iter().filter_map(|entry| self.at(entry.at))
     }
 
@@ -60,7 +66,10 @@ impl Reservations {
     fn search(&self, prefix: Prefix) -> bool {
         let next = self.by_prefix.iter_from(Bound::Included(&prefix)).next();
         next.is_some_and(|entry| entry.prefix.bits() <= prefix.last_bits())
-            || self.lengths.enclosing(prefix).any(|outer| self.by_prefix.get(&outer).is_some())
+            || self
+                .lengths
+                .enclosing(prefix)
+                .any(|outer| self.by_prefix.get(&outer).is_some())
     }
 
     pub(in crate::engine::leases) fn put(&mut self, reservation: Reservation, load: u32) {
@@ -91,6 +100,10 @@ impl Reservations {
 
     /// The reservations that this load did not include.
     pub(in crate::engine::leases) fn unconfirmed(&self, load: u32) -> Vec<Prefix> {
-        self.by_prefix.iter().filter(|entry| entry.load != load).map(|entry| entry.prefix).collect()
+        self.by_prefix
+            .iter()
+            .filter(|entry| entry.load != load)
+            .map(|entry| entry.prefix)
+            .collect()
     }
 }

@@ -69,7 +69,10 @@ impl Batches {
 
     /// Removes an answered batch and returns it with its first-send time. Responses arrive in order, so any but the
     /// oldest sequence number is a duplicate or from another session, and returns `None`.
-    pub(super) fn take_answered(&mut self, sequence: UpdateSeq) -> Option<(LocalTime, Arc<SessionBatch>)> {
+    pub(super) fn take_answered(
+        &mut self,
+        sequence: UpdateSeq,
+    ) -> Option<(LocalTime, Arc<SessionBatch>)> {
         self.take_first(|first| first == sequence)
     }
 
@@ -77,7 +80,9 @@ impl Batches {
         &mut self,
         is_decided: impl FnOnce(UpdateSeq) -> bool,
     ) -> Option<(LocalTime, Arc<SessionBatch>)> {
-        self.in_flight.front().filter(|first| is_decided(first.batch.sequence))?;
+        self.in_flight
+            .front()
+            .filter(|first| is_decided(first.batch.sequence))?;
         let decided = self.in_flight.pop_front()?;
         self.decided_before = decided.sent_before;
         Some((decided.first_sent, decided.batch))

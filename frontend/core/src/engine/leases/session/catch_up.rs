@@ -19,7 +19,12 @@ impl Session {
         if self.is_connected() {
             let (batch, until) = (self.next_sequence(), now + CATCH_UP_TIMEOUT);
             let stalled_since = self.stalled_since(now);
-            self.catching_up = Some(CatchUp { batch, until, stalled_since, was_down: false });
+            self.catching_up = Some(CatchUp {
+                batch,
+                until,
+                stalled_since,
+                was_down: false,
+            });
         }
     }
 
@@ -33,7 +38,8 @@ impl Session {
 
     /// Whether the partner may still consider this frontend down, and answer for it immediately.
     pub(crate) fn was_recently_down(&self, now: LocalTime) -> bool {
-        self.catching_up.is_some_and(|wait| wait.was_down && now < wait.until)
+        self.catching_up
+            .is_some_and(|wait| wait.was_down && now < wait.until)
     }
 
     /// Starts catching up if the process stalled long enough for its partner to take over.
@@ -49,7 +55,9 @@ impl Session {
 
     /// When the process stalled, if it is still catching up from a stall.
     fn stalled_since(&self, now: LocalTime) -> Option<LocalTime> {
-        self.catching_up.filter(|wait| now < wait.until)?.stalled_since
+        self.catching_up
+            .filter(|wait| now < wait.until)?
+            .stalled_since
     }
 
     pub(crate) fn is_catching_up(&self, now: LocalTime) -> bool {
@@ -73,10 +81,18 @@ impl Session {
         answered: UpdateSeq,
         notifications: &mut Vec<Notification>,
     ) {
-        if self.catching_up.take_if(|wait| answered >= wait.batch).is_some() {
+        if self
+            .catching_up
+            .take_if(|wait| answered >= wait.batch)
+            .is_some()
+        {
             notifications.push(Notification::CaughtUp);
         }
-        if self.replay_barrier.take_if(|batch| answered >= *batch).is_some() {
+        if self
+            .replay_barrier
+            .take_if(|batch| answered >= *batch)
+            .is_some()
+        {
             notifications.push(Notification::ReplayComplete);
         }
     }

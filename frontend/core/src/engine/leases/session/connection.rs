@@ -107,8 +107,9 @@ impl Connection {
     /// Sets the interfaces and relays for future heartbeats. A change in an interface's usability makes one due
     /// immediately (FO-206).
     pub(super) fn set_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
-        let usable =
-            |all: &[InterfaceHealth]| -> Vec<bool> { all.iter().map(|i| i.present && i.carrier).collect() };
+        let usable = |all: &[InterfaceHealth]| -> Vec<bool> {
+            all.iter().map(|i| i.present && i.carrier).collect()
+        };
         if usable(&interfaces) != usable(&self.interfaces) {
             self.heartbeat_at = LocalTime::ZERO;
         }

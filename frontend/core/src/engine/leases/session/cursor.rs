@@ -42,6 +42,9 @@ impl EventCursor {
         if self.awaited.min(self.acknowledgeable) <= self.acknowledged {
             return None;
         }
-        Some(self.last_empty_batch.map_or(LocalTime::ZERO, |at| at + ACK_INTERVAL))
+        Some(
+            self.last_empty_batch
+                .map_or(LocalTime::ZERO, |at| at + ACK_INTERVAL),
+        )
     }
 }

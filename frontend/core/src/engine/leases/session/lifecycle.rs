@@ -86,9 +86,11 @@ impl Session {
         match self.lifecycle {
             Lifecycle::Current => false,
             Lifecycle::Lapsed => true,
-            Lifecycle::Superseded { was_lapsed, successor, .. } => {
-                was_lapsed || successor == Successor::Replaced
-            }
+            Lifecycle::Superseded {
+                was_lapsed,
+                successor,
+                ..
+            } => was_lapsed || successor == Successor::Replaced,
         }
     }
 
@@ -118,8 +120,8 @@ impl Session {
     pub(super) fn on_not_extended(&mut self, now: LocalTime, has_relationship: bool) {
         // The store rejects a frontend that is missing from the network configuration. If it is added back, it should
         // resume this session; otherwise the store would wait for this one as after a crash.
-        let may_resume =
-            !has_relationship && now < *self.unassigned_since.get_or_insert(now) + REJECTION_TIMEOUT;
+        let may_resume = !has_relationship
+            && now < *self.unassigned_since.get_or_insert(now) + REJECTION_TIMEOUT;
         if !may_resume && self.lifecycle == Lifecycle::Current && !self.is_stopping() {
             self.lifecycle = Lifecycle::Lapsed;
         }
@@ -137,7 +139,8 @@ impl Session {
     /// Whether the session may extend leases and send remaining lifetimes. A session that is being replaced may do so
     /// only while the store is unreachable, and within its autonomy.
     pub(in crate::engine::leases) fn may_extend(&self, now: LocalTime) -> bool {
-        let is_reachable = || self.is_connected() || self.reopen_deadline.is_some_and(|until| now < until);
+        let is_reachable =
+            || self.is_connected() || self.reopen_deadline.is_some_and(|until| now < until);
         !(self.is_stopping() || self.is_reverted || self.is_being_replaced() && is_reachable())
     }
 
@@ -155,7 +158,11 @@ impl Session {
     ) {
         if !self.is_superseded() {
             let was_lapsed = self.lifecycle == Lifecycle::Lapsed;
-            self.lifecycle = Lifecycle::Superseded { at, was_lapsed, successor: Successor::Running };
+            self.lifecycle = Lifecycle::Superseded {
+                at,
+                was_lapsed,
+                successor: Successor::Running,
+            };
             notifications.push(Notification::Superseded);
         }
     }
@@ -164,11 +171,15 @@ impl Session {
     pub(in crate::engine::leases) fn update_successor(&mut self, now: LocalTime, has_ended: bool) {
         let has_ended = has_ended && !self.is_stopping() && !self.is_draining;
         let is_reopening = self.reopen_deadline.is_some();
-        let Lifecycle::Superseded { successor, .. } = &mut self.lifecycle else { return };
+        let Lifecycle::Superseded { successor, .. } = &mut self.lifecycle else {
+            return;
+        };
         *successor = match *successor {
             Successor::Replaced if has_ended || is_reopening => Successor::Replaced,
             _ if !has_ended => Successor::Running,
-            Successor::Ended(since) if now.saturating_since(since) >= RECLAIM_DELAY => Successor::Replaced,
+            Successor::Ended(since) if now.saturating_since(since) >= RECLAIM_DELAY => {
+                Successor::Replaced
+            }
             Successor::Ended(since) => Successor::Ended(since),
             Successor::Running | Successor::Replaced => Successor::Ended(now),
         };
@@ -227,8 +238,12 @@ mod tests {
 
     /// The columns of the module's table, except Extend.
     fn permissions(lifecycle: Lifecycle, is_draining: bool, stop: Stop) -> [bool; 4] {
-        let session =
-            Session { lifecycle, is_draining, stop, ..Session::new(FrontendId::new("fe-a").unwrap()) };
+        let session = Session {
+            lifecycle,
+            is_draining,
+            stop,
+            ..Session::new(FrontendId::new("fe-a").unwrap())
+        };
         [
             session.may_assign(),
             session.is_in_service(),
@@ -239,12 +254,32 @@ mod tests {
 
     #[test]
     fn permissions_follow_lifecycle_state() {
-        let superseded = |successor| Lifecycle::Superseded { at: LogIndex(7), was_lapsed: false, successor };
-        assert_eq!(permissions(Lifecycle::Current, false, Stop::NotStarted), [true; 4]);
-        assert_eq!(permissions(Lifecycle::Current, true, Stop::NotStarted), [false, false, true, true]);
-        assert_eq!(permissions(Lifecycle::Lapsed, false, Stop::NotStarted), [true, false, false, true]);
-        for successor in [Successor::Running, Successor::Ended(LocalTime::ZERO), Successor::Replaced] {
-            assert_eq!(permissions(superseded(successor), false, Stop::NotStarted), [false; 4]);
+        let superseded = |successor| Lifecycle::Superseded {
+            at: LogIndex(7),
+            was_lapsed: false,
+            successor,
+        };
+        assert_eq!(
+            permissions(Lifecycle::Current, false, Stop::NotStarted),
+            [true; 4]
+        );
+        assert_eq!(
+            permissions(Lifecycle::Current, true, Stop::NotStarted),
+            [false, false, true, true]
+        );
+        assert_eq!(
+            permissions(Lifecycle::Lapsed, false, Stop::NotStarted),
+            [true, false, false, true]
+        );
+        for successor in [
+            Successor::Running,
+            Successor::Ended(LocalTime::ZERO),
+            Successor::Replaced,
+        ] {
+            assert_eq!(
+                permissions(superseded(successor), false, Stop::NotStarted),
+                [false; 4]
+            );
         }
         for stop in [Stop::Flushing, Stop::Closing, Stop::Closed] {
             assert_eq!(permissions(Lifecycle::Current, false, stop), [false; 4]);

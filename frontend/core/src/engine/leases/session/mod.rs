@@ -87,7 +87,11 @@ enum Lifecycle {
     /// Past its deadline; the store no longer extends it.
     Lapsed,
     /// A newer session of this frontend was opened at log index `at` (R6).
-    Superseded { at: LogIndex, was_lapsed: bool, successor: Successor },
+    Superseded {
+        at: LogIndex,
+        was_lapsed: bool,
+        successor: Successor,
+    },
 }
 
 /// The state of the session that superseded this one.
@@ -117,7 +121,11 @@ enum Stop {
 impl Stop {
     /// The state to carry over to a replacement session, which must be closed too.
     fn in_next_session(self) -> Self {
-        if self == Self::Closing { Self::Flushing } else { self }
+        if self == Self::Closing {
+            Self::Flushing
+        } else {
+            self
+        }
     }
 }
 
@@ -166,7 +174,8 @@ impl Session {
         let new = Self::new(self.frontend.clone());
         let old = std::mem::replace(self, new);
         (self.host, self.connection, self.partners) = (old.host, old.connection, old.partners);
-        (self.timing, self.round_trips, self.previous) = (old.timing, old.round_trips, old.previous);
+        (self.timing, self.round_trips, self.previous) =
+            (old.timing, old.round_trips, old.previous);
         (self.epoch, self.stop) = (epoch, old.stop.in_next_session());
     }
 
@@ -192,7 +201,9 @@ impl Session {
 
     /// The last batch that the store is known to have applied.
     pub(super) fn last_answered(&self) -> UpdateSeq {
-        self.in_flight().next().map_or(self.last_built(), |batch| UpdateSeq(batch.sequence.0 - 1))
+        self.in_flight()
+            .next()
+            .map_or(self.last_built(), |batch| UpdateSeq(batch.sequence.0 - 1))
     }
 
     /// Identifies this session in local files. `None` if it cannot vouch for its own updates.
@@ -200,7 +211,11 @@ impl Session {
         if self.epoch.is_none() || self.is_reverted {
             return None;
         }
-        Some(FileAuthor { cluster: self.cluster, epoch: self.epoch, host: self.host? })
+        Some(FileAuthor {
+            cluster: self.cluster,
+            epoch: self.epoch,
+            host: self.host?,
+        })
     }
 
     /// A log index that had been read at least the safety margin ago, and that the records reflect.
@@ -258,7 +273,9 @@ impl Session {
 
     /// How long after a Reply was computed a message may arrive that the client sent without having seen it.
     pub(super) fn round_trip_max(&self) -> Duration {
-        Duration::from_millis(u64::from(self.timing.send_ms) + 2 * u64::from(self.timing.packet_delay_ms))
+        Duration::from_millis(
+            u64::from(self.timing.send_ms) + 2 * u64::from(self.timing.packet_delay_ms),
+        )
     }
 
     /// See `Partners::was_recently_disconnected`.

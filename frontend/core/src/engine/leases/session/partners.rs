@@ -29,7 +29,11 @@ pub struct ServiceStatus {
 
 impl ServiceStatus {
     /// No known problem.
-    pub(crate) const HEALTHY: Self = Self { is_live: true, is_link_up: true, sees_relay: true };
+    pub(crate) const HEALTHY: Self = Self {
+        is_live: true,
+        is_link_up: true,
+        sees_relay: true,
+    };
 }
 
 #[derive(Debug, Default)]
@@ -56,7 +60,9 @@ impl Partners {
         if report.live {
             self.down_since.remove(&report.frontend);
         } else {
-            self.down_since.entry(report.frontend.clone()).or_insert(now);
+            self.down_since
+                .entry(report.frontend.clone())
+                .or_insert(now);
         }
         // The store should send these sorted, but sorting again is cheap.
         report.links_down.sort_unstable();
@@ -68,13 +74,30 @@ impl Partners {
         let previous = self.reports.insert(frontend.clone(), report);
         let latest = self.reports.get(&frontend);
         if previous.as_ref().map(|previous| previous.live) != Some(live) {
-            notifications.push(Notification::Liveness { frontend: frontend.clone(), live });
+            notifications.push(Notification::Liveness {
+                frontend: frontend.clone(),
+                live,
+            });
         }
-        let links_before = previous.as_ref().map_or(&[][..], |previous| &previous.links_down);
-        let down: Vec<LinkId> = links.iter().filter(|l| !links_before.contains(l)).copied().collect();
-        let up: Vec<LinkId> = links_before.iter().filter(|l| !links.contains(l)).copied().collect();
+        let links_before = previous
+            .as_ref()
+            .map_or(&[][..], |previous| &previous.links_down);
+        let down: Vec<LinkId> = links
+            .iter()
+            .filter(|l| !links_before.contains(l))
+            .copied()
+            .collect();
+        let up: Vec<LinkId> = links_before
+            .iter()
+            .filter(|l| !links.contains(l))
+            .copied()
+            .collect();
         if !down.is_empty() || !up.is_empty() {
-            notifications.push(Notification::Links { frontend: frontend.clone(), down, up });
+            notifications.push(Notification::Links {
+                frontend: frontend.clone(),
+                down,
+                up,
+            });
         }
         if previous.and_then(|previous| previous.relays_seen).as_ref()
             != latest.and_then(|report| report.relays_seen.as_ref())
@@ -103,11 +126,20 @@ impl Partners {
 
     /// Whether a partner may not yet know that it is one.
     pub(super) fn is_joining(&self, now: LocalTime, partner: &FrontendId) -> bool {
-        self.joined_at.get(partner).is_some_and(|at| now < *at + JOIN_TIME)
+        self.joined_at
+            .get(partner)
+            .is_some_and(|at| now < *at + JOIN_TIME)
     }
 
-    pub(super) fn service(&self, frontend: &FrontendId, link: LinkId, relay: Option<u128>) -> ServiceStatus {
-        let Some(report) = self.reports.get(frontend) else { return ServiceStatus::HEALTHY };
+    pub(super) fn service(
+        &self,
+        frontend: &FrontendId,
+        link: LinkId,
+        relay: Option<u128>,
+    ) -> ServiceStatus {
+        let Some(report) = self.reports.get(frontend) else {
+            return ServiceStatus::HEALTHY;
+        };
         let sees = |relay: u128| match &report.relays_seen {
             Some(relays) => relays.binary_search(&relay).is_ok(),
             None => true,
@@ -130,7 +162,10 @@ impl Partners {
         }
         let partner = partner?;
         let down = self.down_since.get(partner).copied();
-        down.into_iter().chain(self.disconnected_since).chain(stalled).min()
+        down.into_iter()
+            .chain(self.disconnected_since)
+            .chain(stalled)
+            .min()
     }
 }
 
@@ -151,30 +186,69 @@ mod tests {
     fn changes_notify_once_and_unknown_frontends_count_as_serving() {
         let mut partners = Partners::default();
         let fe = FrontendId::new("fe-b").unwrap();
-        assert_eq!(partners.service(&fe, LinkId(1), Some(7)), ServiceStatus::HEALTHY);
+        assert_eq!(
+            partners.service(&fe, LinkId(1), Some(7)),
+            ServiceStatus::HEALTHY
+        );
         let mut notifications = Vec::new();
-        partners.apply(LocalTime::ZERO, report(true, &[2, 1], Some(&[9, 7])), &mut notifications);
+        partners.apply(
+            LocalTime::ZERO,
+            report(true, &[2, 1], Some(&[9, 7])),
+            &mut notifications,
+        );
         assert_eq!(notifications.len(), 3, "{notifications:?}");
         let service = partners.service(&fe, LinkId(1), Some(7));
-        assert_eq!(service, ServiceStatus { is_link_up: false, ..ServiceStatus::HEALTHY });
+        assert_eq!(
+            service,
+            ServiceStatus {
+                is_link_up: false,
+                ..ServiceStatus::HEALTHY
+            }
+        );
         assert!(!partners.service(&fe, LinkId(3), Some(8)).sees_relay);
-        assert!(partners.service(&fe, LinkId(3), None).sees_relay, "a direct message");
+        assert!(
+            partners.service(&fe, LinkId(3), None).sees_relay,
+            "a direct message"
+        );
         notifications.clear();
-        partners.apply(LocalTime::ZERO, report(true, &[1, 2], Some(&[7, 9])), &mut notifications);
+        partners.apply(
+            LocalTime::ZERO,
+            report(true, &[1, 2], Some(&[7, 9])),
+            &mut notifications,
+        );
         assert_eq!(notifications, [], "the same in another order");
-        partners.apply(LocalTime::ZERO, report(true, &[1, 3], Some(&[7, 9])), &mut notifications);
-        let changed =
-            Notification::Links { frontend: fe.clone(), down: vec![LinkId(3)], up: vec![LinkId(2)] };
+        partners.apply(
+            LocalTime::ZERO,
+            report(true, &[1, 3], Some(&[7, 9])),
+            &mut notifications,
+        );
+        let changed = Notification::Links {
+            frontend: fe.clone(),
+            down: vec![LinkId(3)],
+            up: vec![LinkId(2)],
+        };
         assert_eq!(notifications, [changed]);
         notifications.clear();
-        partners.apply(LocalTime::ZERO, report(false, &[1, 3], None), &mut notifications);
+        partners.apply(
+            LocalTime::ZERO,
+            report(false, &[1, 3], None),
+            &mut notifications,
+        );
         assert_eq!(
             notifications,
             [
-                Notification::Liveness { frontend: fe.clone(), live: false },
-                Notification::Relays { frontend: fe.clone() }
+                Notification::Liveness {
+                    frontend: fe.clone(),
+                    live: false
+                },
+                Notification::Relays {
+                    frontend: fe.clone()
+                }
             ]
         );
-        assert!(partners.service(&fe, LinkId(2), Some(8)).sees_relay, "unknown again");
+        assert!(
+            partners.service(&fe, LinkId(2), Some(8)).sees_relay,
+            "unknown again"
+        );
     }
 }

@@ -37,7 +37,11 @@ impl Session {
             }));
         }
         if self.connection.take_resend() {
-            out.extend(self.batches.in_flight().map(|batch| ToStore::Batch(Arc::clone(batch))));
+            out.extend(
+                self.batches
+                    .in_flight()
+                    .map(|batch| ToStore::Batch(Arc::clone(batch))),
+            );
         }
     }
 
@@ -53,16 +57,27 @@ impl Session {
     /// Whether the store has applied a batch of this session that this process did not build. Its machine was then
     /// reverted to a snapshot that included its memory.
     pub(in crate::engine::leases) fn has_forgotten_batches(&self, welcome: &Welcome) -> bool {
-        let applied = self.in_flight().find(|batch| batch.sequence == welcome.applied_sequence);
-        let differs = applied.is_some_and(|batch| ![0, batch.nonce].contains(&welcome.applied_nonce));
-        (differs || welcome.applied_sequence > self.last_built()) && !is_off(Mechanism::RevertedFrontend)
+        let applied = self
+            .in_flight()
+            .find(|batch| batch.sequence == welcome.applied_sequence);
+        let differs =
+            applied.is_some_and(|batch| ![0, batch.nonce].contains(&welcome.applied_nonce));
+        (differs || welcome.applied_sequence > self.last_built())
+            && !is_off(Mechanism::RevertedFrontend)
     }
 
     /// Marks the session as reverted, continues numbering after `applied`, and returns the unanswered batches.
-    pub(in crate::engine::leases) fn mark_reverted(&mut self, applied: UpdateSeq) -> Vec<Arc<SessionBatch>> {
+    pub(in crate::engine::leases) fn mark_reverted(
+        &mut self,
+        applied: UpdateSeq,
+    ) -> Vec<Arc<SessionBatch>> {
         self.is_reverted = true;
         self.batches.next = applied.next();
-        self.batches.in_flight.drain(..).map(|sent| sent.batch).collect()
+        self.batches
+            .in_flight
+            .drain(..)
+            .map(|sent| sent.batch)
+            .collect()
     }
 
     /// Prepares for what follows Welcome: the missed events, or a load.
@@ -98,15 +113,17 @@ impl Session {
             self.events.sample(now, self.timing.margin(Duration::ZERO));
         }
         let serving = !is_handing_over && self.is_serving(network, now);
-        self.connection.take_heartbeat(now, serving).then(|| Heartbeat {
-            epoch: self.epoch,
-            network_version: network.version(),
-            dirty_leases: 0,
-            interfaces: self.connection.interfaces.clone(),
-            relays_seen: self.connection.relays_seen.clone(),
-            serving,
-            links: Vec::new(),
-        })
+        self.connection
+            .take_heartbeat(now, serving)
+            .then(|| Heartbeat {
+                epoch: self.epoch,
+                network_version: network.version(),
+                dirty_leases: 0,
+                interfaces: self.connection.interfaces.clone(),
+                relays_seen: self.connection.relays_seen.clone(),
+                serving,
+                links: Vec::new(),
+            })
     }
 
     /// Whether this frontend is loaded, in service, and autonomous for at least one pool if it needs any. Every
@@ -118,12 +135,18 @@ impl Session {
         let is_recovering = self.connection.reported_serving && self.is_catching_up(now);
         self.is_loaded()
             && self.is_in_service()
-            && (is_recovering || network.serves_without_pools() || network.pools().any(is_autonomous))
+            && (is_recovering
+                || network.serves_without_pools()
+                || network.pools().any(is_autonomous))
     }
 
     /// Sets the interface health and recently seen relays for future heartbeats. A change in an interface's usability
     /// is reported immediately (FO-206).
-    pub(crate) fn report_health(&mut self, interfaces: Vec<InterfaceHealth>, relays_seen: Vec<u128>) {
+    pub(crate) fn report_health(
+        &mut self,
+        interfaces: Vec<InterfaceHealth>,
+        relays_seen: Vec<u128>,
+    ) {
         self.connection.set_health(interfaces, relays_seen);
     }
 
@@ -142,7 +165,10 @@ impl Session {
             return None;
         }
         let heartbeat = self.connection.heartbeat_at();
-        Some(self.next_batch_at(network, ranges, queued, limits).map_or(heartbeat, |at| at.min(heartbeat)))
+        Some(
+            self.next_batch_at(network, ranges, queued, limits)
+                .map_or(heartbeat, |at| at.min(heartbeat)),
+        )
     }
 
     pub(in crate::engine::leases) fn apply_liveness(
@@ -165,13 +191,19 @@ impl Session {
     ) {
         // R4: the store may have acted on the old autonomy, so a longer one must not revive an expired deadline.
         let is_new = old.version() != network.version;
-        if is_new && old.pools().any(|p| self.time.deadline(p).is_some_and(|d| d <= now)) {
+        if is_new
+            && old
+                .pools()
+                .any(|p| self.time.deadline(p).is_some_and(|d| d <= now))
+        {
             self.time.end_autonomy();
         }
         self.timing = network.timing;
         for relationship in &network.relationships {
             if let Some(partner) = relationship.partner_of(&self.frontend)
-                && let Some(before) = old.network().and_then(|old| old.relationship(relationship.id))
+                && let Some(before) = old
+                    .network()
+                    .and_then(|old| old.relationship(relationship.id))
                 && before.has_partner(&self.frontend)
                 && !before.has_partner(partner)
             {
@@ -191,8 +223,13 @@ impl Session {
     }
 
     /// Removes the next batch that the store applied but whose response was lost.
-    pub(in crate::engine::leases) fn take_applied(&mut self, up_to: UpdateSeq) -> Option<Arc<SessionBatch>> {
-        self.batches.take_first(|first| first <= up_to).map(|(_, batch)| batch)
+    pub(in crate::engine::leases) fn take_applied(
+        &mut self,
+        up_to: UpdateSeq,
+    ) -> Option<Arc<SessionBatch>> {
+        self.batches
+            .take_first(|first| first <= up_to)
+            .map(|(_, batch)| batch)
     }
 
     /// Takes the time bound and the session's extension from a batch response.
@@ -204,9 +241,14 @@ impl Session {
         outcome: &BatchOutcome,
     ) {
         if self.batches.proves_time(outcome.sequence) {
-            self.time.tighten_bound(outcome.stamp, first_sent, now, &self.timing);
+            self.time
+                .tighten_bound(outcome.stamp, first_sent, now, &self.timing);
             if outcome.extended {
-                let from = if is_off(Mechanism::DeadlineFromSendTime) { now } else { first_sent };
+                let from = if is_off(Mechanism::DeadlineFromSendTime) {
+                    now
+                } else {
+                    first_sent
+                };
                 self.time.record_extension(from);
             }
         }
@@ -221,7 +263,11 @@ impl Session {
     pub(in crate::engine::leases) fn clock_jumped(&mut self, now: LocalTime, pause: Duration) {
         self.catch_up(now);
         // A store that can be reached would reveal a return to a snapshot.
-        let wait = if self.is_connected() { RESPONSE_TIMEOUT } else { Duration::ZERO };
+        let wait = if self.is_connected() {
+            RESPONSE_TIMEOUT
+        } else {
+            Duration::ZERO
+        };
         self.time.add_pause(pause, now + wait, &self.timing);
         self.batches.clock_jumped();
     }

@@ -17,7 +17,9 @@ impl Session {
         now: LocalTime,
         pool: PoolId,
     ) -> bool {
-        network.pool(pool).is_some_and(|pool| self.time.lead_time(now, pool) > Lifetime::ZERO)
+        network
+            .pool(pool)
+            .is_some_and(|pool| self.time.lead_time(now, pool) > Lifetime::ZERO)
     }
 
     /// R3 with the MCLT that R4 allows now; `None` if no time may be promised.
@@ -31,12 +33,21 @@ impl Session {
         let now_at_most = self.cluster_time_at_most(now)?;
         let mclt = self.time.lead_time(now, pool);
         let (preferred, valid) = pool.desired(lifetimes);
-        let desired = DesiredLifetimes { preferred, valid, mclt, timers: pool.timers };
+        let desired = DesiredLifetimes {
+            preferred,
+            valid,
+            mclt,
+            timers: pool.timers,
+        };
         Some(promise(now_at_most, acked_until, desired)).filter(|p| p.valid > Lifetime::ZERO)
     }
 
     /// Records that a Reply depends on this pool's autonomy.
-    pub(in crate::engine::leases) fn use_autonomy(&mut self, pool: &Pool, effects: &mut ReplyEffects) {
+    pub(in crate::engine::leases) fn use_autonomy(
+        &mut self,
+        pool: &Pool,
+        effects: &mut ReplyEffects,
+    ) {
         self.time.use_autonomy(pool, effects);
     }
 
@@ -62,7 +73,12 @@ impl Session {
 
     /// R4's final check for a pending reply: it was computed by this session, at most `send` ago, and its deadline
     /// has not passed. On success it joins the current batch of Replies, which inherits its time limits.
-    pub(crate) fn may_release(&mut self, now: LocalTime, computed: LocalTime, wait: &CommitWait) -> bool {
+    pub(crate) fn may_release(
+        &mut self,
+        now: LocalTime,
+        computed: LocalTime,
+        wait: &CommitWait,
+    ) -> bool {
         wait.epoch == self.epoch() && self.time.join(now, computed, wait.deadline, &self.timing)
     }
 }

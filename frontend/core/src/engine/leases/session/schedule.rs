@@ -44,7 +44,10 @@ pub(in crate::engine::leases) struct Queued {
 
 impl Session {
     pub(in crate::engine::leases) fn updates_in_flight(&self) -> usize {
-        self.batches.in_flight().map(|batch| batch.updates.len() + batch.fixed.len()).sum()
+        self.batches
+            .in_flight()
+            .map(|batch| batch.updates.len() + batch.fixed.len())
+            .sum()
     }
 
     /// How many ranges the unanswered batches request.
@@ -73,7 +76,10 @@ impl Session {
         limits: &Limits,
     ) {
         let (batches, interval) = (&mut self.batches, limits.batch_delay_max);
-        let elapsed = batches.last_sent.replace(now).map_or(Duration::ZERO, |at| now.saturating_since(at));
+        let elapsed = batches
+            .last_sent
+            .replace(now)
+            .map_or(Duration::ZERO, |at| now.saturating_since(at));
         batches.bucket = (batches.bucket.saturating_sub(elapsed) + interval).min(interval * BURST);
         batches.is_urgent = false;
         batches.next = batches.next.next();
@@ -82,16 +88,26 @@ impl Session {
         if batch.closing {
             self.stop = Stop::Closing;
         }
-        self.batches.in_flight.push_back(InFlight { first_sent: now, batch, sent_before });
+        self.batches.in_flight.push_back(InFlight {
+            first_sent: now,
+            batch,
+            sent_before,
+        });
     }
 
     /// Unanswered batches, in sequence order.
-    pub(in crate::engine::leases) fn in_flight(&self) -> impl DoubleEndedIterator<Item = &Arc<SessionBatch>> {
+    pub(in crate::engine::leases) fn in_flight(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = &Arc<SessionBatch>> {
         self.batches.in_flight()
     }
 
     /// Whether the session needs a batch even if there is nothing to report.
-    pub(in crate::engine::leases) fn needs_batch(&self, network: &OwnNetwork, now: LocalTime) -> bool {
+    pub(in crate::engine::leases) fn needs_batch(
+        &self,
+        network: &OwnNetwork,
+        now: LocalTime,
+    ) -> bool {
         self.needs_time_bound(now)
             || self.needs_batch_to_catch_up()
             || self.extend_at(network).is_some_and(|at| at <= now)
@@ -108,14 +124,37 @@ impl Session {
         if !self.may_build_batch() || self.is_stopping() {
             return None;
         }
-        let retry = if self.is_in_service() { ranges.next_retry() } else { None };
-        [self.flush_at(queued, limits), self.extend_at(network), retry].into_iter().flatten().min()
+        let retry = if self.is_in_service() {
+            ranges.next_retry()
+        } else {
+            None
+        };
+        [
+            self.flush_at(queued, limits),
+            self.extend_at(network),
+            retry,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// When the queued updates or an acknowledgement are due.
-    pub(in crate::engine::leases) fn flush_at(&self, queued: Queued, limits: &Limits) -> Option<LocalTime> {
-        let ready = if queued.updates > 0 { LocalTime::ZERO } else { self.events.ack_at()? };
-        Some(self.batches.last_sent.map_or(ready, |at| ready.max(at + self.gather_for(queued, limits))))
+    pub(in crate::engine::leases) fn flush_at(
+        &self,
+        queued: Queued,
+        limits: &Limits,
+    ) -> Option<LocalTime> {
+        let ready = if queued.updates > 0 {
+            LocalTime::ZERO
+        } else {
+            self.events.ack_at()?
+        };
+        Some(
+            self.batches
+                .last_sent
+                .map_or(ready, |at| ready.max(at + self.gather_for(queued, limits))),
+        )
     }
 
     /// The time from the last batch to the next.
@@ -134,7 +173,11 @@ impl Session {
             };
         }
         let until_room = (batches.bucket + interval).saturating_sub(interval * BURST);
-        if queued.updates >= MANY_UPDATES { until_room.min(interval / 2) } else { until_room }
+        if queued.updates >= MANY_UPDATES {
+            until_room.min(interval / 2)
+        } else {
+            until_room
+        }
     }
 
     /// When a batch is next due to extend the session, or to keep a superseded one alive.
@@ -151,8 +194,12 @@ impl Session {
     /// Whether cluster time has no bound, and no in-flight batch will supply one.
     fn needs_time_bound(&self, now: LocalTime) -> bool {
         let batches = &self.batches;
-        let is_in_flight =
-            || batches.in_flight().next_back().is_some_and(|b| batches.proves_time(b.sequence));
+        let is_in_flight = || {
+            batches
+                .in_flight()
+                .next_back()
+                .is_some_and(|b| batches.proves_time(b.sequence))
+        };
         self.cluster_time_at_most(now).is_none() && !is_in_flight()
     }
 
@@ -181,7 +228,11 @@ impl Session {
 
     /// Records that all leases are loaded as of `index` or later. The load may include ended leases, which the store
     /// frees only after this session's acknowledgement.
-    pub(in crate::engine::leases) fn mark_load_read(&mut self, dirty: &mut DirtyQueue, index: LogIndex) {
+    pub(in crate::engine::leases) fn mark_load_read(
+        &mut self,
+        dirty: &mut DirtyQueue,
+        index: LogIndex,
+    ) {
         (self.is_loaded, self.knows_all) = (true, true);
         let read = self.events.read.max(index);
         (self.events.read, self.events.awaited) = (read, read);
@@ -201,6 +252,10 @@ impl Session {
 
     /// The event that the next batch acknowledges.
     pub(in crate::engine::leases) fn acked_index(&self, holds_back: bool) -> LogIndex {
-        if holds_back { self.events.acknowledged } else { self.events.acknowledgeable }
+        if holds_back {
+            self.events.acknowledged
+        } else {
+            self.events.acknowledgeable
+        }
     }
 }

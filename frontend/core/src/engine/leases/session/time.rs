@@ -57,8 +57,9 @@ impl SessionTime {
         now: LocalTime,
         timing: &Timing,
     ) {
-        let tighter =
-            self.now_at_most(now, timing).is_none_or(|known| bound(stamp, first_sent, now, timing) < known);
+        let tighter = self
+            .now_at_most(now, timing)
+            .is_none_or(|known| bound(stamp, first_sent, now, timing) < known);
         if tighter {
             (self.proof, self.suspended_until) = (Some((stamp, first_sent)), LocalTime::ZERO);
         }
@@ -66,12 +67,21 @@ impl SessionTime {
 
     /// Records that the store extended the session in response to a batch first sent at `first_sent`.
     pub(super) fn record_extension(&mut self, first_sent: LocalTime) {
-        self.extended_from = Some(self.extended_from.map_or(first_sent, |known| known.max(first_sent)));
+        self.extended_from = Some(
+            self.extended_from
+                .map_or(first_sent, |known| known.max(first_sent)),
+        );
     }
 
     /// Accounts for time that the local clock may have missed. Replies already computed are not sent.
-    pub(super) fn add_pause(&mut self, pause: Duration, suspended_until: LocalTime, timing: &Timing) {
-        (self.batch_started, self.suspended_until) = (None, suspended_until.max(self.suspended_until));
+    pub(super) fn add_pause(
+        &mut self,
+        pause: Duration,
+        suspended_until: LocalTime,
+        timing: &Timing,
+    ) {
+        (self.batch_started, self.suspended_until) =
+            (None, suspended_until.max(self.suspended_until));
         if pause > PAUSE_MAX {
             (self.proof, self.extended_from) = (None, None);
             return;
@@ -100,7 +110,11 @@ impl SessionTime {
     pub(in crate::engine::leases) fn deadline(&self, pool: &Pool) -> Option<LocalTime> {
         let from = self.extended_from?;
         let is_unlimited = pool.autonomy == Duration::MAX || is_off(Mechanism::AutonomyDeadline);
-        Some(if is_unlimited { LocalTime::NEVER } else { from + pool.autonomy })
+        Some(if is_unlimited {
+            LocalTime::NEVER
+        } else {
+            from + pool.autonomy
+        })
     }
 
     /// Whether the session is before its autonomy deadline for a pool.
@@ -111,7 +125,11 @@ impl SessionTime {
     /// How far a lease may run past `acked_until` if it is promised now: the pool's MCLT before the deadline, zero
     /// after it.
     pub(in crate::engine::leases) fn lead_time(&self, now: LocalTime, pool: &Pool) -> Lifetime {
-        if self.is_before_deadline(now, pool) { pool.mclt } else { Lifetime::ZERO }
+        if self.is_before_deadline(now, pool) {
+            pool.mclt
+        } else {
+            Lifetime::ZERO
+        }
     }
 
     /// Records that a Reply in the current batch depends on this pool's autonomy.
@@ -130,7 +148,9 @@ impl SessionTime {
         deadline: LocalTime,
         timing: &Timing,
     ) -> bool {
-        let Some(started) = self.batch_started else { return false };
+        let Some(started) = self.batch_started else {
+            return false;
+        };
         if now.saturating_since(computed) > send_margin(timing) || now >= deadline {
             return false;
         }
@@ -147,8 +167,14 @@ impl SessionTime {
 
     /// The exclusive deadline for passing the batch to the kernel.
     pub(super) fn send_before(&self, timing: &Timing) -> LocalTime {
-        let Some(started) = self.batch_started else { return LocalTime::ZERO };
-        let margin = if is_off(Mechanism::SendDeadline) { Duration::MAX } else { send_margin(timing) };
+        let Some(started) = self.batch_started else {
+            return LocalTime::ZERO;
+        };
+        let margin = if is_off(Mechanism::SendDeadline) {
+            Duration::MAX
+        } else {
+            send_margin(timing)
+        };
         (started + margin + Duration::from_nanos(1)).min(self.earliest_deadline_used)
     }
 }
@@ -157,7 +183,10 @@ fn bound(stamp: ClusterTime, sent: LocalTime, now: LocalTime, timing: &Timing) -
     let elapsed = now.saturating_since(sent);
     // Cluster time counts whole milliseconds. Rounding down would break the upper bound.
     let up = Duration::from_millis(u64::from(!elapsed.subsec_nanos().is_multiple_of(1_000_000)));
-    stamp + elapsed.saturating_add(timing.drift(elapsed)).saturating_add(up)
+    stamp
+        + elapsed
+            .saturating_add(timing.drift(elapsed))
+            .saturating_add(up)
 }
 
 /// The part of the safety margin allotted to sending.
@@ -175,14 +204,26 @@ mod tests {
         let mut time = SessionTime::default();
         assert_eq!(time.now_at_most(at(0), &timing), None);
         time.tighten_bound(ClusterTime::from_millis(5000), at(1000), at(3000), &timing);
-        assert_eq!(time.now_at_most(at(3000), &timing), Some(ClusterTime::from_millis(7002)));
+        assert_eq!(
+            time.now_at_most(at(3000), &timing),
+            Some(ClusterTime::from_millis(7002))
+        );
         // A slow response gives a looser bound.
         time.tighten_bound(ClusterTime::from_millis(9000), at(1000), at(3000), &timing);
-        assert_eq!(time.now_at_most(at(3000), &timing), Some(ClusterTime::from_millis(7002)));
+        assert_eq!(
+            time.now_at_most(at(3000), &timing),
+            Some(ClusterTime::from_millis(7002))
+        );
         time.tighten_bound(ClusterTime::from_millis(6900), at(3000), at(3000), &timing);
-        assert_eq!(time.now_at_most(at(3000), &timing), Some(ClusterTime::from_millis(6900)));
+        assert_eq!(
+            time.now_at_most(at(3000), &timing),
+            Some(ClusterTime::from_millis(6900))
+        );
         // Fractions of a millisecond round up.
         let later = LocalTime::from_nanos(3_000_000_001);
-        assert_eq!(time.now_at_most(later, &timing), Some(ClusterTime::from_millis(6901)));
+        assert_eq!(
+            time.now_at_most(later, &timing),
+            Some(ClusterTime::from_millis(6901))
+        );
     }
 }

@@ -8,8 +8,14 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::Prefix;
 
 fn fixed_acceptor(reservation: &Reservation) -> Option<Acceptor<'_>> {
-    let lease = reservation.lease.as_deref().filter(|lease| lease.state == LeaseState::Active)?;
-    let extra = lease.extra.as_ref().filter(|extra| extra.reconfigure() && extra.relay().is_some())?;
+    let lease = reservation
+        .lease
+        .as_deref()
+        .filter(|lease| lease.state == LeaseState::Active)?;
+    let extra = lease
+        .extra
+        .as_ref()
+        .filter(|extra| extra.reconfigure() && extra.relay().is_some())?;
     Some(Acceptor {
         prefix: lease.prefix,
         pool: lease.pool,
@@ -48,7 +54,11 @@ impl LeaseTable {
 
     /// Like [`LeaseTable::acceptor_at`], but by address or prefix.
     pub(crate) fn acceptor(&self, prefix: Prefix) -> Option<Acceptor<'_>> {
-        let fixed = self.records.reservations.get(prefix).and_then(fixed_acceptor);
+        let fixed = self
+            .records
+            .reservations
+            .get(prefix)
+            .and_then(fixed_acceptor);
         fixed.or_else(|| self.acceptor_at(self.records.find(prefix)?))
     }
 }

@@ -3,7 +3,9 @@
 use super::LeaseTable;
 use crate::engine::leases::ranges::Vacancy;
 use crate::engine::leases::records::NewAssignment;
-use leasehold_proto::lease::{Confirmation, LeaseExtra, LeaseState, LeaseUpdate, StoredExtra, UpdateKind};
+use leasehold_proto::lease::{
+    Confirmation, LeaseExtra, LeaseState, LeaseUpdate, StoredExtra, UpdateKind,
+};
 use leasehold_proto::lifetimes::Promise;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{BindingKey, Prefix};
@@ -28,14 +30,25 @@ impl LeaseTable {
         if let Some(ranges) = self.ranges.pool_mut(pool) {
             ranges.demand.created(now);
         }
-        self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ack_until, with_extra);
+        self.dirty.enqueue(
+            &mut self.records,
+            at,
+            UpdateKind::Promise,
+            ack_until,
+            with_extra,
+        );
         at
     }
 
     /// Passes a lease to another client on its line. The caller must extend it next.
     pub(in crate::engine::leases) fn take_over(&mut self, at: u32, binding: &BindingKey) {
-        let Some(record) = self.records.get(at) else { return };
-        let extra = LeaseExtra::with_first_binding(record.extra().map(StoredExtra::unpack), record.origin());
+        let Some(record) = self.records.get(at) else {
+            return;
+        };
+        let extra = LeaseExtra::with_first_binding(
+            record.extra().map(StoredExtra::unpack),
+            record.origin(),
+        );
         self.records.set_binding(at, binding, LeaseState::Active);
         self.records.set_extra(at, extra.as_ref());
     }
@@ -52,23 +65,42 @@ impl LeaseTable {
         record.extend(promise, contact);
         let first_binding = record.first_binding();
         self.records.set_state(at, LeaseState::Active);
-        let extra = extra.and_then(|extra| LeaseExtra::with_first_binding(Some(extra), first_binding));
+        let extra =
+            extra.and_then(|extra| LeaseExtra::with_first_binding(Some(extra), first_binding));
         let has_changed = extra.is_some_and(|extra| self.records.set_extra(at, Some(&extra)));
         // The store may have the lease under any client of the line, and recognises it by its first binding.
         let with_extra = has_changed || first_binding != 0;
-        self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, promise.ack_until, with_extra);
+        self.dirty.enqueue(
+            &mut self.records,
+            at,
+            UpdateKind::Promise,
+            promise.ack_until,
+            with_extra,
+        );
         Some(())
     }
 
     /// R11: confirms a restored lease, and reports that by repeating its last promise.
     pub(in crate::engine::leases) fn confirm_restored(&mut self, at: u32) {
         self.records.set_confirmation(at, Confirmation::Confirmed);
-        self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ClusterTime::ZERO, false);
+        self.dirty.enqueue(
+            &mut self.records,
+            at,
+            UpdateKind::Promise,
+            ClusterTime::ZERO,
+            false,
+        );
     }
 
     pub(in crate::engine::leases) fn replace_extra(&mut self, at: u32, extra: &LeaseExtra) {
         self.records.set_extra(at, Some(extra));
-        self.dirty.enqueue(&mut self.records, at, UpdateKind::Promise, ClusterTime::ZERO, true);
+        self.dirty.enqueue(
+            &mut self.records,
+            at,
+            UpdateKind::Promise,
+            ClusterTime::ZERO,
+            true,
+        );
     }
 
     pub(in crate::engine::leases) fn mark_requested(&mut self, prefix: Prefix) {

@@ -14,7 +14,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl LeaseTable {
-    pub(in crate::engine::leases) fn configure(&mut self, session: &mut Session, network: &Arc<Network>) {
+    pub(in crate::engine::leases) fn configure(
+        &mut self,
+        session: &mut Session,
+        network: &Arc<Network>,
+    ) {
         let own = OwnNetwork::new(Arc::clone(network), session.frontend());
         let before = std::mem::replace(&mut self.network, own);
         self.records.count_ports(self.network.all_limits());
@@ -34,15 +38,25 @@ impl LeaseTable {
 
     /// Drops stale records of newly joined relationships. Their addresses may have been reassigned while this
     /// frontend was not a partner. The load or a client lookup fetches them again.
-    fn drop_stale_joined_leases(&mut self, session: &mut Session, before: &BTreeSet<RelationshipId>) {
-        let joined = self.network.pools().filter(|pool| !before.contains(&pool.relationship));
+    fn drop_stale_joined_leases(
+        &mut self,
+        session: &mut Session,
+        before: &BTreeSet<RelationshipId>,
+    ) {
+        let joined = self
+            .network
+            .pools()
+            .filter(|pool| !before.contains(&pool.relationship));
         let joined: BTreeSet<PoolId> = joined.map(|pool| pool.id).collect();
         if joined.is_empty() {
             return;
         }
         let mut dropped_any = false;
         for at in 0..self.records.end() {
-            let in_joined_pool = self.records.get(at).is_some_and(|record| joined.contains(&record.pool()));
+            let in_joined_pool = self
+                .records
+                .get(at)
+                .is_some_and(|record| joined.contains(&record.pool()));
             if in_joined_pool && self.records.is_unconfirmed(at) {
                 self.drop_record(at);
                 dropped_any = true;
@@ -59,14 +73,20 @@ impl LeaseTable {
     /// lease, and the store resends it if it still exists.
     fn move_all_to_successors(&mut self, before: &OwnNetwork) {
         for at in 0..self.records.end() {
-            let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced())) else {
+            let Some((pool, is_synced)) = self.records.get(at).map(|r| (r.pool(), r.is_synced()))
+            else {
                 continue;
             };
-            let Some(successor) = self.successor_of(at) else { continue };
+            let Some(successor) = self.successor_of(at) else {
+                continue;
+            };
             match before.pool(pool) {
                 Some(old) => {
                     self.records.set_pool(at, successor);
-                    if self.network.pool(successor).is_some_and(|pool| pool.relationship != old.relationship)
+                    if self
+                        .network
+                        .pool(successor)
+                        .is_some_and(|pool| pool.relationship != old.relationship)
                     {
                         self.drop_reconfigure_key(at);
                     }
@@ -79,7 +99,11 @@ impl LeaseTable {
 
     /// Drops the Reconfigure key: the lease has moved to another logical server, for which its client has no key.
     fn drop_reconfigure_key(&mut self, at: u32) {
-        let extra = self.records.get(at).and_then(Record::extra).filter(|extra| extra.reconfigure());
+        let extra = self
+            .records
+            .get(at)
+            .and_then(Record::extra)
+            .filter(|extra| extra.reconfigure());
         if let Some(extra) = extra.map(|extra| extra.unpack().without_key()) {
             self.records.set_extra(at, Some(&extra));
         }

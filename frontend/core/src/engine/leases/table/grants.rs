@@ -19,7 +19,10 @@ impl LeaseTable {
         range: &RangeRecord,
         notifications: &mut Vec<Notification>,
     ) {
-        if self.ranges.apply(now, range, session.epoch(), session.is_loaded()) {
+        if self
+            .ranges
+            .apply(now, range, session.epoch(), session.is_loaded())
+        {
             self.mark_registered_slots(range.range);
             // One entry may grant dozens of ranges. Notify once, so that waiting messages are rechecked only once.
             let granted = Notification::RangeGranted(range.range.pool);
@@ -30,21 +33,35 @@ impl LeaseTable {
     }
 
     /// Releases kept slots whose affinity has expired. Cheap if none is due.
-    pub(in crate::engine::leases) fn release_kept(&mut self, session: &Session, now: LocalTime, budget: u32) {
+    pub(in crate::engine::leases) fn release_kept(
+        &mut self,
+        session: &Session,
+        now: LocalTime,
+        budget: u32,
+    ) {
         if !self.ranges.keeps_any() {
             return;
         }
-        let Some(now) = session.cluster_time_at_most(now) else { return };
+        let Some(now) = session.cluster_time_at_most(now) else {
+            return;
+        };
         let records = &self.records;
-        self.ranges.release_kept(now, budget, &|prefix| records.vacancy(prefix));
+        self.ranges
+            .release_kept(now, budget, &|prefix| records.vacancy(prefix));
     }
 
     /// Ranges with dirty or in-flight updates. `None` means that no range can be returned now: there are too many
     /// updates to scan, or one lies past the end of a shrunk pool, possibly in a truncated range.
-    pub(in crate::engine::leases) fn busy_ranges(&self, session: &Session) -> Option<BTreeSet<RangeId>> {
+    pub(in crate::engine::leases) fn busy_ranges(
+        &self,
+        session: &Session,
+    ) -> Option<BTreeSet<RangeId>> {
         let pending = self.pending_leases(session, QUEUED_MAX)?;
-        let configured = pending.filter_map(|(pool, prefix)| Some((self.network.pool(pool)?, prefix)));
-        configured.map(|(pool, prefix)| pool.range_of(prefix)).collect()
+        let configured =
+            pending.filter_map(|(pool, prefix)| Some((self.network.pool(pool)?, prefix)));
+        configured
+            .map(|(pool, prefix)| pool.range_of(prefix))
+            .collect()
     }
 
     /// The leases with queued or in-flight updates; `None` if more than `max` are queued.
@@ -53,9 +70,13 @@ impl LeaseTable {
         session: &Session,
         max: usize,
     ) -> Option<impl Iterator<Item = (PoolId, Prefix)>> {
-        let dirty =
-            self.dirty.records().filter_map(|at| self.records.get(at)).map(|r| (r.pool(), r.prefix()));
+        let dirty = self
+            .dirty
+            .records()
+            .filter_map(|at| self.records.get(at))
+            .map(|r| (r.pool(), r.prefix()));
         let sent = session.in_flight().flat_map(|batch| &batch.updates);
-        (self.dirty.len() <= max).then(|| dirty.chain(sent.map(|update| (update.pool, update.prefix))))
+        (self.dirty.len() <= max)
+            .then(|| dirty.chain(sent.map(|update| (update.pool, update.prefix))))
     }
 }

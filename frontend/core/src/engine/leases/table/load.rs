@@ -22,11 +22,16 @@ impl LeaseTable {
     pub(in crate::engine::leases) fn reset(&mut self, session: &Session) {
         self.records.clear_leases();
         // Newest first, so that the latest update for an address wins.
-        for update in session.in_flight().rev().flat_map(|b| b.registrations.iter().rev()) {
+        for update in session
+            .in_flight()
+            .rev()
+            .flat_map(|b| b.registrations.iter().rev())
+        {
             self.records.registered.requeue(update);
         }
         self.dirty.clear();
-        self.ranges.reset(self.network.pools_with_special_addresses());
+        self.ranges
+            .reset(self.network.pools_with_special_addresses());
         self.sweep_from = None;
     }
 
@@ -90,7 +95,9 @@ impl LeaseTable {
         if !session.is_loaded() {
             return;
         }
-        let Some(cluster_now) = session.cluster_time_at_most(now) else { return };
+        let Some(cluster_now) = session.cluster_time_at_most(now) else {
+            return;
+        };
         for at in indexes {
             let is_obsolete = self.records.get(at).is_some_and(|record| {
                 record.is_synced()

@@ -26,20 +26,28 @@ impl LeaseTable {
     /// If the other client's lease arrives before ours is reported, the store never sees the conflict. It then
     /// appears in `leasehold_frontend_conflicts_total` but not in `leasehold conflicts`.
     fn merge(&mut self, session: &Session, at: u32, lease: &Lease) {
-        let Some(known) = self.records.confirm(at).filter(|known| *known <= lease.version) else { return };
+        let Some(known) = self
+            .records
+            .confirm(at)
+            .filter(|known| *known <= lease.version)
+        else {
+            return;
+        };
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);
         if self.dirty.has_pending_promise(&self.records, at) {
-            let is_same_assignment = self
-                .records
-                .get(at)
-                .is_some_and(|record| record.is_same_assignment(&lease.binding, lease.extra.as_ref()));
+            let is_same_assignment = self.records.get(at).is_some_and(|record| {
+                record.is_same_assignment(&lease.binding, lease.extra.as_ref())
+            });
             if is_same_assignment || lease.state == LeaseState::Free {
-                let with_extra = is_same_client && !self.dirty.has_unreported_extra(&self.records, at);
+                let with_extra =
+                    is_same_client && !self.dirty.has_unreported_extra(&self.records, at);
                 return self.records.merge_keeping_promise(at, lease, with_extra);
             }
             // R8: the lease committed first wins.
             self.counts.conflicts += 1;
-        } else if is_same_client && self.dirty.has_pending_end(&self.records, at) && self.is_ended_locally(at)
+        } else if is_same_client
+            && self.dirty.has_pending_end(&self.records, at)
+            && self.is_ended_locally(at)
         {
             // This session's Release or Decline is pending, and it has seen no extension since.
             let is_newer = lease.version > known;
@@ -56,7 +64,9 @@ impl LeaseTable {
     /// Whether the lease is still ended locally. False if this session ended it and then saw another session extend
     /// it: the store will refuse that end, so its record wins.
     fn is_ended_locally(&self, at: u32) -> bool {
-        self.records.get(at).is_some_and(|r| r.state() != LeaseState::Active)
+        self.records
+            .get(at)
+            .is_some_and(|r| r.state() != LeaseState::Active)
     }
 
     /// Drops a newly freed record if its link's free records exceed the lease limit. The store does the same.
@@ -79,8 +89,16 @@ impl LeaseTable {
         prefix: Prefix,
         as_of: LogIndex,
     ) {
-        let Some(at) = self.records.find(prefix) else { return };
-        let Some(record) = self.records.get(at).filter(|r| r.state() == LeaseState::Free) else { return };
+        let Some(at) = self.records.find(prefix) else {
+            return;
+        };
+        let Some(record) = self
+            .records
+            .get(at)
+            .filter(|r| r.state() == LeaseState::Free)
+        else {
+            return;
+        };
         // Keep the record during a load, because an older version of it may still arrive.
         if record.is_synced() && session.is_loaded() && record.version() <= as_of {
             self.drop_record(at);

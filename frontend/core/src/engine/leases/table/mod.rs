@@ -113,18 +113,28 @@ impl LeaseTable {
 
     /// Who owns the range of an address or prefix.
     pub(super) fn owner_of(&self, session: &Session, prefix: Prefix) -> Owner<'_> {
-        let range = self.network.pool_of(prefix).and_then(|pool| pool.range_of(prefix));
-        range.map_or(Owner::Nobody, |range| self.ranges.owner_of(range, session.epoch(), session.frontend()))
+        let range = self
+            .network
+            .pool_of(prefix)
+            .and_then(|pool| pool.range_of(prefix));
+        range.map_or(Owner::Nobody, |range| {
+            self.ranges
+                .owner_of(range, session.epoch(), session.frontend())
+        })
     }
 
     /// PD-14: whether a lease is outside all pools because its pool was removed or shrunk. Such a lease is left to
     /// expire, and its client gets a new one.
     pub(crate) fn is_orphaned(&self, prefix: Prefix) -> bool {
-        self.records.of(prefix).is_some_and(|record| !self.network.pool_contains(record.pool(), prefix))
+        self.records
+            .of(prefix)
+            .is_some_and(|record| !self.network.pool_contains(record.pool(), prefix))
     }
 
     fn drop_record(&mut self, at: u32) {
-        let Some(prefix) = self.records.get(at).map(Record::prefix) else { return };
+        let Some(prefix) = self.records.get(at).map(Record::prefix) else {
+            return;
+        };
         let before = self.records.vacancy(prefix);
         self.dirty.withdraw(&mut self.records, at);
         self.records.remove(at);
@@ -142,14 +152,29 @@ impl LeaseTable {
     }
 
     /// Changes a prefix's reservation and updates the vacancy of the affected slots.
-    pub(super) fn change_reservations(&mut self, prefix: Prefix, change: impl FnOnce(&mut Reservations)) {
-        let pools = self.network.network().into_iter().flat_map(|network| network.pools_at(prefix));
+    pub(super) fn change_reservations(
+        &mut self,
+        prefix: Prefix,
+        change: impl FnOnce(&mut Reservations),
+    ) {
+        let pools = self
+            .network
+            .network()
+            .into_iter()
+            .flat_map(|network| network.pools_at(prefix));
         let slots = pools.flat_map(|pool| {
-            let slots = pool.geometry.slots_between(prefix.bits(), prefix.last_bits());
-            slots.into_iter().flat_map(|(first, last)| first..=last).map(|slot| pool.geometry.prefix_at(slot))
+            let slots = pool
+                .geometry
+                .slots_between(prefix.bits(), prefix.last_bits());
+            slots
+                .into_iter()
+                .flat_map(|(first, last)| first..=last)
+                .map(|slot| pool.geometry.prefix_at(slot))
         });
-        let before: SmallVec<[_; 1]> =
-            slots.take(MARKED_MAX).map(|slot| (slot, self.records.vacancy(slot))).collect();
+        let before: SmallVec<[_; 1]> = slots
+            .take(MARKED_MAX)
+            .map(|slot| (slot, self.records.vacancy(slot)))
+            .collect();
         change(&mut self.records.reservations);
         for (slot, vacancy) in before {
             self.sync_vacancy(slot, vacancy);

@@ -29,7 +29,9 @@ impl LeaseTable {
             }
             return;
         }
-        let Some(at) = self.records.find(update.prefix) else { return };
+        let Some(at) = self.records.find(update.prefix) else {
+            return;
+        };
         if !self.records.finish_update(at, update.kind, &update.binding) {
             return;
         }
@@ -46,7 +48,10 @@ impl LeaseTable {
         let created = session.creation_index(index);
         // Newer extra fields may have been queued since the update was sent.
         let with_extra = !self.dirty.has_unreported_extra(&self.records, at);
-        if !self.records.apply_accepted(at, update, index, created, with_extra) {
+        if !self
+            .records
+            .apply_accepted(at, update, index, created, with_extra)
+        {
             self.records.revert_state(at);
         }
     }
@@ -56,7 +61,9 @@ impl LeaseTable {
             // The lease's queued updates depend on the refused promise.
             self.dirty.withdraw(&mut self.records, at);
         }
-        let Some(record) = self.records.get(at) else { return };
+        let Some(record) = self.records.get(at) else {
+            return;
+        };
         if record.has_promise_in_flight() {
             return;
         }

@@ -36,15 +36,21 @@ impl LeaseTable {
     ) -> Result<(), NoRegistration> {
         let is_other_client = |lease| !self.is_delegated_to(lease, link, duid);
         if self.leases_covering(address).any(is_other_client)
-            || self.records.reservations.get(Prefix::address(address)).is_some()
+            || self
+                .records
+                .reservations
+                .get(Prefix::address(address))
+                .is_some()
         {
-            self.registration_log.push(RegistrationOutcome::Leased, address, link);
+            self.registration_log
+                .push(RegistrationOutcome::Leased, address, link);
             return Err(NoRegistration::Leased);
         }
         let duid = Duid::new(duid).map_err(|_| NoRegistration::Unavailable)?;
         let known = self.records.registered.get(address);
         let is_active = known.is_some_and(|entry| entry.valid_until > ClusterTime::ZERO);
-        let is_same_client = known.is_some_and(|entry| entry.duid == duid && entry.link == link) && is_active;
+        let is_same_client =
+            known.is_some_and(|entry| entry.duid == duid && entry.link == link) && is_active;
         let valid_until = now.after_lifetime(valid);
         if valid == Lifetime::ZERO && !is_same_client {
             // There is no registration to end. For the client the result is the same.
@@ -54,17 +60,29 @@ impl LeaseTable {
             self.change_registration(address, |registered| registered.end(address));
             return Ok(());
         }
-        let is_other_client = known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
+        let is_other_client =
+            known.is_some_and(|entry| entry.duid != duid && entry.valid_until > now);
         match (is_other_client, is_same_client) {
-            (true, _) => self.registration_log.push(RegistrationOutcome::TakenOver, address, link),
-            (false, false) => self.registration_log.push(RegistrationOutcome::Registered, address, link),
+            (true, _) => self
+                .registration_log
+                .push(RegistrationOutcome::TakenOver, address, link),
+            (false, false) => {
+                self.registration_log
+                    .push(RegistrationOutcome::Registered, address, link)
+            }
             // Refreshes are not logged.
             (false, true) => {}
         }
         if !is_same_client {
             self.make_room_for_registration(link, limits, &duid)?;
         }
-        let update = RegistrationUpdate { address, link, duid, valid_until, extra };
+        let update = RegistrationUpdate {
+            address,
+            link,
+            duid,
+            valid_until,
+            extra,
+        };
         self.change_registration(address, |registered| registered.put(&update));
         Ok(())
     }
@@ -95,7 +113,9 @@ impl LeaseTable {
     }
 
     pub(in crate::engine::leases) fn apply_registration(&mut self, registration: &Registration) {
-        self.change_registration(registration.address, |registered| registered.apply(registration));
+        self.change_registration(registration.address, |registered| {
+            registered.apply(registration)
+        });
     }
 
     /// Drops the registrations that the completed load did not include.
@@ -109,33 +129,63 @@ impl LeaseTable {
 
     /// Marks registered addresses in a newly granted range as taken, although they were never leased.
     pub(super) fn mark_registered_slots(&mut self, range: RangeId) {
-        let Some(pool) = self.network.pool(range.pool).filter(|pool| pool.kind == IaKind::Na) else { return };
-        let Some((first, last)) = pool.geometry.slots_of(range.index) else { return };
-        let (first, last) = (pool.geometry.prefix_at(first).bits(), pool.geometry.prefix_at(last).bits());
+        let Some(pool) = self
+            .network
+            .pool(range.pool)
+            .filter(|pool| pool.kind == IaKind::Na)
+        else {
+            return;
+        };
+        let Some((first, last)) = pool.geometry.slots_of(range.index) else {
+            return;
+        };
+        let (first, last) = (
+            pool.geometry.prefix_at(first).bits(),
+            pool.geometry.prefix_at(last).bits(),
+        );
         for address in self.records.registered.between(first, last) {
-            self.ranges.set(range.pool, Prefix::address(address), Vacancy::Vacant, Vacancy::Taken);
+            self.ranges.set(
+                range.pool,
+                Prefix::address(address),
+                Vacancy::Vacant,
+                Vacancy::Taken,
+            );
         }
     }
 
     /// Whether an address lies in a prefix that is delegated to a client of a link.
     pub(crate) fn is_in_prefix_of(&self, link: LinkId, duid: &[u8], address: u128) -> bool {
-        self.leases_covering(address).any(|lease| self.is_delegated_to(lease, link, duid))
+        self.leases_covering(address)
+            .any(|lease| self.is_delegated_to(lease, link, duid))
     }
 
     /// Indexes of the non-Free records for this address and for prefixes that contain it.
     fn leases_covering(&self, address: u128) -> impl Iterator<Item = u32> {
-        let delegated =
-            self.network.pools().filter(|pool| pool.kind == IaKind::Pd).filter_map(move |pool| {
+        let delegated = self
+            .network
+            .pools()
+            .filter(|pool| pool.kind == IaKind::Pd)
+            .filter_map(move |pool| {
                 Prefix::containing(address, u32::from(pool.geometry.length_bits())).ok()
             });
         let records = std::iter::once(Prefix::address(address)).chain(delegated);
-        let is_leased = |at: &u32| self.records.get(*at).is_some_and(|r| r.state() != LeaseState::Free);
-        records.filter_map(|prefix| self.records.find(prefix)).filter(is_leased)
+        let is_leased = |at: &u32| {
+            self.records
+                .get(*at)
+                .is_some_and(|r| r.state() != LeaseState::Free)
+        };
+        records
+            .filter_map(|prefix| self.records.find(prefix))
+            .filter(is_leased)
     }
 
     fn is_delegated_to(&self, lease: u32, link: LinkId, duid: &[u8]) -> bool {
-        let is_active = self.records.get(lease).is_some_and(|r| r.state() == LeaseState::Active);
-        let theirs = |b: &BindingKey| b.kind == IaKind::Pd && b.link == link && b.duid.as_bytes() == duid;
+        let is_active = self
+            .records
+            .get(lease)
+            .is_some_and(|r| r.state() == LeaseState::Active);
+        let theirs =
+            |b: &BindingKey| b.kind == IaKind::Pd && b.link == link && b.duid.as_bytes() == duid;
         is_active && self.records.binding_of(lease).is_some_and(theirs)
     }
 
@@ -148,7 +198,10 @@ impl LeaseTable {
     }
 
     /// Takes up to `room` registration updates for a batch.
-    pub(in crate::engine::leases) fn next_registrations(&mut self, room: usize) -> Vec<RegistrationUpdate> {
+    pub(in crate::engine::leases) fn next_registrations(
+        &mut self,
+        room: usize,
+    ) -> Vec<RegistrationUpdate> {
         self.records.registered.next_updates(room)
     }
 }

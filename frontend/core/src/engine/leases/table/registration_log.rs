@@ -37,7 +37,11 @@ impl RegistrationLog {
     pub(crate) fn push(&mut self, outcome: RegistrationOutcome, address: u128, link: LinkId) {
         let RegistrationLog { entries, dropped } = self;
         if entries.len() < ENTRIES_MAX {
-            entries.push(RegistrationLogEntry { outcome, address, link });
+            entries.push(RegistrationLogEntry {
+                outcome,
+                address,
+                link,
+            });
         } else {
             *dropped += 1;
         }

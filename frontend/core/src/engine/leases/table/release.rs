@@ -22,8 +22,17 @@ impl LeaseTable {
         prefix: Prefix,
         sent_after: LogIndex,
     ) -> bool {
-        let was_active = self.records.of(prefix).is_some_and(|record| record.state() == LeaseState::Active);
-        let has_ended = self.end(session, session.cluster_time_at_most(now), ia, prefix, UpdateKind::Release);
+        let was_active = self
+            .records
+            .of(prefix)
+            .is_some_and(|record| record.state() == LeaseState::Active);
+        let has_ended = self.end(
+            session,
+            session.cluster_time_at_most(now),
+            ia,
+            prefix,
+            UpdateKind::Release,
+        );
         if was_active
             && has_ended
             && let Some(at) = self.records.find(prefix)
@@ -53,7 +62,12 @@ impl LeaseTable {
         {
             ranges.demand.record_decline();
         }
-        if is_held && self.records.counts_of_client(ia).is_some_and(|leases| leases.declined() >= limit) {
+        if is_held
+            && self
+                .records
+                .counts_of_client(ia)
+                .is_some_and(|leases| leases.declined() >= limit)
+        {
             self.counts.declines_over_limit += 1;
             let has_ended = self.end(session, contact, ia, prefix, UpdateKind::Release);
             if has_ended && let Some(at) = self.records.find(prefix) {
@@ -73,16 +87,24 @@ impl LeaseTable {
         used: &[Prefix],
     ) {
         // The renewal says nothing about the leases of another client on the line.
-        let active = self.records.held(ia).filter(|r| r.state() == LeaseState::Active && r.is_bound_to(ia));
+        let active = self
+            .records
+            .held(ia)
+            .filter(|r| r.state() == LeaseState::Active && r.is_bound_to(ia));
         let is_settled = |r: &&Record| r.usage() == LeaseUse::Renewed && used.contains(&r.prefix());
         let mut unsettled = active.filter(|r| !is_settled(r)).map(Record::prefix);
         // Fast path for nearly every renewal.
-        let Some(first) = unsettled.next() else { return };
+        let Some(first) = unsettled.next() else {
+            return;
+        };
         let changing: SmallVec<[Prefix; 2]> = std::iter::once(first).chain(unsettled).collect();
         // The renewal says nothing about a lease whose Reply may have reached the client after the renewal was sent.
         let round_trip = session.round_trip_max();
-        let is_old =
-            |contact| session.cluster_time_at_most(now).is_some_and(|now| now > contact + round_trip);
+        let is_old = |contact| {
+            session
+                .cluster_time_at_most(now)
+                .is_some_and(|now| now > contact + round_trip)
+        };
         for prefix in changing {
             if !used.contains(&prefix) {
                 if self.records.of(prefix).is_some_and(|r| is_old(r.contact()))
@@ -105,10 +127,16 @@ impl LeaseTable {
         prefix: Prefix,
         kind: UpdateKind,
     ) -> bool {
-        let Some(at) = self.records.find(prefix).filter(|at| self.records.belongs(*at, ia)) else {
+        let Some(at) = self
+            .records
+            .find(prefix)
+            .filter(|at| self.records.belongs(*at, ia))
+        else {
             return false;
         };
-        let Some(record) = self.records.get_mut(at) else { return false };
+        let Some(record) = self.records.get_mut(at) else {
+            return false;
+        };
         match record.state() {
             LeaseState::Free => return false,
             _ if session.has_closed() => return false,
@@ -119,9 +147,14 @@ impl LeaseTable {
         if let Some(contact) = contact {
             record.set_contact(contact);
         }
-        let state = if kind == UpdateKind::Decline { LeaseState::Abandoned } else { LeaseState::Released };
+        let state = if kind == UpdateKind::Decline {
+            LeaseState::Abandoned
+        } else {
+            LeaseState::Released
+        };
         self.records.set_state(at, state);
-        self.dirty.enqueue(&mut self.records, at, kind, ClusterTime::ZERO, false);
+        self.dirty
+            .enqueue(&mut self.records, at, kind, ClusterTime::ZERO, false);
         true
     }
 }

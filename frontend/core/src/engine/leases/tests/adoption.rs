@@ -14,7 +14,13 @@ fn fixture() -> Fixture {
 
 fn adopt(fx: &mut Fixture, client: u8, prefix: Prefix) -> bool {
     let key = binding(client, IaKind::Na);
-    fx.leases.adopt(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default(), None)
+    fx.leases.adopt(
+        fx.now(),
+        IaRef::of(&key),
+        prefix,
+        LifetimeHint::default(),
+        None,
+    )
 }
 
 #[test]
@@ -41,14 +47,23 @@ fn r7_pending_adoption_requests_mclt_and_has_no_record() {
     let batch = fx.drain().remove(0);
     assert_eq!(batch.updates.len(), 1);
     let update = &batch.updates[0];
-    assert_eq!((update.kind, update.valid), (UpdateKind::Adopt, Lifetime::from_wire(3600)));
+    assert_eq!(
+        (update.kind, update.valid),
+        (UpdateKind::Adopt, Lifetime::from_wire(3600))
+    );
     assert_eq!(fx.state(address(16)), None);
     assert_eq!(fx.leases.status(fx.now()).dirty_leases, 0);
     fx.answer(&[]);
     // The batch outcome alone is enough to record the adoption.
     assert_eq!(fx.known(1, address(16)).acked_until, update.ack_until);
-    assert_eq!(fx.extend(1, address(16)).unwrap().valid, Lifetime::from_wire(2 * DAY_SECS));
-    assert!(fx.notifications.contains(&Notification::Decided { link: LINK, duid: duid(1) }));
+    assert_eq!(
+        fx.extend(1, address(16)).unwrap().valid,
+        Lifetime::from_wire(2 * DAY_SECS)
+    );
+    assert!(fx.notifications.contains(&Notification::Decided {
+        link: LINK,
+        duid: duid(1)
+    }));
 }
 
 #[test]
@@ -82,7 +97,14 @@ fn r7_adoption_does_not_overwrite_streamed_record() {
     let another = fx.record(address(16), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&another);
     fx.answer(&[(address(16), UpdateRefusal::NotAdopted)]);
-    assert_eq!(fx.leases.records().binding_and_state(address(16)).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(
+        fx.leases
+            .records()
+            .binding_and_state(address(16))
+            .unwrap()
+            .0,
+        &binding(9, IaKind::Na)
+    );
     assert_eq!(fx.extend(1, address(16)), None);
 }
 

@@ -55,7 +55,10 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                 fx.settle();
             }
             Step::Free(client) => {
-                let held = model.iter().find(|(_, slot)| **slot == ModelSlot::Held(client)).map(|(p, _)| *p);
+                let held = model
+                    .iter()
+                    .find(|(_, slot)| **slot == ModelSlot::Held(client))
+                    .map(|(p, _)| *p);
                 if let Some(prefix) = held {
                     fx.settle();
                     let record = fx.record(prefix, client, LeaseState::Free, ClusterTime::ZERO);
@@ -65,7 +68,10 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
             }
             Step::Regrant => {
                 fx.settle();
-                let (revoked, regranted) = (fx.range(POOL, 0, PARTNER, false), fx.range(POOL, 0, ME, false));
+                let (revoked, regranted) = (
+                    fx.range(POOL, 0, PARTNER, false),
+                    fx.range(POOL, 0, ME, false),
+                );
                 fx.entry(vec![StoreEvent::Range(revoked)]);
                 fx.entry(vec![StoreEvent::Range(regranted)]);
                 fx.settle();
@@ -80,12 +86,16 @@ fn run(fx: &mut Fixture, steps: &[Step], in_order: bool) {
                     Some(ModelSlot::Freed(at, _)) => fx.ms < at + u64::from(AFFINITY_SECS) * 1000,
                     _ => false,
                 };
-                let is_held = |prefix: &Prefix| matches!(model.get(prefix), Some(ModelSlot::Held(_)));
+                let is_held =
+                    |prefix: &Prefix| matches!(model.get(prefix), Some(ModelSlot::Held(_)));
                 let is_own = |prefix: &Prefix| matches!(model.get(prefix), Some(ModelSlot::Freed(_, last)) if *last == client);
                 let own: Vec<Prefix> = all().filter(is_own).collect();
                 let common: Vec<Prefix> = all().filter(|p| !is_held(p) && !is_kept(p)).collect();
                 let kept: Vec<Prefix> = all().filter(is_kept).collect();
-                let expected = [own, common, kept].into_iter().find(|of| !of.is_empty()).unwrap_or_default();
+                let expected = [own, common, kept]
+                    .into_iter()
+                    .find(|of| !of.is_empty())
+                    .unwrap_or_default();
                 let is_new = !all().any(|p| is_own(&p));
                 let key = binding(client, IaKind::Na);
                 let offered = fx

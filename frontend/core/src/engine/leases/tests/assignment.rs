@@ -10,14 +10,21 @@ fn r1_assigns_only_from_granted_ranges() {
     let mut fx = Fixture::ready();
     for client in 0..16 {
         let assigned = fx.create(client).unwrap();
-        assert!((address(0)..=address(15)).contains(&assigned.prefix), "{}", assigned.prefix);
+        assert!(
+            (address(0)..=address(15)).contains(&assigned.prefix),
+            "{}",
+            assigned.prefix
+        );
     }
     assert_eq!(fx.create(16), Err(NoLease::Unavailable));
     let key = binding(17, IaKind::Na);
     let outside = fx.leases.create(
         fx.now(),
         IaRef::of(&key),
-        &LeaseRequest { hint: Some(address(16)), ..LeaseRequest::of(&[POOL]) },
+        &LeaseRequest {
+            hint: Some(address(16)),
+            ..LeaseRequest::of(&[POOL])
+        },
         &mut ReplyEffects::default(),
     );
     assert_eq!(outside, Err(NoLease::Unavailable));
@@ -39,7 +46,10 @@ fn fo_402_403_lifetime_is_mclt_until_acknowledged() {
     fx.drain();
     fx.ms += T1;
     // Not acknowledged yet, so still limited to MCLT.
-    assert_eq!(fx.extend(1, first.prefix).unwrap().valid, Lifetime::from_wire(3600));
+    assert_eq!(
+        fx.extend(1, first.prefix).unwrap().valid,
+        Lifetime::from_wire(3600)
+    );
     fx.drain();
     fx.answer_all();
     let full = fx.extend(1, first.prefix).unwrap();
@@ -77,7 +87,10 @@ fn fo_406_only_update_outcome_advances_acked_until() {
     let sent = fx.drain();
     assert_eq!(fx.known(1, prefix).acked_until, ClusterTime::ZERO);
     fx.answer(&[]);
-    assert_eq!(fx.known(1, prefix).acked_until, sent[0].updates[0].ack_until);
+    assert_eq!(
+        fx.known(1, prefix).acked_until,
+        sent[0].updates[0].ack_until
+    );
 }
 
 #[test]
@@ -110,7 +123,10 @@ fn fo_410_infinity_only_after_infinity_was_acknowledged() {
     assert_eq!(first.valid, Lifetime::from_wire(3600));
     fx.settle();
     let second = fx.extend(1, first.prefix).unwrap();
-    assert_eq!((second.valid, second.preferred), (Lifetime::INFINITE, Lifetime::INFINITE));
+    assert_eq!(
+        (second.valid, second.preferred),
+        (Lifetime::INFINITE, Lifetime::INFINITE)
+    );
 }
 
 #[test]
@@ -120,7 +136,12 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
     let before = fx.leases.status(fx.now());
     let offer = fx
         .leases
-        .offer(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &mut ReplyEffects::default())
+        .offer(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[POOL]),
+            &mut ReplyEffects::default(),
+        )
         .unwrap();
     assert_eq!(fx.leases.status(fx.now()), before);
     assert!(!fx.leases.records().knows_client(LINK, key.duid.as_bytes()));
@@ -128,7 +149,10 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
         fx.leases.create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                hint: Some(offer.prefix),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default()
         ),
         Ok(offer)
@@ -140,11 +164,17 @@ fn fo_411_sv_303_an_offer_shows_what_the_request_gets_and_records_nothing() {
         .offer(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(offer.prefix), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                hint: Some(offer.prefix),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap();
-    assert_eq!((again.prefix, again.valid), (offer.prefix, Lifetime::from_wire(2 * DAY_SECS)));
+    assert_eq!(
+        (again.prefix, again.valid),
+        (offer.prefix, Lifetime::from_wire(2 * DAY_SECS))
+    );
 }
 
 #[test]
@@ -173,7 +203,12 @@ fn r2_released_address_is_reassigned_only_once_freed() {
     assert_eq!(fx.create(99), Err(NoLease::Unavailable));
     fx.settle();
     assert_eq!(fx.extend(3, assigned[3]), None);
-    for state in [LeaseState::Released, LeaseState::Expired, LeaseState::Abandoned, LeaseState::Reset] {
+    for state in [
+        LeaseState::Released,
+        LeaseState::Expired,
+        LeaseState::Abandoned,
+        LeaseState::Reset,
+    ] {
         let record = fx.record(assigned[3], 3, state, ClusterTime::ZERO);
         fx.lease(&record);
         assert_eq!(fx.create(99), Err(NoLease::Unavailable), "{state:?}");
@@ -203,11 +238,17 @@ fn r2_new_assignment_starts_unacknowledged() {
         .create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(prefix), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                hint: Some(prefix),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap();
-    assert_eq!((assigned.prefix, assigned.valid), (prefix, Lifetime::from_wire(3600)));
+    assert_eq!(
+        (assigned.prefix, assigned.valid),
+        (prefix, Lifetime::from_wire(3600))
+    );
     assert_eq!(fx.known(2, prefix).acked_until, ClusterTime::ZERO);
 }
 
@@ -226,7 +267,12 @@ fn fo_509_decline_quarantines_and_is_reported_after_promise() {
     let key = binding(1, IaKind::Na);
     assert!(fx.leases.decline(fx.now(), IaRef::of(&key), prefix));
     assert_eq!(fx.state(prefix), Some(LeaseState::Abandoned));
-    let kinds: Vec<_> = fx.drain().iter().flat_map(|batch| batch.updates.clone()).map(|u| u.kind).collect();
+    let kinds: Vec<_> = fx
+        .drain()
+        .iter()
+        .flat_map(|batch| batch.updates.clone())
+        .map(|u| u.kind)
+        .collect();
     use leasehold_proto::lease::UpdateKind::{Decline, Promise};
     assert_eq!(kinds, [Promise, Decline]);
 }
@@ -242,7 +288,8 @@ fn r9_unused_leases_are_released() {
     fx.leases.records().leases_of(IaRef::of(&key), &mut known);
     assert_eq!(known.len(), 2);
     fx.ms += 60_000;
-    fx.leases.release_unused(fx.now(), IaRef::of(&key), &[address(200)]);
+    fx.leases
+        .release_unused(fx.now(), IaRef::of(&key), &[address(200)]);
     assert_eq!(
         (fx.state(mine), fx.state(address(200))),
         (Some(LeaseState::Released), Some(LeaseState::Active))
@@ -253,15 +300,31 @@ fn r9_unused_leases_are_released() {
 fn sec_02_a_client_holds_a_bounded_number_of_leases() {
     let mut fx = Fixture::ready();
     let assign = |fx: &mut Fixture, iaid| {
-        let key = BindingKey { iaid: Iaid(iaid), ..binding(1, IaKind::Na) };
-        fx.leases.create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[POOL]), &mut ReplyEffects::default())
+        let key = BindingKey {
+            iaid: Iaid(iaid),
+            ..binding(1, IaKind::Na)
+        };
+        fx.leases.create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[POOL]),
+            &mut ReplyEffects::default(),
+        )
     };
     for iaid in 0..8 {
         let prefix = assign(&mut fx, iaid).unwrap().prefix;
-        let key = BindingKey { iaid: Iaid(iaid), ..binding(1, IaKind::Na) };
-        fx.leases.release_unused(fx.now(), IaRef::of(&key), &[prefix]);
+        let key = BindingKey {
+            iaid: Iaid(iaid),
+            ..binding(1, IaKind::Na)
+        };
+        fx.leases
+            .release_unused(fx.now(), IaRef::of(&key), &[prefix]);
     }
-    assert_eq!(assign(&mut fx, 8), Err(NoLease::TooMany), "all its leases are renewed");
+    assert_eq!(
+        assign(&mut fx, 8),
+        Err(NoLease::TooMany),
+        "all its leases are renewed"
+    );
 }
 
 #[test]
@@ -282,7 +345,12 @@ fn sec_02_ended_leases_have_separate_higher_limit() {
     assert!(fx.create(2).is_ok());
     // A freed lease does not count, whatever states came before.
     let last = last.unwrap();
-    for state in [LeaseState::Expired, LeaseState::Active, LeaseState::Released, LeaseState::Free] {
+    for state in [
+        LeaseState::Expired,
+        LeaseState::Active,
+        LeaseState::Released,
+        LeaseState::Free,
+    ] {
         let record = fx.record(last, 1, state, ClusterTime::ZERO);
         fx.settle();
         fx.lease(&record);
@@ -312,7 +380,12 @@ fn fo_101_other_relationships_pools_are_not_used() {
         ),
         Err(NoLease::NoPool)
     );
-    assert!(fx.leases.own_network().pool_of(Prefix::address(bits("2001:db8:0:2::1"))).is_none());
+    assert!(
+        fx.leases
+            .own_network()
+            .pool_of(Prefix::address(bits("2001:db8:0:2::1")))
+            .is_none()
+    );
 }
 
 #[test]
@@ -321,7 +394,10 @@ fn sv_210_unextended_lease_has_remaining_lifetime() {
     let prefix = fx.create(1).unwrap().prefix;
     fx.ms += 600_000;
     let key = binding(1, IaKind::Na);
-    let left = fx.leases.remaining(fx.now(), IaRef::of(&key), prefix).unwrap();
+    let left = fx
+        .leases
+        .remaining(fx.now(), IaRef::of(&key), prefix)
+        .unwrap();
     // 1000 ppm of ten minutes and the rounding make it a second or two shorter.
     assert!((2997..=3000).contains(&left.valid.to_wire()), "{left:?}");
     assert!(left.preferred <= left.valid);
@@ -334,7 +410,11 @@ fn extra_fields_are_sent_only_when_changed() {
     let mut fx = Fixture::ready();
     let key = binding(1, IaKind::Na);
     let extra = |n| {
-        let name = v1::NameState { fqdn: String::new(), flags: n, dns_state: 0 };
+        let name = v1::NameState {
+            fqdn: String::new(),
+            flags: n,
+            dns_state: 0,
+        };
         Some(leasehold_proto::lease::LeaseExtra::with_name(None, &name))
     };
     let prefix = fx
@@ -342,7 +422,10 @@ fn extra_fields_are_sent_only_when_changed() {
         .create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { extra: extra(1).as_ref(), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                extra: extra(1).as_ref(),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap()

@@ -6,13 +6,24 @@ use super::*;
 fn delegate(fx: &mut Fixture) -> Prefix {
     let key = binding(1, IaKind::Pd);
     fx.leases
-        .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
+        .create(
+            fx.now(),
+            IaRef::of(&key),
+            &LeaseRequest::of(&[PREFIXES]),
+            &mut ReplyEffects::default(),
+        )
         .unwrap()
         .prefix
 }
 
 fn autonomy_left(fx: &Fixture) -> std::time::Duration {
-    fx.leases.status(fx.now()).pools.iter().find(|p| p.pool == PREFIXES).unwrap().autonomy_left
+    fx.leases
+        .status(fx.now())
+        .pools
+        .iter()
+        .find(|p| p.pool == PREFIXES)
+        .unwrap()
+        .autonomy_left
 }
 
 #[test]
@@ -55,7 +66,12 @@ fn r4_past_deadline_only_acknowledged_time_is_promised() {
     let key = binding(2, IaKind::Pd);
     assert!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &LeaseRequest::of(&[PREFIXES]),
+                &mut ReplyEffects::default()
+            )
             .is_ok()
     );
     let before = fx.extend(1, prefix).unwrap();
@@ -171,7 +187,11 @@ fn design_4_store_timestamp_reveals_undetected_pause() {
     };
     let stamp = outcome.stamp + std::time::Duration::from_secs(600);
     fx.entry(vec![StoreEvent::Batch(BatchOutcome { stamp, ..outcome })]);
-    assert_eq!(fx.extend(1, prefix), None, "the store's time is not known here");
+    assert_eq!(
+        fx.extend(1, prefix),
+        None,
+        "the store's time is not known here"
+    );
     assert_eq!(fx.drain().len(), 1);
     fx.answer(&[]);
     assert!(fx.extend(1, prefix).is_some());
@@ -182,7 +202,10 @@ fn r6_superseded_session_only_extends() {
     let mut fx = Fixture::ready();
     let prefix = fx.create(1).unwrap().prefix;
     fx.settle();
-    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    fx.entry(vec![StoreEvent::Superseded {
+        by: Epoch(101),
+        at: LogIndex(fx.index),
+    }]);
     assert!(fx.notifications.contains(&Notification::Superseded));
     assert_eq!(fx.create(2), Err(NoLease::Unavailable));
     assert!(fx.extend(1, prefix).is_some());
@@ -194,7 +217,10 @@ fn r6_superseded_session_only_extends() {
 #[test]
 fn r6_superseded_session_sends_keepalives() {
     let mut fx = Fixture::ready();
-    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    fx.entry(vec![StoreEvent::Superseded {
+        by: Epoch(101),
+        at: LogIndex(fx.index),
+    }]);
     fx.settle();
     fx.ms += 121_000;
     assert_eq!(fx.drain().len(), 1);
@@ -240,8 +266,13 @@ fn r4_raising_autonomy_does_not_revive_expired_deadline() {
         }
     });
     fx.welcome_with(ME, false, 0, &raised);
-    assert!(autonomy_left(&fx).is_zero(), "the store may have acted on the old autonomy");
-    let after = fx.leases.offer_extension(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default());
+    assert!(
+        autonomy_left(&fx).is_zero(),
+        "the store may have acted on the old autonomy"
+    );
+    let after =
+        fx.leases
+            .offer_extension(fx.now(), IaRef::of(&key), prefix, LifetimeHint::default());
     assert!(after.is_none_or(|after| after.valid <= before.valid));
     fx.load_done(&[], &[]);
     fx.drain();
@@ -290,15 +321,21 @@ fn sv_210_stopping_session_does_not_answer_renewals() {
     fx.settle();
     assert!(fx.remaining(1, prefix).is_some());
     fx.leases.start_shutdown(fx.now());
-    assert_eq!(fx.remaining(1, prefix), None, "T1 and T2 would equal the remaining lifetime");
+    assert_eq!(
+        fx.remaining(1, prefix),
+        None,
+        "T1 and T2 would equal the remaining lifetime"
+    );
 }
 
 #[test]
 fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
     let mut fx = Fixture::ready();
     let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
-    (imported.preferred, imported.valid) =
-        (Lifetime::from_wire(180 * 86_400), Lifetime::from_wire(365 * 86_400));
+    (imported.preferred, imported.valid) = (
+        Lifetime::from_wire(180 * 86_400),
+        Lifetime::from_wire(365 * 86_400),
+    );
     imported.valid_until = fx.cluster().after_lifetime(imported.valid);
     fx.lease(&imported);
     fx.disconnect();
@@ -308,22 +345,34 @@ fn r4_imported_lease_is_not_confirmed_beyond_full_expiry() {
     assert!(left.valid.to_wire() <= 3600, "at most the MCLT");
     assert_eq!(left.preferred, left.valid, "not deprecated");
     fx.ms += HOUR;
-    assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
+    assert_eq!(
+        fx.remaining(1, address(200)),
+        None,
+        "the store may have freed it"
+    );
 }
 
 #[test]
 fn r4_imported_lease_of_a_removed_pool_is_not_confirmed_without_the_store() {
     let mut fx = Fixture::ready();
     let mut imported = fx.record(address(200), 1, LeaseState::Active, fx.cluster());
-    imported.valid_until = fx.cluster().after_lifetime(Lifetime::from_wire(365 * 86_400));
+    imported.valid_until = fx
+        .cluster()
+        .after_lifetime(Lifetime::from_wire(365 * 86_400));
     fx.lease(&imported);
     fx.entry(vec![StoreEvent::Network(network_with(|wire| {
         wire.version = 2;
         let removed = wire.pools.remove(0);
-        wire.relationships[0].pools.retain(|name| *name != removed.name);
+        wire.relationships[0]
+            .pools
+            .retain(|name| *name != removed.name);
     }))]);
     assert!(fx.remaining(1, address(200)).is_some());
     fx.disconnect();
     fx.ms += 30 * 24 * HOUR;
-    assert_eq!(fx.remaining(1, address(200)), None, "the store may have freed it");
+    assert_eq!(
+        fx.remaining(1, address(200)),
+        None,
+        "the store may have freed it"
+    );
 }

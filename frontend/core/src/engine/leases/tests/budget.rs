@@ -14,11 +14,21 @@ fn full_scan(fx: &mut Fixture) {
 fn budget(fx: &Fixture) -> SurvivalBudget {
     let mut reach = ReachabilityTracker::default();
     reach.update(fx.now(), fx.leases.session().is_connected());
-    SurvivalBudget::new(fx.now(), &reach, &fx.leases, &PoolFigures::new(fx.now(), &fx.leases))
+    SurvivalBudget::new(
+        fx.now(),
+        &reach,
+        &fx.leases,
+        &PoolFigures::new(fx.now(), &fx.leases),
+    )
 }
 
 fn pool_budget(fx: &Fixture, pool: PoolId) -> PoolBudget {
-    budget(fx).pools.iter().find(|p| p.pool == pool).unwrap().clone()
+    budget(fx)
+        .pools
+        .iter()
+        .find(|p| p.pool == pool)
+        .unwrap()
+        .clone()
 }
 
 fn acknowledged_left(fx: &Fixture, pool: PoolId) -> Duration {
@@ -32,12 +42,22 @@ fn fo_904_budget_predicts_new_clients_served_without_store() {
     fx.settle();
     fx.disconnect();
     let before = pool_budget(&fx, POOL);
-    assert_eq!((before.name.as_str(), before.link.as_str(), before.length_bits), ("small", "lan", 128));
+    assert_eq!(
+        (
+            before.name.as_str(),
+            before.link.as_str(),
+            before.length_bits
+        ),
+        ("small", "lan", 128)
+    );
     assert_eq!((before.slots_owned, before.new_leases), (16, 15));
     let mut served = 0;
     for client in 0..100 {
         served += u64::from(fx.create(client).is_ok());
-        assert_eq!(pool_budget(&fx, POOL).new_leases, before.new_leases - served);
+        assert_eq!(
+            pool_budget(&fx, POOL).new_leases,
+            before.new_leases - served
+        );
         // A released address is not reusable until the store frees it (R2).
         if client == 3 {
             let prefix = fx.known_address(client);
@@ -53,18 +73,32 @@ fn fo_904_autonomy_counts_down_per_pool() {
     let mut fx = Fixture::ready();
     fx.disconnect();
     let (small, prefixes) = (pool_budget(&fx, POOL), pool_budget(&fx, PREFIXES));
-    assert_eq!((small.autonomy.as_secs(), prefixes.autonomy.as_secs()), (24 * 3600, 3600));
+    assert_eq!(
+        (small.autonomy.as_secs(), prefixes.autonomy.as_secs()),
+        (24 * 3600, 3600)
+    );
     fx.ms += HOUR / 2;
     let half = Duration::from_millis(HOUR / 2);
-    assert_eq!(pool_budget(&fx, POOL).autonomy_left, small.autonomy_left - half);
-    assert_eq!(pool_budget(&fx, PREFIXES).autonomy_left, prefixes.autonomy_left - half);
+    assert_eq!(
+        pool_budget(&fx, POOL).autonomy_left,
+        small.autonomy_left - half
+    );
+    assert_eq!(
+        pool_budget(&fx, PREFIXES).autonomy_left,
+        prefixes.autonomy_left - half
+    );
     assert!(pool_budget(&fx, PREFIXES).new_leases > 0);
     // The budget reaches zero exactly when autonomy ends.
     fx.ms += u64::try_from(pool_budget(&fx, PREFIXES).autonomy_left.as_millis()).unwrap();
     let key = binding(9, IaKind::Pd);
     assert!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PREFIXES]), &mut ReplyEffects::default())
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &LeaseRequest::of(&[PREFIXES]),
+                &mut ReplyEffects::default()
+            )
             .is_err()
     );
     let past = pool_budget(&fx, PREFIXES);
@@ -93,7 +127,11 @@ fn fo_911_budget_bounds_extensions_past_autonomy() {
         lifetime.as_duration() <= left && lifetime.as_duration() + Duration::from_secs(1) > left,
         "{lifetime:?} {left:?}"
     );
-    assert!(budget(&fx).summary().contains("Existing leases cannot be extended: renewals are limited"));
+    assert!(
+        budget(&fx)
+            .summary()
+            .contains("Existing leases cannot be extended: renewals are limited")
+    );
     fx.ms += u64::try_from(left.as_millis()).unwrap();
     assert_eq!(acknowledged_left(&fx, POOL), Duration::ZERO);
     assert_eq!(fx.extend(1, prefix), None);
@@ -124,14 +162,20 @@ fn fo_409_outage_freezes_acked_until_and_shrinks_lifetimes() {
     }
     // 60 hours were acknowledged: T1 (12) and the desired lifetime (48). After 20 hours, 40 of them and the MCLT are
     // left.
-    assert!(last + Duration::from_secs(6 * 3600) < desired, "too close to the configured lifetime: {last:?}");
+    assert!(
+        last + Duration::from_secs(6 * 3600) < desired,
+        "too close to the configured lifetime: {last:?}"
+    );
 }
 
 #[test]
 fn r6_a_superseded_session_has_no_budget_for_new_clients() {
     let mut fx = Fixture::ready();
     assert!(pool_budget(&fx, POOL).new_leases > 0);
-    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    fx.entry(vec![StoreEvent::Superseded {
+        by: Epoch(101),
+        at: LogIndex(fx.index),
+    }]);
     assert_eq!(pool_budget(&fx, POOL).new_leases, 0);
     assert!(budget(&fx).is_superseded);
 }
@@ -170,7 +214,11 @@ fn scan_counts_active_leases_incrementally_per_session() {
     let leases: Vec<Lease> = (0..count)
         .map(|n| {
             let prefix = Prefix::address(bits("2001:db8:0:1::") + u128::from(n));
-            let state = if n % 5 == 0 { LeaseState::Released } else { LeaseState::Active };
+            let state = if n % 5 == 0 {
+                LeaseState::Released
+            } else {
+                LeaseState::Active
+            };
             let acked = ClusterTime::from_millis(fx.cluster().as_millis() + u64::from(n));
             let mut lease = fx.record(prefix, 1, state, acked);
             lease.pool = LARGE;
@@ -178,7 +226,9 @@ fn scan_counts_active_leases_incrementally_per_session() {
             lease
         })
         .collect();
-    let events = leases.into_iter().map(|lease| StoreEvent::Lease(Arc::new(lease)));
+    let events = leases
+        .into_iter()
+        .map(|lease| StoreEvent::Lease(Arc::new(lease)));
     fx.entry(events.collect());
     fx.leases.rescan();
     let mut calls = 1;
@@ -190,7 +240,10 @@ fn scan_counts_active_leases_incrementally_per_session() {
     assert_eq!(known.active, u64::from(count / 5 * 4));
     // The last lease is active and ends latest. The upper bound on cluster time shortens the result slightly.
     let left = u64::try_from(known.acknowledged_left.as_millis()).unwrap();
-    assert!((u64::from(count) - 1000..u64::from(count)).contains(&left), "{left}");
+    assert!(
+        (u64::from(count) - 1000..u64::from(count)).contains(&left),
+        "{left}"
+    );
     assert_eq!(pool_budget(&fx, POOL).known.unwrap().active, 0);
     // The next pass starts after a minute, or on request.
     assert!(!fx.leases.scan(fx.now()));

@@ -9,7 +9,13 @@ fn set_draining(fx: &mut Fixture, on: bool) {
 }
 
 fn last_heartbeat(fx: &Fixture) -> Option<bool> {
-    fx.others.iter().rev().find_map(|m| if let ToStore::Heartbeat(h) = m { Some(h.serving) } else { None })
+    fx.others.iter().rev().find_map(|m| {
+        if let ToStore::Heartbeat(h) = m {
+            Some(h.serving)
+        } else {
+            None
+        }
+    })
 }
 
 #[test]
@@ -22,9 +28,15 @@ fn fo_913_draining_frontend_only_renews_and_reports_not_serving() {
     fx.drain();
     assert_eq!(last_heartbeat(&fx), Some(false));
     assert!(fx.leases.status(fx.now()).is_draining);
-    assert!(fx.notifications.contains(&Notification::Draining { on: true }));
+    assert!(
+        fx.notifications
+            .contains(&Notification::Draining { on: true })
+    );
     assert_eq!(fx.create(2), Err(NoLease::Unavailable));
-    assert!(fx.extend(1, prefix).is_some(), "the partner has not taken over yet");
+    assert!(
+        fx.extend(1, prefix).is_some(),
+        "the partner has not taken over yet"
+    );
 }
 
 #[test]
@@ -33,17 +45,34 @@ fn fo_606_draining_frontend_returns_each_range_once_synced() {
     fx.create(1).unwrap();
     fx.drain();
     set_draining(&mut fx, true);
-    let returned: Vec<RangeId> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
-    assert_eq!(returned.iter().map(|r| r.pool).collect::<Vec<_>>(), [PREFIXES, LARGE]);
+    let returned: Vec<RangeId> = fx
+        .drain()
+        .iter()
+        .flat_map(|batch| batch.returned.clone())
+        .collect();
+    assert_eq!(
+        returned.iter().map(|r| r.pool).collect::<Vec<_>>(),
+        [PREFIXES, LARGE]
+    );
     fx.answer_all();
     fx.ms += 200;
     let batches = fx.drain();
-    assert_eq!(batches[0].returned, [RangeId { pool: POOL, index: 0 }]);
+    assert_eq!(
+        batches[0].returned,
+        [RangeId {
+            pool: POOL,
+            index: 0
+        }]
+    );
     assert!(!batches[0].closing && batches.iter().all(|batch| batch.requests.is_empty()));
     fx.answer_all();
     for _ in 0..20 {
         fx.ms += 200;
-        assert!(fx.drain().iter().all(|batch| batch.returned.is_empty() && batch.requests.is_empty()));
+        assert!(
+            fx.drain()
+                .iter()
+                .all(|batch| batch.returned.is_empty() && batch.requests.is_empty())
+        );
         fx.answer_all();
     }
     assert!(!fx.leases.is_stopped());
@@ -58,7 +87,13 @@ fn range_granted_while_draining_is_returned() {
     fx.grant(POOL, 5, true);
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
     fx.ms += 200;
-    assert_eq!(fx.drain()[0].returned, [RangeId { pool: POOL, index: 5 }]);
+    assert_eq!(
+        fx.drain()[0].returned,
+        [RangeId {
+            pool: POOL,
+            index: 5
+        }]
+    );
 }
 
 #[test]

@@ -5,11 +5,17 @@ use super::*;
 /// Advances the clock and delivers a heartbeat response.
 fn answer_heartbeat(fx: &mut Fixture, successor_ended: bool, after_secs: u64) {
     fx.ms += after_secs * 1000;
-    fx.apply(FromStore::HeartbeatAck { log_index: LogIndex(fx.index), successor_ended });
+    fx.apply(FromStore::HeartbeatAck {
+        log_index: LogIndex(fx.index),
+        successor_ended,
+    });
 }
 
 fn supersede(fx: &mut Fixture) {
-    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }]);
+    fx.entry(vec![StoreEvent::Superseded {
+        by: Epoch(101),
+        at: LogIndex(fx.index),
+    }]);
     fx.notifications.clear();
 }
 
@@ -20,12 +26,24 @@ fn fo_914_name_is_reclaimed_after_successor_ends_and_all_is_reported() {
     fx.settle();
     supersede(&mut fx);
     answer_heartbeat(&mut fx, false, 3600);
-    assert!(!fx.notifications.contains(&Notification::SessionOver), "the successor is running");
+    assert!(
+        !fx.notifications.contains(&Notification::SessionOver),
+        "the successor is running"
+    );
     answer_heartbeat(&mut fx, true, 1);
-    assert!(fx.extend(1, held).is_some(), "known clients are renewed meanwhile");
+    assert!(
+        fx.extend(1, held).is_some(),
+        "known clients are renewed meanwhile"
+    );
     answer_heartbeat(&mut fx, true, 10);
-    assert!(!fx.notifications.contains(&Notification::SessionOver), "that renewal is not reported yet");
-    assert!(fx.extend(1, held).is_none(), "no new promises while flushing");
+    assert!(
+        !fx.notifications.contains(&Notification::SessionOver),
+        "that renewal is not reported yet"
+    );
+    assert!(
+        fx.extend(1, held).is_none(),
+        "no new promises while flushing"
+    );
     fx.settle();
     answer_heartbeat(&mut fx, true, 0);
     assert!(fx.notifications.contains(&Notification::SessionOver));
@@ -61,13 +79,20 @@ fn r6_disconnect_with_unreported_updates_keeps_session_superseded() {
     fx.create(1).unwrap_err();
     let held = {
         let record = fx.record(address(3), 9, LeaseState::Active, ClusterTime::ZERO);
-        fx.lease(&Lease { created: LogIndex(1), ..record });
+        fx.lease(&Lease {
+            created: LogIndex(1),
+            ..record
+        });
         address(3)
     };
     assert!(fx.extend(9, held).is_some());
     answer_heartbeat(&mut fx, true, 11);
     fx.disconnect();
     fx.connect();
-    assert_eq!(fx.hellos.last().unwrap().resume_epoch, ME, "its promises must be reported first");
+    assert_eq!(
+        fx.hellos.last().unwrap().resume_epoch,
+        ME,
+        "its promises must be reported first"
+    );
     assert!(fx.create(1).is_err());
 }

@@ -15,7 +15,14 @@ fn site(pools: u32) -> Fixture {
         let pool = |id: u32| {
             let first = bits("2001:db8::1:0") + (u128::from(id) << 8);
             let [first, last] = [first, first + 255].map(|address| address.to_be_bytes().to_vec());
-            v1::Pool { id, name: format!("p{id}"), first, last, range_bits: Some(0), ..template.clone() }
+            v1::Pool {
+                id,
+                name: format!("p{id}"),
+                first,
+                last,
+                range_bits: Some(0),
+                ..template.clone()
+            }
         };
         wire.pools = (1..=pools).map(pool).collect();
         wire.relationships.truncate(1);
@@ -28,7 +35,11 @@ fn site(pools: u32) -> Fixture {
 }
 
 fn requested(batch: &SessionBatch) -> usize {
-    batch.requests.iter().map(|request| request.ranges as usize).sum()
+    batch
+        .requests
+        .iter()
+        .map(|request| request.ranges as usize)
+        .sum()
 }
 
 /// Answers batches without granting anything, until every pool has asked once. Returns the number of batches.
@@ -38,7 +49,10 @@ fn batches_until_all_have_asked(pools: u32) -> usize {
     while asked.len() < pools as usize {
         fx.drain();
         let in_flight: usize = fx.batches.iter().map(|batch| requested(batch)).sum();
-        assert!(in_flight <= 2 * RANGES_PER_BATCH, "{in_flight} ranges in flight");
+        assert!(
+            in_flight <= 2 * RANGES_PER_BATCH,
+            "{in_flight} ranges in flight"
+        );
         for request in &fx.answer(&[]).requests {
             assert!(asked.insert(request.pool), "{request:?} is repeated");
         }
@@ -49,8 +63,14 @@ fn batches_until_all_have_asked(pools: u32) -> usize {
 
 #[test]
 fn ranges_are_requested_in_bounded_batches() {
-    let (small, large) = (batches_until_all_have_asked(800), batches_until_all_have_asked(8000));
-    assert!(small > 1 && large <= 10 * small, "{small} and {large} batches");
+    let (small, large) = (
+        batches_until_all_have_asked(800),
+        batches_until_all_have_asked(8000),
+    );
+    assert!(
+        small > 1 && large <= 10 * small,
+        "{small} and {large} batches"
+    );
 }
 
 #[test]
@@ -59,12 +79,30 @@ fn pool_with_a_waiting_client_overtakes_the_others() {
     fx.drain();
     fx.answer_all();
     fx.drain();
-    assert!(fx.drain().is_empty(), "the other pools wait for the response");
+    assert!(
+        fx.drain().is_empty(),
+        "the other pools wait for the response"
+    );
     let (pools, client) = ([PoolId(4000)], binding(1, IaKind::Na));
-    let wanted = LeaseRequest { may_wait: true, ..LeaseRequest::of(&pools) };
-    assert!(fx.leases.offer(fx.now(), IaRef::of(&client), &wanted, &mut ReplyEffects::default()).is_err());
+    let wanted = LeaseRequest {
+        may_wait: true,
+        ..LeaseRequest::of(&pools)
+    };
+    assert!(
+        fx.leases
+            .offer(
+                fx.now(),
+                IaRef::of(&client),
+                &wanted,
+                &mut ReplyEffects::default()
+            )
+            .is_err()
+    );
     let sent = fx.drain();
-    let asked: Vec<PoolId> =
-        sent.iter().flat_map(|batch| &batch.requests).map(|request| request.pool).collect();
+    let asked: Vec<PoolId> = sent
+        .iter()
+        .flat_map(|batch| &batch.requests)
+        .map(|request| request.pool)
+        .collect();
     assert_eq!(asked, pools);
 }

@@ -4,7 +4,11 @@ use super::*;
 use leasehold_model::session::{RefusalReason, Refused};
 
 fn refuse(fx: &mut Fixture, reason: RefusalReason) {
-    fx.apply(FromStore::Refused(Refused { reason, detail: String::new(), leader_address: None }));
+    fx.apply(FromStore::Refused(Refused {
+        reason,
+        detail: String::new(),
+        leader_address: None,
+    }));
 }
 
 #[test]
@@ -20,8 +24,9 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
     let fresh = fx.create(1).unwrap().prefix;
     assert!((address(16)..=address(31)).contains(&fresh));
     // In the load, all but one address of the old range are leased.
-    let held: Vec<Lease> =
-        (0..15).map(|n| fx.record(address(n), 50, LeaseState::Active, ClusterTime::ZERO)).collect();
+    let held: Vec<Lease> = (0..15)
+        .map(|n| fx.record(address(n), 50, LeaseState::Active, ClusterTime::ZERO))
+        .collect();
     fx.load_done(&held, &[]);
     assert!(fx.leases.session().is_loaded() && fx.notifications.contains(&Notification::Loaded));
     let free = fx.leases.status(fx.now()).pools[0].slots_free;
@@ -32,7 +37,10 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
         .create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(address(15)), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                hint: Some(address(15)),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap();
@@ -42,7 +50,10 @@ fn r2_previously_owned_range_is_unusable_until_loaded() {
         .offer(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(address(3)), ..LeaseRequest::of(&[POOL]) },
+            &LeaseRequest {
+                hint: Some(address(3)),
+                ..LeaseRequest::of(&[POOL])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap();
@@ -68,7 +79,14 @@ fn load_chunks_and_entries_interleave_and_the_higher_version_wins() {
     fx.load_done(&[ahead], &[]);
     let before = fx.record(address(201), 8, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&before);
-    assert_eq!(fx.leases.records().binding_and_state(address(201)).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(
+        fx.leases
+            .records()
+            .binding_and_state(address(201))
+            .unwrap()
+            .0,
+        &binding(9, IaKind::Na)
+    );
 }
 
 #[test]
@@ -77,7 +95,11 @@ fn order_nothing_is_acknowledged_before_the_load_is_done() {
     fx.welcome(ME, false, 0);
     let expired = fx.record(address(200), 9, LeaseState::Expired, ClusterTime::ZERO);
     fx.lease(&expired);
-    assert!(fx.drain().iter().all(|batch| batch.acked_index == LogIndex(0)));
+    assert!(
+        fx.drain()
+            .iter()
+            .all(|batch| batch.acked_index == LogIndex(0))
+    );
     fx.answer_all();
     fx.load_done(&[], &[]);
     fx.ms += 200;
@@ -104,12 +126,22 @@ fn reload_drops_unconfirmed_records() {
     let sent_record = fx.record(sent, 3, LeaseState::Active, fx.cluster());
     fx.load_done(&[reported_record, sent_record.clone()], &[]);
     fx.drain();
-    assert_eq!((fx.state(reported), fx.state(sent)), (Some(LeaseState::Active), Some(LeaseState::Active)));
+    assert_eq!(
+        (fx.state(reported), fx.state(sent)),
+        (Some(LeaseState::Active), Some(LeaseState::Active))
+    );
     assert_eq!(fx.known(3, sent).acked_until, sent_record.acked_until);
     assert_eq!((fx.state(address(200)), fx.state(unreported)), (None, None));
     assert_eq!(fx.state(unreported_too), Some(LeaseState::Active));
-    let batch = fx.batches.iter().find(|batch| !batch.updates.is_empty()).unwrap();
-    assert_eq!((batch.sequence, batch.updates[0].prefix), (in_flight.sequence.next(), unreported_too));
+    let batch = fx
+        .batches
+        .iter()
+        .find(|batch| !batch.updates.is_empty())
+        .unwrap();
+    assert_eq!(
+        (batch.sequence, batch.updates[0].prefix),
+        (in_flight.sequence.next(), unreported_too)
+    );
 }
 
 /// The load arrives in address order, so the client may have more leases.
@@ -128,7 +160,10 @@ fn partially_loaded_client_is_looked_up() {
     fx.apply(FromStore::Load(chunk));
     fx.disconnect();
     fx.welcome(ME, false, 0);
-    assert!(fx.leases.lookup_pending_or_request(LINK, duid(9).as_bytes()));
+    assert!(
+        fx.leases
+            .lookup_pending_or_request(LINK, duid(9).as_bytes())
+    );
 }
 
 /// The addresses may have been reassigned while this frontend was not a partner.
@@ -147,7 +182,11 @@ fn r2_rejoined_relationships_leases_are_unknown_until_loaded() {
     fx.disconnect();
     fx.welcome_with(ME, false, 0, &network_with(|wire| wire.version = 3));
     assert_eq!(fx.state(address(200)), None);
-    assert!(fx.leases.lookup_pending_or_request(LINK, duid(9).as_bytes()), "its client is looked up");
+    assert!(
+        fx.leases
+            .lookup_pending_or_request(LINK, duid(9).as_bytes()),
+        "its client is looked up"
+    );
     fx.load_done(&[held], &[]);
     assert_eq!(fx.state(address(200)), Some(LeaseState::Active));
 }
@@ -160,12 +199,21 @@ fn r1_ranges_are_suspended_until_reload_confirms_them() {
     fx.settle();
     fx.disconnect();
     fx.welcome(ME, false, 0);
-    assert_eq!(fx.create(2), Err(NoLease::Unavailable), "neither range is confirmed yet");
+    assert_eq!(
+        fx.create(2),
+        Err(NoLease::Unavailable),
+        "neither range is confirmed yet"
+    );
     // This session still owns one range; the other is unowned.
     let kept = fx.range(POOL, 1, ME, true);
     fx.load_done(&[], &[kept]);
     let assigned: Vec<Prefix> = (10..26).map(|n| fx.create(n).unwrap().prefix).collect();
-    assert!(assigned.iter().all(|p| (address(16)..=address(31)).contains(p)), "{assigned:?}");
+    assert!(
+        assigned
+            .iter()
+            .all(|p| (address(16)..=address(31)).contains(p)),
+        "{assigned:?}"
+    );
     assert_eq!(fx.create(30).ok().map(|assigned| assigned.prefix), None);
     assert_eq!(fx.leases.status(fx.now()).pools[0].ranges_owned, 1);
 }
@@ -188,7 +236,10 @@ fn r4_an_unknown_session_is_fenced_and_another_opened() {
     fx.welcome(epoch, false, 0);
     assert_eq!(fx.hellos.last().unwrap().resume_epoch, Epoch::NONE);
     let batch = fx.drain().remove(0);
-    assert_eq!((batch.epoch, batch.sequence, batch.updates.len()), (epoch, UpdateSeq(1), 0));
+    assert_eq!(
+        (batch.epoch, batch.sequence, batch.updates.len()),
+        (epoch, UpdateSeq(1), 0)
+    );
     assert_eq!(fx.leases.status(fx.now()).pools[0].ranges_owned, 0);
 }
 
@@ -204,9 +255,17 @@ fn r11_hello_describes_the_latest_session_even_after_it_was_dropped() {
         fx.disconnect();
         fx.connect();
         let previous = fx.hellos.last().unwrap().evidence().unwrap();
-        assert_eq!((previous.cluster.0, previous.epoch, previous.answered.next()), (1, ME, unanswered));
+        assert_eq!(
+            (previous.cluster.0, previous.epoch, previous.answered.next()),
+            (1, ME, unanswered)
+        );
         assert!(previous.is_autonomous && previous.leases == 1);
-        assert!(previous.spans.iter().any(|(first, last)| (*first..=*last).contains(&prefix.bits())));
+        assert!(
+            previous
+                .spans
+                .iter()
+                .any(|(first, last)| (*first..=*last).contains(&prefix.bits()))
+        );
     }
 }
 
@@ -268,7 +327,11 @@ fn unknown_client_is_looked_up_once_during_load() {
     assert!(look_up(&mut fx));
     assert!(look_up(&mut fx));
     fx.drain();
-    let lookups = fx.others.iter().filter(|m| matches!(m, ToStore::Lookup { .. })).count();
+    let lookups = fx
+        .others
+        .iter()
+        .filter(|m| matches!(m, ToStore::Lookup { .. }))
+        .count();
     assert_eq!(lookups, 1);
     let record = Arc::new(fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO));
     fx.apply(FromStore::Lookup {
@@ -277,11 +340,17 @@ fn unknown_client_is_looked_up_once_during_load() {
         leases: vec![record],
         index: LogIndex(fx.index),
     });
-    assert!(fx.notifications.contains(&Notification::LookedUp { link: LINK, duid: client.clone() }));
+    assert!(fx.notifications.contains(&Notification::LookedUp {
+        link: LINK,
+        duid: client.clone()
+    }));
     assert!(!look_up(&mut fx));
     assert!(fx.leases.records().knows_client(LINK, client.as_bytes()));
     fx.load_done(&[], &[]);
-    assert!(!fx.leases.lookup_pending_or_request(LINK, duid(8).as_bytes()));
+    assert!(
+        !fx.leases
+            .lookup_pending_or_request(LINK, duid(8).as_bytes())
+    );
 }
 
 #[test]
@@ -291,7 +360,10 @@ fn resuming_reads_no_entry_twice() {
     fx.lease(&active);
     let duplicate = StreamEntry {
         index: LogIndex(fx.index),
-        events: vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index) }],
+        events: vec![StoreEvent::Superseded {
+            by: Epoch(101),
+            at: LogIndex(fx.index),
+        }],
     };
     fx.apply(FromStore::Entry(duplicate));
     assert!(!fx.notifications.contains(&Notification::Superseded));

@@ -17,7 +17,10 @@ fn r2_dirty_promise_survives_expiry_event() {
     // A further promise is sent with the reviving one, no later than the acknowledgement of the expiry.
     assert!(fx.extend(9, address(200)).is_some());
     let batch = fx.drain().remove(0);
-    assert_eq!((batch.updates.len(), batch.acked_index), (1, LogIndex(fx.index)));
+    assert_eq!(
+        (batch.updates.len(), batch.acked_index),
+        (1, LogIndex(fx.index))
+    );
     fx.answer(&[]);
     assert_eq!(fx.state(address(200)), Some(LeaseState::Active));
     assert!(fx.extend(9, address(200)).is_some());
@@ -70,7 +73,11 @@ fn r2_released_lease_is_not_extended_despite_pending_promise() {
     fx.lease(&released);
     assert_eq!(fx.extend(9, address(200)), None);
     let key = binding(9, IaKind::Na);
-    assert!(fx.leases.remaining(fx.now(), IaRef::of(&key), address(200)).is_some());
+    assert!(
+        fx.leases
+            .remaining(fx.now(), IaRef::of(&key), address(200))
+            .is_some()
+    );
 }
 
 #[test]
@@ -94,7 +101,10 @@ fn r8_other_clients_committed_lease_wins() {
     let theirs = fx.record(prefix, 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&theirs);
     assert_eq!(fx.leases.status(fx.now()).conflicts, 1);
-    assert_eq!(fx.leases.records().binding_and_state(prefix).unwrap().0, &binding(9, IaKind::Na));
+    assert_eq!(
+        fx.leases.records().binding_and_state(prefix).unwrap().0,
+        &binding(9, IaKind::Na)
+    );
     assert_eq!(fx.extend(1, prefix), None);
     fx.drain();
     assert!(fx.batches.iter().all(|batch| batch.updates.is_empty()));
@@ -109,7 +119,10 @@ fn r1_a_refused_creation_is_forgotten_and_counted() {
     fx.drain();
     fx.answer(&[(prefix, UpdateRefusal::NotGranted)]);
     assert_eq!(fx.state(prefix), None);
-    assert_eq!(fx.leases.status(fx.now()).refused, [(UpdateRefusal::NotGranted, 1)]);
+    assert_eq!(
+        fx.leases.status(fx.now()).refused,
+        [(UpdateRefusal::NotGranted, 1)]
+    );
     assert!(!fx.leases.records().knows_client(LINK, duid(1).as_bytes()));
 }
 
@@ -158,7 +171,10 @@ fn r2_overtaken_release_does_not_keep_lease_active() {
     fx.lease(&released);
     assert_eq!(fx.state(address(200)), Some(LeaseState::Released));
     let key = binding(9, IaKind::Na);
-    assert_eq!(fx.leases.remaining(fx.now(), IaRef::of(&key), address(200)), None);
+    assert_eq!(
+        fx.leases.remaining(fx.now(), IaRef::of(&key), address(200)),
+        None
+    );
 }
 
 #[test]
@@ -188,8 +204,10 @@ fn older_version_is_ignored() {
     let mut fx = Fixture::ready();
     let active = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
     fx.lease(&active);
-    let stale =
-        Lease { version: LogIndex(3), ..fx.record(address(200), 8, LeaseState::Free, ClusterTime::ZERO) };
+    let stale = Lease {
+        version: LogIndex(3),
+        ..fx.record(address(200), 8, LeaseState::Free, ClusterTime::ZERO)
+    };
     fx.entry(vec![StoreEvent::Lease(Arc::new(stale))]);
     assert_eq!(
         fx.leases.records().binding_and_state(address(200)).unwrap(),
@@ -220,5 +238,8 @@ fn reported_extra_fields_survive_older_store_record() {
     before.extra = extra(false);
     fx.lease(&before);
     fx.answer(&[]);
-    assert!(fx.leases.extra_of(address(200)).unwrap().reconfigure(), "the store has the key flag now");
+    assert!(
+        fx.leases.extra_of(address(200)).unwrap().reconfigure(),
+        "the store has the key flag now"
+    );
 }

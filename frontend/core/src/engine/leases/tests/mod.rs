@@ -23,15 +23,15 @@ use super::{IaRef, LeaseRequest, LeaseTerms, Leases, NoLease, Notification, Repl
 use crate::engine::settings::Limits;
 use leasehold_model::network::{Network, fill_defaults};
 use leasehold_model::session::{
-    BatchOutcome, FromStore, Hello, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry, ToStore,
-    UpdateOutcome, UpdateRefusal, Welcome,
+    BatchOutcome, FromStore, Hello, LoadChunk, RangeRecord, SessionBatch, StoreEvent, StreamEntry,
+    ToStore, UpdateOutcome, UpdateRefusal, Welcome,
 };
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{
-    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, RangeId,
-    UpdateSeq,
+    BindingKey, ClusterId, Duid, Epoch, FrontendId, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+    RangeId, UpdateSeq,
 };
 use leasehold_proto::v1;
 use std::sync::Arc;
@@ -82,7 +82,15 @@ fn pool(
 }
 
 fn wire() -> v1::Network {
-    let mut prefixes = pool(2, "prefixes", v1::IaKind::Pd, "2001:db8:1::", "2001:db8:1:ff00::", 56, 4);
+    let mut prefixes = pool(
+        2,
+        "prefixes",
+        v1::IaKind::Pd,
+        "2001:db8:1::",
+        "2001:db8:1:ff00::",
+        56,
+        4,
+    );
     prefixes.autonomy_ms = HOUR;
     let relationship = |id, name: &str, primary: &str, pools: &[&str]| v1::Relationship {
         id,
@@ -105,10 +113,34 @@ fn wire() -> v1::Network {
             ..v1::Link::default()
         }],
         pools: vec![
-            pool(1, "small", v1::IaKind::Na, "2001:db8::100", "2001:db8::1ff", 128, 4),
+            pool(
+                1,
+                "small",
+                v1::IaKind::Na,
+                "2001:db8::100",
+                "2001:db8::1ff",
+                128,
+                4,
+            ),
             prefixes,
-            pool(3, "vast", v1::IaKind::Na, "2001:db8:0:1::", "2001:db8:0:1:ffff:ffff:ffff:ffff", 128, 32),
-            pool(4, "foreign", v1::IaKind::Na, "2001:db8:0:2::", "2001:db8:0:2::ff", 128, 4),
+            pool(
+                3,
+                "vast",
+                v1::IaKind::Na,
+                "2001:db8:0:1::",
+                "2001:db8:0:1:ffff:ffff:ffff:ffff",
+                128,
+                32,
+            ),
+            pool(
+                4,
+                "foreign",
+                v1::IaKind::Na,
+                "2001:db8:0:2::",
+                "2001:db8:0:2::ff",
+                128,
+                4,
+            ),
         ],
         relationships: vec![
             relationship(1, "ab", "fe-a", &["small", "prefixes", "vast"]),
@@ -135,7 +167,12 @@ pub(super) fn duid(client: u8) -> Duid {
 }
 
 pub(super) fn binding(client: u8, kind: IaKind) -> BindingKey {
-    BindingKey { link: LINK, duid: duid(client), kind, iaid: Iaid(1) }
+    BindingKey {
+        link: LINK,
+        duid: duid(client),
+        kind,
+        iaid: Iaid(1),
+    }
 }
 
 /// The leases under test, with a clock, a log index and the messages sent.
@@ -196,7 +233,8 @@ impl Fixture {
     }
 
     pub(super) fn apply(&mut self, message: FromStore) {
-        self.leases.apply(self.now(), message, &mut self.notifications);
+        self.leases
+            .apply(self.now(), message, &mut self.notifications);
     }
 
     pub(super) fn connect(&mut self) {
@@ -208,7 +246,13 @@ impl Fixture {
         self.welcome_with(epoch, resumed, applied, &network());
     }
 
-    pub(super) fn welcome_with(&mut self, epoch: Epoch, resumed: bool, applied: u64, network: &Arc<Network>) {
+    pub(super) fn welcome_with(
+        &mut self,
+        epoch: Epoch,
+        resumed: bool,
+        applied: u64,
+        network: &Arc<Network>,
+    ) {
         self.connect();
         let welcome = Welcome {
             cluster: ClusterId(1),
@@ -260,7 +304,10 @@ impl Fixture {
 
     pub(super) fn entry(&mut self, events: Vec<StoreEvent>) {
         self.index += 1;
-        self.apply(FromStore::Entry(StreamEntry { index: LogIndex(self.index), events }));
+        self.apply(FromStore::Entry(StreamEntry {
+            index: LogIndex(self.index),
+            events,
+        }));
     }
 
     pub(super) fn outcome(
@@ -269,8 +316,10 @@ impl Fixture {
         extended: bool,
         refused: &[(Prefix, UpdateRefusal)],
     ) -> StoreEvent {
-        let refused =
-            refused.iter().map(|(prefix, refusal)| UpdateOutcome { prefix: *prefix, refusal: *refusal });
+        let refused = refused.iter().map(|(prefix, refusal)| UpdateOutcome {
+            prefix: *prefix,
+            refusal: *refusal,
+        });
         StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
@@ -304,7 +353,13 @@ impl Fixture {
         assert!(self.batches.is_empty());
     }
 
-    pub(super) fn range(&self, pool: PoolId, range_index: u64, owner: Epoch, fresh: bool) -> RangeRecord {
+    pub(super) fn range(
+        &self,
+        pool: PoolId,
+        range_index: u64,
+        owner: Epoch,
+        fresh: bool,
+    ) -> RangeRecord {
         let name = match owner {
             Epoch::NONE => None,
             PARTNER => Some("fe-b"),
@@ -312,7 +367,10 @@ impl Fixture {
         };
         let frontend = name.map(|n| FrontendId::new(n).unwrap());
         RangeRecord {
-            range: RangeId { pool, index: range_index },
+            range: RangeId {
+                pool,
+                index: range_index,
+            },
             owner,
             frontend,
             closed: false,
@@ -341,7 +399,11 @@ impl Fixture {
         state: LeaseState,
         acked_until: ClusterTime,
     ) -> Lease {
-        let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
+        let kind = if prefix.is_address() {
+            IaKind::Na
+        } else {
+            IaKind::Pd
+        };
         Lease {
             prefix,
             pool: if prefix.is_address() { POOL } else { PREFIXES },
@@ -373,7 +435,11 @@ impl Fixture {
     }
 
     pub(super) fn extend(&mut self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
-        let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
+        let kind = if prefix.is_address() {
+            IaKind::Na
+        } else {
+            IaKind::Pd
+        };
         let key = binding(client, kind);
         self.leases.extend(
             self.now(),
@@ -386,7 +452,8 @@ impl Fixture {
     }
 
     pub(super) fn remaining(&self, client: u8, prefix: Prefix) -> Option<LeaseTerms> {
-        self.leases.remaining(self.now(), IaRef::of(&binding(client, IaKind::Na)), prefix)
+        self.leases
+            .remaining(self.now(), IaRef::of(&binding(client, IaKind::Na)), prefix)
     }
 
     pub(super) fn release(&mut self, client: u8, prefix: Prefix) -> bool {
@@ -395,11 +462,18 @@ impl Fixture {
     }
 
     pub(super) fn state(&self, prefix: Prefix) -> Option<LeaseState> {
-        self.leases.records().binding_and_state(prefix).map(|(_, state)| state)
+        self.leases
+            .records()
+            .binding_and_state(prefix)
+            .map(|(_, state)| state)
     }
 
     pub(super) fn known(&self, client: u8, prefix: Prefix) -> super::KnownLease {
-        let kind = if prefix.is_address() { IaKind::Na } else { IaKind::Pd };
+        let kind = if prefix.is_address() {
+            IaKind::Na
+        } else {
+            IaKind::Pd
+        };
         let key = binding(client, kind);
         let mut out = smallvec::SmallVec::new();
         self.leases.records().leases_of(IaRef::of(&key), &mut out);

@@ -13,7 +13,12 @@ fn order_an_ack_never_overtakes_an_update() {
             ..binding(1, IaKind::Na)
         };
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[LARGE]), &mut ReplyEffects::default())
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &LeaseRequest::of(&[LARGE]),
+                &mut ReplyEffects::default(),
+            )
             .unwrap();
     }
     let expired = fx.record(address(200), 9, LeaseState::Expired, ClusterTime::ZERO);
@@ -43,7 +48,10 @@ fn order_dirty_lease_keeps_queue_position() {
     fx.lease(&expired);
     fx.extend(1, prefix).unwrap();
     let batch = fx.drain().remove(0);
-    assert_eq!((batch.updates.len(), batch.acked_index), (1, LogIndex(fx.index)));
+    assert_eq!(
+        (batch.updates.len(), batch.acked_index),
+        (1, LogIndex(fx.index))
+    );
 }
 
 #[test]
@@ -75,12 +83,18 @@ fn fo_909_batch_is_resent_unchanged() {
     fx.create(3).unwrap();
     fx.connect();
     let hello = fx.hellos.last().unwrap();
-    assert_eq!((hello.resume_epoch, hello.resume_index, hello.loaded), (ME, LogIndex(fx.index), true));
+    assert_eq!(
+        (hello.resume_epoch, hello.resume_index, hello.loaded),
+        (ME, LogIndex(fx.index), true)
+    );
     fx.welcome(ME, true, sent[0].sequence.0 - 1);
     let resent = fx.drain();
     assert_eq!(*resent[0], sent[0]);
     assert_eq!(*resent[1], sent[1]);
-    assert_eq!((resent[2].sequence, resent[2].updates.len()), (sent[1].sequence.next(), 2));
+    assert_eq!(
+        (resent[2].sequence, resent[2].updates.len()),
+        (sent[1].sequence.next(), 2)
+    );
 }
 
 #[test]
@@ -90,7 +104,11 @@ fn fo_909_duplicate_outcome_is_ignored() {
     let batch = fx.drain().remove(0);
     fx.answer(&[]);
     let acked = fx.known(1, prefix).acked_until;
-    let resent = fx.outcome(batch.sequence, true, &[(prefix, UpdateRefusal::OtherClient)]);
+    let resent = fx.outcome(
+        batch.sequence,
+        true,
+        &[(prefix, UpdateRefusal::OtherClient)],
+    );
     fx.entry(vec![resent]);
     assert_eq!(fx.known(1, prefix).acked_until, acked);
     assert!(fx.leases.status(fx.now()).refused.is_empty());
@@ -139,10 +157,26 @@ fn heartbeats_report_dirty_count_every_200_ms() {
         fx.ms += 100;
         fx.drain();
     }
-    let beats: Vec<_> =
-        fx.others.iter().filter_map(|m| if let ToStore::Heartbeat(h) = m { Some(h) } else { None }).collect();
+    let beats: Vec<_> = fx
+        .others
+        .iter()
+        .filter_map(|m| {
+            if let ToStore::Heartbeat(h) = m {
+                Some(h)
+            } else {
+                None
+            }
+        })
+        .collect();
     assert_eq!(beats.len(), 5);
-    assert_eq!((beats[4].dirty_leases, beats[4].epoch, beats[4].network_version), (1, ME, 1));
+    assert_eq!(
+        (
+            beats[4].dirty_leases,
+            beats[4].epoch,
+            beats[4].network_version
+        ),
+        (1, ME, 1)
+    );
 }
 
 #[test]

@@ -4,7 +4,12 @@ use super::*;
 use crate::engine::leases::Owner;
 
 pub(super) fn requests(batches: &[Arc<SessionBatch>], pool: PoolId) -> Vec<u32> {
-    batches.iter().flat_map(|fx| &fx.requests).filter(|r| r.pool == pool).map(|r| r.ranges).collect()
+    batches
+        .iter()
+        .flat_map(|fx| &fx.requests)
+        .filter(|r| r.pool == pool)
+        .map(|r| r.ranges)
+        .collect()
 }
 
 #[test]
@@ -13,7 +18,10 @@ fn every_pool_requests_initial_ranges() {
     fx.welcome(ME, false, 0);
     let batches = fx.drain();
     // 1/32 of 16 ranges rounds up to one. One range of the large pool is enough. The foreign pool is not requested.
-    assert_eq!((requests(&batches, POOL), requests(&batches, LARGE)), (vec![1], vec![1]));
+    assert_eq!(
+        (requests(&batches, POOL), requests(&batches, LARGE)),
+        (vec![1], vec![1])
+    );
     assert_eq!(requests(&batches, FOREIGN), Vec::<u32>::new());
     assert!(fx.drain().is_empty());
 }
@@ -43,7 +51,13 @@ fn only_store_marks_pool_exhausted_and_retry_follows_in_5_s() {
     fx.drain();
     let batch = fx.batches.remove(0);
     let outcome = fx.outcome(batch.sequence, true, &[]);
-    fx.entry(vec![outcome, StoreEvent::PoolExhausted { pool: POOL, exhausted: true }]);
+    fx.entry(vec![
+        outcome,
+        StoreEvent::PoolExhausted {
+            pool: POOL,
+            exhausted: true,
+        },
+    ]);
     assert_eq!(fx.create(16), Err(NoLease::Exhausted));
     assert!(fx.notifications.contains(&Notification::PoolStatus(POOL)));
     fx.answer_all();
@@ -67,7 +81,10 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
         .create(
             fx.now(),
             IaRef::of(&key),
-            &LeaseRequest { hint: Some(zero), ..LeaseRequest::of(&[LARGE]) },
+            &LeaseRequest {
+                hint: Some(zero),
+                ..LeaseRequest::of(&[LARGE])
+            },
             &mut ReplyEffects::default(),
         )
         .unwrap();
@@ -87,7 +104,12 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
         let key = binding(client, IaKind::Na);
         let assigned = fx
             .leases
-            .create(fx.now(), IaRef::of(&key), &LeaseRequest::of(&[PoolId(9)]), &mut ReplyEffects::default())
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &LeaseRequest::of(&[PoolId(9)]),
+                &mut ReplyEffects::default(),
+            )
             .unwrap();
         assert_ne!(assigned.prefix, Prefix::address(bits("2001:db8:0:2::")));
     }
@@ -107,7 +129,11 @@ fn sv_213_reserved_interface_ids_are_never_assigned() {
 fn sv_214_address_choice_is_keyed_and_stable_per_client() {
     let offer_for = |key: u8, client: u8| {
         let mut fx = Fixture::new();
-        fx.leases = Leases::new(FrontendId::new("fe-a").unwrap(), [key; 16], Limits::default());
+        fx.leases = Leases::new(
+            FrontendId::new("fe-a").unwrap(),
+            [key; 16],
+            Limits::default(),
+        );
         fx.welcome(ME, false, 0);
         fx.load_done(&[], &[]);
         fx.drain();
@@ -115,7 +141,12 @@ fn sv_214_address_choice_is_keyed_and_stable_per_client() {
         fx.grant(LARGE, 0, true);
         let binding = binding(client, IaKind::Na);
         fx.leases
-            .offer(fx.now(), IaRef::of(&binding), &LeaseRequest::of(&[LARGE]), &mut ReplyEffects::default())
+            .offer(
+                fx.now(),
+                IaRef::of(&binding),
+                &LeaseRequest::of(&[LARGE]),
+                &mut ReplyEffects::default(),
+            )
             .unwrap()
             .prefix
     };
@@ -131,7 +162,12 @@ fn owner_of_reports_range_owner() {
     let mut closed = fx.range(POOL, 2, PARTNER, false);
     closed.closed = true;
     let older_self = fx.range(POOL, 3, Epoch(99), false);
-    fx.entry([theirs, closed, older_self].into_iter().map(StoreEvent::Range).collect());
+    fx.entry(
+        [theirs, closed, older_self]
+            .into_iter()
+            .map(StoreEvent::Range)
+            .collect(),
+    );
     let partner = FrontendId::new("fe-b").unwrap();
     assert_eq!(fx.leases.owner_of(address(0)), Owner::Me);
     assert_eq!(fx.leases.owner_of(address(16)), Owner::Partner(&partner));
@@ -166,7 +202,12 @@ fn every_address_can_be_assigned() {
 /// A frontend without ranges, configured to hold a third of its 256-address pool in reserve.
 fn with_reserve() -> Fixture {
     let mut fx = Fixture::new();
-    fx.welcome_with(ME, false, 0, &network_with(|wire| wire.pools[0].reserve_permille = None));
+    fx.welcome_with(
+        ME,
+        false,
+        0,
+        &network_with(|wire| wire.pools[0].reserve_permille = None),
+    );
     fx.load_done(&[], &[]);
     fx
 }
@@ -185,16 +226,28 @@ fn fo_605_a_third_of_a_small_pool_is_held_in_reserve() {
     }
     assert_eq!(owned, 5, "of 16 ranges");
     fx.ms += 120_000;
-    assert!(fx.drain().iter().all(|batch| batch.returned.is_empty()), "it is not idle");
+    assert!(
+        fx.drain().iter().all(|batch| batch.returned.is_empty()),
+        "it is not idle"
+    );
 }
 
 #[test]
 fn r6_reserve_does_not_grow_while_over_an_eighth_is_closed() {
     let mut fx = with_reserve();
     for index in 9..12 {
-        let (range, frontend) = (RangeId { pool: POOL, index }, Some(FrontendId::new("fe-b").unwrap()));
-        let closed =
-            RangeRecord { range, owner: Epoch(3), frontend, closed: true, fresh: false, replaced: false };
+        let (range, frontend) = (
+            RangeId { pool: POOL, index },
+            Some(FrontendId::new("fe-b").unwrap()),
+        );
+        let closed = RangeRecord {
+            range,
+            owner: Epoch(3),
+            frontend,
+            closed: true,
+            fresh: false,
+            replaced: false,
+        };
         fx.entry(vec![StoreEvent::Range(closed)]);
     }
     assert_eq!(requests(&fx.drain(), POOL), [1]);
@@ -215,7 +268,10 @@ fn fo_605_reserve_is_returned_as_store_runs_out() {
     assert!(fx.drain().iter().all(|batch| batch.returned.is_empty()));
     let frontend = Some(FrontendId::new("fe-b").unwrap());
     for range_index in 5..16 {
-        let range = RangeId { pool: POOL, index: range_index };
+        let range = RangeId {
+            pool: POOL,
+            index: range_index,
+        };
         let granted = RangeRecord {
             range,
             owner: Epoch(3),
@@ -229,21 +285,37 @@ fn fo_605_reserve_is_returned_as_store_runs_out() {
     let mut returned = 0;
     for _ in 0..10 {
         fx.ms += 1000;
-        returned += fx.drain().iter().map(|batch| batch.returned.len()).sum::<usize>();
+        returned += fx
+            .drain()
+            .iter()
+            .map(|batch| batch.returned.len())
+            .sum::<usize>();
         fx.answer_all();
     }
-    assert!((2..5).contains(&returned), "{returned} of 5, and the rest when the partner asks");
+    assert!(
+        (2..5).contains(&returned),
+        "{returned} of 5, and the rest when the partner asks"
+    );
 }
 
 #[test]
 fn partner_ranges_are_requested_only_when_needed() {
     let mut fx = Fixture::ready();
     for range_index in 1..16 {
-        fx.entry(vec![StoreEvent::Range(fx.range(POOL, range_index, Epoch(3), true))]);
+        fx.entry(vec![StoreEvent::Range(fx.range(
+            POOL,
+            range_index,
+            Epoch(3),
+            true,
+        ))]);
     }
     for client in 0..16 {
         fx.create(client).unwrap();
-        assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new(), "client {client}");
+        assert_eq!(
+            requests(&fx.drain(), POOL),
+            Vec::<u32>::new(),
+            "client {client}"
+        );
         fx.answer_all();
     }
     assert_eq!(fx.create(16), Err(NoLease::Unavailable));
@@ -264,17 +336,40 @@ fn sv_303_range_with_open_offer_is_not_returned() {
         fx.entry(vec![StoreEvent::Range(partners)]);
     }
     let (key, hint) = (binding(1, IaKind::Na), address(0xf5));
-    let wanted = LeaseRequest { hint: Some(hint), ..LeaseRequest::of(&[POOL]) };
+    let wanted = LeaseRequest {
+        hint: Some(hint),
+        ..LeaseRequest::of(&[POOL])
+    };
     assert_eq!(
-        fx.leases.offer(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap().prefix,
+        fx.leases
+            .offer(
+                fx.now(),
+                IaRef::of(&key),
+                &wanted,
+                &mut ReplyEffects::default()
+            )
+            .unwrap()
+            .prefix,
         hint
     );
     fx.ms += 1_000;
-    let returned: Vec<_> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
+    let returned: Vec<_> = fx
+        .drain()
+        .iter()
+        .flat_map(|batch| batch.returned.clone())
+        .collect();
     assert!(!returned.is_empty(), "others are idle");
     fx.answer_all();
     assert_eq!(
-        fx.leases.create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default()).unwrap().prefix,
+        fx.leases
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &wanted,
+                &mut ReplyEffects::default()
+            )
+            .unwrap()
+            .prefix,
         hint
     );
 }

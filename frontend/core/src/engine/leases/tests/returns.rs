@@ -11,7 +11,12 @@ fn request_return(fx: &mut Fixture, ranges: u32) {
 }
 
 fn returned(batches: &[Arc<SessionBatch>]) -> Vec<u64> {
-    batches.iter().flat_map(|fx| &fx.returned).filter(|r| r.pool == POOL).map(|r| r.index).collect()
+    batches
+        .iter()
+        .flat_map(|fx| &fx.returned)
+        .filter(|r| r.pool == POOL)
+        .map(|r| r.index)
+        .collect()
 }
 
 fn free(fx: &Fixture) -> u64 {
@@ -24,7 +29,12 @@ fn accept_returns(fx: &mut Fixture) {
         let batch = fx.batches.remove(0);
         let mut events: Vec<StoreEvent> = Vec::new();
         for range in &batch.returned {
-            events.push(StoreEvent::Range(fx.range(range.pool, range.index, Epoch::NONE, false)));
+            events.push(StoreEvent::Range(fx.range(
+                range.pool,
+                range.index,
+                Epoch::NONE,
+                false,
+            )));
         }
         events.push(fx.outcome(batch.sequence, true, &[]));
         fx.entry(events);
@@ -43,7 +53,10 @@ fn fo_605_returns_half_of_free_slots_emptiest_ranges_first() {
     request_return(&mut fx, 10);
     let handed_over = returned(&fx.drain());
     assert_eq!(handed_over.len(), 2);
-    assert!(!handed_over.contains(&0), "the range with a lease in it is the last to go");
+    assert!(
+        !handed_over.contains(&0),
+        "the range with a lease in it is the last to go"
+    );
     assert_eq!(free(&fx), 31);
     assert!(fx.extend(1, held).is_some());
     accept_returns(&mut fx);
@@ -61,7 +74,11 @@ fn fo_211_single_range_moves_to_partner_with_demand() {
     accept_returns(&mut fx);
     for _ in 0..100 {
         fx.ms += 1000;
-        assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new(), "no local demand");
+        assert_eq!(
+            requests(&fx.drain(), POOL),
+            Vec::<u32>::new(),
+            "no local demand"
+        );
         accept_returns(&mut fx);
     }
     // A client arrives, so the range is requested, and this time kept for that client.
@@ -86,7 +103,11 @@ fn fo_606_range_with_pending_updates_is_not_returned() {
     assert_eq!(returned(&fx.drain()), Vec::<u64>::new());
     fx.answer_all();
     fx.ms += 200;
-    assert_eq!(returned(&fx.drain()), [0], "with a lease in it, but no pending update");
+    assert_eq!(
+        returned(&fx.drain()),
+        [0],
+        "with a lease in it, but no pending update"
+    );
 }
 
 #[test]
@@ -98,7 +119,9 @@ fn r1_range_being_returned_is_not_used() {
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
     assert_eq!(fx.leases.owner_of(address(0)), Owner::Nobody);
     // Neither a new configuration nor a record from before the return changes that.
-    fx.entry(vec![StoreEvent::Network(network_with(|wire| wire.version = 2))]);
+    fx.entry(vec![StoreEvent::Network(network_with(|wire| {
+        wire.version = 2
+    }))]);
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
     let still_mine = fx.range(POOL, 0, ME, false);
     fx.disconnect();
@@ -107,7 +130,8 @@ fn r1_range_being_returned_is_not_used() {
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
     let resent = fx.drain();
     assert_eq!(*resent[0], *sent[0], "resent unchanged");
-    fx.batches.retain(|batch| batch.sequence >= sent[0].sequence);
+    fx.batches
+        .retain(|batch| batch.sequence >= sent[0].sequence);
     fx.batches.dedup();
     accept_returns(&mut fx);
     assert_eq!(fx.create(1), Err(NoLease::Unavailable));
@@ -140,7 +164,11 @@ fn range_regranted_in_same_entry_is_usable() {
     let unowned = fx.range(POOL, 0, Epoch::NONE, false);
     let regranted = fx.range(POOL, 0, ME, false);
     let outcome = fx.outcome(batch.sequence, true, &[]);
-    fx.entry(vec![StoreEvent::Range(unowned), StoreEvent::Range(regranted), outcome]);
+    fx.entry(vec![
+        StoreEvent::Range(unowned),
+        StoreEvent::Range(regranted),
+        outcome,
+    ]);
     assert!(fx.create(1).is_ok());
 }
 
@@ -148,7 +176,10 @@ fn range_regranted_in_same_entry_is_usable() {
 fn return_requests_are_ignored_while_loading_superseded_or_stopping() {
     let mut fx = Fixture::ready();
     request_return(&mut fx, 1);
-    fx.entry(vec![StoreEvent::Superseded { by: Epoch(101), at: LogIndex(fx.index + 1) }]);
+    fx.entry(vec![StoreEvent::Superseded {
+        by: Epoch(101),
+        at: LogIndex(fx.index + 1),
+    }]);
     assert_eq!(returned(&fx.drain()), Vec::<u64>::new());
     let mut fx = Fixture::new();
     fx.welcome(ME, false, 0);
@@ -172,7 +203,13 @@ fn fo_605_range_freed_elsewhere_is_requested_immediately() {
     fx.drain();
     let batch = fx.batches.remove(0);
     let outcome = fx.outcome(batch.sequence, true, &[]);
-    fx.entry(vec![outcome, StoreEvent::PoolExhausted { pool: POOL, exhausted: true }]);
+    fx.entry(vec![
+        outcome,
+        StoreEvent::PoolExhausted {
+            pool: POOL,
+            exhausted: true,
+        },
+    ]);
     fx.answer_all();
     assert_eq!(requests(&fx.drain(), POOL), Vec::<u32>::new());
     let opened = fx.range(POOL, 7, Epoch::NONE, false);
@@ -189,7 +226,11 @@ fn fo_605_idle_ranges_above_high_water_mark_are_returned_gradually() {
     }
     fx.settle();
     fx.ms += 55_000;
-    assert_eq!(returned(&fx.drain()), Vec::<u64>::new(), "not before a minute without a new lease");
+    assert_eq!(
+        returned(&fx.drain()),
+        Vec::<u64>::new(),
+        "not before a minute without a new lease"
+    );
     for _ in 0..200 {
         fx.ms += 200;
         fx.drain();
@@ -265,13 +306,23 @@ fn round(fx: &mut Fixture, vacant: &mut BTreeSet<u64>) -> (bool, bool) {
         for range in batch.returned.iter().filter(|r| r.pool == POOL) {
             did_return = true;
             vacant.insert(range.index);
-            events.push(StoreEvent::Range(fx.range(POOL, range.index, Epoch::NONE, false)));
+            events.push(StoreEvent::Range(fx.range(
+                POOL,
+                range.index,
+                Epoch::NONE,
+                false,
+            )));
         }
         for request in batch.requests.iter().filter(|r| r.pool == POOL) {
             did_request = true;
-            let granted: Vec<u64> = (0..request.ranges).filter_map(|_| vacant.pop_first()).collect();
+            let granted: Vec<u64> = (0..request.ranges)
+                .filter_map(|_| vacant.pop_first())
+                .collect();
             if granted.is_empty() {
-                events.push(StoreEvent::PoolExhausted { pool: POOL, exhausted: true });
+                events.push(StoreEvent::PoolExhausted {
+                    pool: POOL,
+                    exhausted: true,
+                });
             }
             for range_index in granted {
                 events.push(StoreEvent::Range(fx.range(POOL, range_index, ME, false)));
@@ -301,10 +352,18 @@ fn fo_605_requests_scale_with_grown_pool() {
 fn assign_then_shrink(fx: &mut Fixture, assigned: &str, last: &str) {
     let key = binding(1, IaKind::Na);
     let hint = Some(Prefix::address(bits(assigned)));
-    let wanted = LeaseRequest { hint, ..LeaseRequest::of(&[POOL]) };
+    let wanted = LeaseRequest {
+        hint,
+        ..LeaseRequest::of(&[POOL])
+    };
     assert_eq!(
         fx.leases
-            .create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default())
+            .create(
+                fx.now(),
+                IaRef::of(&key),
+                &wanted,
+                &mut ReplyEffects::default()
+            )
             .map(|g| Some(g.prefix)),
         Ok(hint)
     );
@@ -318,8 +377,16 @@ fn assign_then_shrink(fx: &mut Fixture, assigned: &str, last: &str) {
 
 fn drain_returned(fx: &mut Fixture) -> Vec<u64> {
     fx.ms += 200;
-    let returned: Vec<RangeId> = fx.drain().iter().flat_map(|batch| batch.returned.clone()).collect();
-    returned.iter().filter(|range| range.pool == POOL).map(|range| range.index).collect()
+    let returned: Vec<RangeId> = fx
+        .drain()
+        .iter()
+        .flat_map(|batch| batch.returned.clone())
+        .collect();
+    returned
+        .iter()
+        .filter(|range| range.pool == POOL)
+        .map(|range| range.index)
+        .collect()
 }
 
 /// An address past the end of a shrunk pool is in no configured range. If its old range were returned before the
@@ -340,9 +407,15 @@ fn fo_211_truncated_range_is_kept_while_its_tail_has_pending_updates() {
     let mut fx = Fixture::ready();
     assign_then_shrink(&mut fx, "2001:db8::10c", "2001:db8::107");
     fx.ms += HOUR;
-    fx.entry(vec![StoreEvent::ReturnRanges { pool: POOL, ranges: 1 }]);
+    fx.entry(vec![StoreEvent::ReturnRanges {
+        pool: POOL,
+        ranges: 1,
+    }]);
     assert_eq!(drain_returned(&mut fx), [0u64; 0]);
     fx.answer_all();
-    fx.entry(vec![StoreEvent::ReturnRanges { pool: POOL, ranges: 1 }]);
+    fx.entry(vec![StoreEvent::ReturnRanges {
+        pool: POOL,
+        ranges: 1,
+    }]);
     assert_eq!(drain_returned(&mut fx), [0]);
 }

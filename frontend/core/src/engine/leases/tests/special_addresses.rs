@@ -33,12 +33,18 @@ fn sv_213_reserved_interface_ids() {
         assert!(is_reserved(reserved, &[]), "{reserved}");
         assert!(is_reserved(reserved, &["2001:db8::/64"]), "{reserved}");
     }
-    for allowed in
-        ["2001:db8::1", "2001:db8::fdff:ffff:ffff:ff7f", "2001:db8::fe00:0:0:0", "2001:db8::200:5eff:ff00:0"]
-    {
+    for allowed in [
+        "2001:db8::1",
+        "2001:db8::fdff:ffff:ffff:ff7f",
+        "2001:db8::fe00:0:0:0",
+        "2001:db8::200:5eff:ff00:0",
+    ] {
         assert!(!is_reserved(allowed, &["2001:db8::/64"]), "{allowed}");
     }
-    let prefixes = SpecialAddresses::of(network().pool(PREFIXES).unwrap(), &on_link(&["2001:db8:1::/56"]));
+    let prefixes = SpecialAddresses::of(
+        network().pool(PREFIXES).unwrap(),
+        &on_link(&["2001:db8:1::/56"]),
+    );
     assert!(!prefixes.contains("2001:db8:1::/56".parse().unwrap()));
 }
 
@@ -52,7 +58,10 @@ fn sv_213_anycast_is_reserved_except_in_127_and_128_prefixes() {
         let first = small.split('/').next().unwrap();
         assert!(!is_reserved(first, &[small]), "{small}");
     }
-    assert!(is_reserved("2001:db8::", &["2001:db8::/127", "2001:db8::/64"]), "anycast address of the /64");
+    assert!(
+        is_reserved("2001:db8::", &["2001:db8::/127", "2001:db8::/64"]),
+        "anycast address of the /64"
+    );
 }
 
 /// A frontend that owns the first range of a 256-address pool, which is also an on-link prefix.
@@ -60,9 +69,10 @@ fn ready(allocator: v1::Allocator) -> Fixture {
     let mut fx = Fixture::ready();
     let network = network_with(|wire| {
         wire.version = 2;
-        wire.links[0]
-            .prefixes
-            .push(v1::Prefix { address: bits(ANYCAST).to_be_bytes().to_vec(), length_bits: 120 });
+        wire.links[0].prefixes.push(v1::Prefix {
+            address: bits(ANYCAST).to_be_bytes().to_vec(),
+            length_bits: 120,
+        });
         wire.pools[0].allocator = allocator.into();
     });
     fx.entry(vec![StoreEvent::Network(network)]);
@@ -78,10 +88,18 @@ fn sv_213_anycast_is_not_assigned_by_allocator_or_hint() {
         let mut assigned = Vec::new();
         for client in 0..15 {
             let key = binding(client, IaKind::Na);
-            let wanted = LeaseRequest { hint: Some(anycast), ..LeaseRequest::of(&[POOL]) };
+            let wanted = LeaseRequest {
+                hint: Some(anycast),
+                ..LeaseRequest::of(&[POOL])
+            };
             assigned.push(
                 fx.leases
-                    .create(fx.now(), IaRef::of(&key), &wanted, &mut ReplyEffects::default())
+                    .create(
+                        fx.now(),
+                        IaRef::of(&key),
+                        &wanted,
+                        &mut ReplyEffects::default(),
+                    )
                     .unwrap()
                     .prefix,
             );

@@ -11,7 +11,13 @@ fn shutdown_reports_updates_then_returns_all_ranges() {
     assert_eq!(fx.extend(1, prefix), None);
     let batches = fx.drain();
     assert!(batches.iter().all(|batch| !batch.closing));
-    assert_eq!(batches.iter().map(|batch| batch.updates.len()).sum::<usize>(), 1);
+    assert_eq!(
+        batches
+            .iter()
+            .map(|batch| batch.updates.len())
+            .sum::<usize>(),
+        1
+    );
     // No range is returned while any update is unacknowledged.
     assert!(fx.drain().is_empty());
     fx.answer_all();

@@ -48,7 +48,10 @@ fn r2_superseded_session_extends_its_own_earlier_leases() {
     let unreported = fx.create(2).unwrap().prefix;
     supersede(&mut fx);
     for client_and_prefix in [(1, reported), (2, unreported)] {
-        assert!(fx.extend(client_and_prefix.0, client_and_prefix.1).is_some());
+        assert!(
+            fx.extend(client_and_prefix.0, client_and_prefix.1)
+                .is_some()
+        );
     }
     // Although committed later, the lease counts as created when the session was superseded.
     fx.settle();
@@ -68,7 +71,12 @@ fn r2_looked_up_lease_is_not_extended_until_stream_catches_up() {
         ..fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO)
     };
     let leases = vec![Arc::new(ahead)];
-    fx.apply(FromStore::Lookup { link: LINK, duid, leases, index });
+    fx.apply(FromStore::Lookup {
+        link: LINK,
+        duid,
+        leases,
+        index,
+    });
     assert_eq!(fx.extend(9, address(200)), None);
     fx.index += 4;
     fx.entry(vec![]);
@@ -82,7 +90,11 @@ fn r2_session_refused_as_superseded_extends_streamed_leases() {
     fx.disconnect();
     fx.connect();
     let detail = String::new();
-    fx.apply(FromStore::Refused(Refused { reason: RefusalReason::Superseded, detail, leader_address: None }));
+    fx.apply(FromStore::Refused(Refused {
+        reason: RefusalReason::Superseded,
+        detail,
+        leader_address: None,
+    }));
     assert!(fx.extend(9, before).is_some());
     assert_eq!(fx.create(3), Err(NoLease::Unavailable));
 }

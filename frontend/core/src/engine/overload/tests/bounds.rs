@@ -16,11 +16,20 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let kinds = prop::sample::select(vec![msg::SOLICIT, msg::REQUEST, msg::RENEW, msg::REBIND, 0, 99]);
-    let offer = ((0u16..6, kinds, 0u32..40), prop_oneof![9 => 0u16..100, 1 => 0u16..3_000])
+    let kinds = prop::sample::select(vec![
+        msg::SOLICIT,
+        msg::REQUEST,
+        msg::RENEW,
+        msg::REBIND,
+        0,
+        99,
+    ]);
+    let offer = (
+        (0u16..6, kinds, 0u32..40),
+        prop_oneof![9 => 0u16..100, 1 => 0u16..3_000],
+    )
         .prop_map(|(tag, padding_len)| Step::Offer { tag, padding_len });
-    let step =
-        prop_oneof![6 => offer, 3 => Just(Step::Take), 1 => (0u64..4_000).prop_map(|ms| Step::Wait { ms })];
+    let step = prop_oneof![6 => offer, 3 => Just(Step::Take), 1 => (0u64..4_000).prop_map(|ms| Step::Wait { ms })];
     prop::collection::vec(step, 0..400)
 }
 

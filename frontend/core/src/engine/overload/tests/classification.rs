@@ -21,8 +21,16 @@ fn every_message_type_is_classified_through_0_to_40_relay_levels() {
         let mut bytes = message(kind, 7, 3);
         for levels in 0..=40 {
             let within_limit = levels <= RELAY_LEVELS_MAX;
-            let expected = if within_limit { class_of_type(kind) } else { Class::Soliciting };
-            assert_eq!(class_of(&bytes), expected, "type {kind} through {levels} relays");
+            let expected = if within_limit {
+                class_of_type(kind)
+            } else {
+                Class::Soliciting
+            };
+            assert_eq!(
+                class_of(&bytes),
+                expected,
+                "type {kind} through {levels} relays"
+            );
             bytes = relayed(7, &bytes);
         }
     }
@@ -33,14 +41,26 @@ fn unparseable_datagram_gets_lowest_class() {
     let whole = relayed(1, &message(msg::RENEW, 1, 0));
     // Wherever the datagram is cut, the Relay Message option is missing or runs past the end.
     for len in 0..whole.len() {
-        assert_eq!(class_of(&whole[..len]), Class::Soliciting, "cut to {len} bytes");
+        assert_eq!(
+            class_of(&whole[..len]),
+            Class::Soliciting,
+            "cut to {len} bytes"
+        );
     }
     assert_eq!(class_of(&whole), Class::Extending);
-    assert_eq!(class_of(&[msg::RENEW, 1, 2]), Class::Soliciting, "a header cut short");
+    assert_eq!(
+        class_of(&[msg::RENEW, 1, 2]),
+        Class::Soliciting,
+        "a header cut short"
+    );
     let mut many = vec![msg::RELAY_FORWARD; 34];
     many.extend([0; 4 * 300]);
     many.extend(&whole[34..]);
-    assert_eq!(class_of(&many), Class::Soliciting, "behind more options than the decoder reads");
+    assert_eq!(
+        class_of(&many),
+        Class::Soliciting,
+        "behind more options than the decoder reads"
+    );
 }
 
 proptest! {

@@ -16,7 +16,10 @@ use crate::codec::wire::{msg, opt};
 
 const KEY: [u8; 16] = [9; 16];
 const NOW: LocalTime = LocalTime::from_millis(1_000_000);
-const LARGE_BOUNDS: Bounds = Bounds { messages_max: 1 << 20, bytes_max: 1 << 30 };
+const LARGE_BOUNDS: Bounds = Bounds {
+    messages_max: 1 << 20,
+    bytes_max: 1 << 30,
+};
 
 /// A client message with an unknown option of `padding_len` bytes.
 fn message(kind: u8, transaction: u32, padding_len: u16) -> Vec<u8> {
@@ -52,7 +55,11 @@ type Tag = (u16, u8, u32);
 fn offer(queue: &mut OverloadQueue<Tag>, now: LocalTime, tag: Tag, padding_len: u16) {
     let (relay_number, kind, client) = tag;
     let bytes = relayed(client, &message(kind, client, padding_len));
-    let arrival = Arrival { bytes: &bytes, sender: relay(relay_number), interface_index: 1 };
+    let arrival = Arrival {
+        bytes: &bytes,
+        sender: relay(relay_number),
+        interface_index: 1,
+    };
     queue.offer(now, &arrival, tag);
 }
 

@@ -10,17 +10,29 @@ const SECOND: Duration = Duration::from_secs(1);
 #[test]
 fn sec_01_renew_and_rebind_go_before_request_and_request_before_solicit() {
     let mut queue = OverloadQueue::new(KEY, LARGE_BOUNDS);
-    let kinds = [msg::SOLICIT, msg::INFORMATION_REQUEST, msg::REQUEST, msg::REBIND, msg::RENEW];
+    let kinds = [
+        msg::SOLICIT,
+        msg::INFORMATION_REQUEST,
+        msg::REQUEST,
+        msg::REBIND,
+        msg::RENEW,
+    ];
     for client in 0..2 {
         for kind in kinds {
             offer(&mut queue, NOW, (1, kind, client), 0);
         }
     }
-    let order: Vec<u8> = take_all(&mut queue, NOW).into_iter().map(|(_, kind, _)| kind).collect();
+    let order: Vec<u8> = take_all(&mut queue, NOW)
+        .into_iter()
+        .map(|(_, kind, _)| kind)
+        .collect();
     let [solicit, information_request, request, rebind, renew] = kinds;
     let extending = [rebind, renew, rebind, renew];
     let soliciting = [solicit, information_request, solicit, information_request];
-    assert_eq!(order, [&extending[..], &[request, request], &soliciting].concat());
+    assert_eq!(
+        order,
+        [&extending[..], &[request, request], &soliciting].concat()
+    );
 }
 
 #[test]
@@ -32,10 +44,15 @@ fn renew_flood_does_not_starve_new_clients() {
             offer(&mut queue, NOW, (1, kind, client), 0);
         }
     }
-    let first: Vec<u8> = (0..EACH).map(|_| take(&mut queue, NOW).unwrap().1).collect();
+    let first: Vec<u8> = (0..EACH)
+        .map(|_| take(&mut queue, NOW).unwrap().1)
+        .collect();
     let count = |kind| first.iter().filter(|taken| **taken == kind).count() as u64;
     let lower = u64::from(EACH) / LOWER_CLASS_PERIOD;
-    assert_eq!((count(msg::REQUEST), count(msg::SOLICIT)), (lower / 2, lower / 2));
+    assert_eq!(
+        (count(msg::REQUEST), count(msg::SOLICIT)),
+        (lower / 2, lower / 2)
+    );
 }
 
 #[test]
@@ -48,13 +65,24 @@ fn sec_01_relays_are_served_round_robin() {
         offer(&mut queue, NOW, (2, msg::SOLICIT, client), 0);
     }
     let first: Vec<Tag> = (0..21).map(|_| take(&mut queue, NOW).unwrap()).collect();
-    let quiet: Vec<u32> = first.iter().filter(|tag| tag.0 == 2).map(|tag| tag.2).collect();
-    assert_eq!(quiet, (0..10).collect::<Vec<_>>(), "all of them, in their order");
+    let quiet: Vec<u32> = first
+        .iter()
+        .filter(|tag| tag.0 == 2)
+        .map(|tag| tag.2)
+        .collect();
+    assert_eq!(
+        quiet,
+        (0..10).collect::<Vec<_>>(),
+        "all of them, in their order"
+    );
 }
 
 #[test]
 fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
-    let bounds = Bounds { messages_max: 100, ..LARGE_BOUNDS };
+    let bounds = Bounds {
+        messages_max: 100,
+        ..LARGE_BOUNDS
+    };
     let mut queue = OverloadQueue::new(KEY, bounds);
     for client in 0..1_000 {
         offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
@@ -65,13 +93,23 @@ fn sec_01_full_queue_drops_oldest_from_flooding_relay() {
     assert_eq!((queue.len(), queue.shed().full), (100, 940));
     let all = take_all(&mut queue, NOW);
     assert_eq!(all.iter().filter(|tag| tag.0 == 2).count(), 40);
-    let flooding: Vec<u32> = all.iter().filter(|tag| tag.0 == 1).map(|tag| tag.2).collect();
+    let flooding: Vec<u32> = all
+        .iter()
+        .filter(|tag| tag.0 == 1)
+        .map(|tag| tag.2)
+        .collect();
     assert_eq!(flooding, (940..1_000).collect::<Vec<_>>());
 }
 
 #[test]
 fn sec_01_full_queue_never_drops_higher_class() {
-    let mut queue = OverloadQueue::new(KEY, Bounds { messages_max: 3, ..LARGE_BOUNDS });
+    let mut queue = OverloadQueue::new(
+        KEY,
+        Bounds {
+            messages_max: 3,
+            ..LARGE_BOUNDS
+        },
+    );
     for client in 0..3 {
         offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
     }
@@ -90,7 +128,10 @@ fn sec_01_full_queue_never_drops_higher_class() {
     offer(&mut queue, NOW, (1, msg::REQUEST, 11), 0);
     assert_eq!(Class::ALL.map(|class| queue.class_len(class)), [3, 0, 0]);
     offer(&mut queue, NOW, (1, msg::REBIND, 24), 0);
-    let left: Vec<u32> = take_all(&mut queue, NOW).into_iter().map(|tag| tag.2).collect();
+    let left: Vec<u32> = take_all(&mut queue, NOW)
+        .into_iter()
+        .map(|tag| tag.2)
+        .collect();
     assert_eq!(left, [21, 23, 24], "the oldest in a class is dropped");
     assert_eq!(queue.shed().full, 7);
 }
@@ -105,7 +146,11 @@ fn retransmission_replaces_original_in_place() {
     };
     let arrive = |queue: &mut OverloadQueue<Tag>, now, elapsed: u8| {
         let bytes = datagram(elapsed);
-        let arrival = Arrival { bytes: &bytes, sender: relay(1), interface_index: 1 };
+        let arrival = Arrival {
+            bytes: &bytes,
+            sender: relay(1),
+            interface_index: 1,
+        };
         queue.offer(now, &arrival, (1, msg::SOLICIT, elapsed.into()));
     };
     arrive(&mut queue, NOW, 0);
@@ -114,17 +159,39 @@ fn retransmission_replaces_original_in_place() {
     assert_eq!((queue.len(), queue.shed().superseded), (2, 1));
     let later = NOW + 3 * SECOND + Class::Soliciting.wait_max();
     let (bytes, tag) = queue.take(later).unwrap();
-    assert_eq!((bytes, *tag), (&datagram(9)[..], (1, msg::SOLICIT, 9)), "first in line, and not too old");
+    assert_eq!(
+        (bytes, *tag),
+        (&datagram(9)[..], (1, msg::SOLICIT, 9)),
+        "first in line, and not too old"
+    );
     assert_eq!(take(&mut queue, later), None, "the other one is stale");
     arrive(&mut queue, later, 10);
-    assert_eq!((queue.len(), queue.shed()), (1, ShedCounts { full: 0, stale: 1, superseded: 1 }));
+    assert_eq!(
+        (queue.len(), queue.shed()),
+        (
+            1,
+            ShedCounts {
+                full: 0,
+                stale: 1,
+                superseded: 1
+            }
+        )
+    );
 }
 
 #[test]
 fn distinct_messages_are_not_deduplicated() {
     let mut queue: OverloadQueue<Tag> = OverloadQueue::new(KEY, LARGE_BOUNDS);
     let offer_bytes = |queue: &mut OverloadQueue<Tag>, bytes: &[u8], sender, interface_index| {
-        queue.offer(NOW, &Arrival { bytes, sender, interface_index }, (0, 0, 0));
+        queue.offer(
+            NOW,
+            &Arrival {
+                bytes,
+                sender,
+                interface_index,
+            },
+            (0, 0, 0),
+        );
     };
     let solicit = message(msg::SOLICIT, 1, 0);
     let mut other_link = relayed(1, &solicit);
@@ -140,7 +207,12 @@ fn distinct_messages_are_not_deduplicated() {
     ] {
         offer_bytes(&mut queue, &bytes, relay(1), 1);
     }
-    offer_bytes(&mut queue, &relayed(1, &message(msg::SOLICIT, 1, 0)), relay(2), 1);
+    offer_bytes(
+        &mut queue,
+        &relayed(1, &message(msg::SOLICIT, 1, 0)),
+        relay(2),
+        1,
+    );
     offer_bytes(&mut queue, &message(msg::SOLICIT, 1, 0), relay(1), 2);
     assert_eq!((queue.len(), queue.shed()), (9, ShedCounts::default()));
     // Copies without a transaction id cannot be recognized, so each is kept.
@@ -168,11 +240,23 @@ fn clients_of_one_interface_share_a_queue_and_each_relay_has_its_own() {
     for client in 0..100u16 {
         let bytes = message(msg::SOLICIT, client.into(), 0);
         let sender = Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 1, client);
-        queue.offer(NOW, &Arrival { bytes: &bytes, sender, interface_index: 3 }, (0, 1, client.into()));
+        queue.offer(
+            NOW,
+            &Arrival {
+                bytes: &bytes,
+                sender,
+                interface_index: 3,
+            },
+            (0, 1, client.into()),
+        );
     }
     for client in 0..5 {
         offer(&mut queue, NOW, (1, msg::SOLICIT, client), 0);
     }
     let first: Vec<Tag> = (0..11).map(|_| take(&mut queue, NOW).unwrap()).collect();
-    assert_eq!(first.iter().filter(|tag| tag.0 == 1).count(), 5, "{first:?}");
+    assert_eq!(
+        first.iter().filter(|tag| tag.0 == 1).count(),
+        5,
+        "{first:?}"
+    );
 }

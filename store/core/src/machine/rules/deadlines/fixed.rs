@@ -25,7 +25,13 @@ pub(crate) fn fixed_expiry(
     let extended_at = session.extended_at.min(stopped_at);
     let deadline =
         (extended_at + bounds.autonomy).min(session.autonomy_ended().unwrap_or(ClusterTime::NEVER));
-    full_expiry(extended_at, deadline, ClusterTime::ZERO, bounds.valid.as_duration(), &cluster.timing())
+    full_expiry(
+        extended_at,
+        deadline,
+        ClusterTime::ZERO,
+        bounds.valid.as_duration(),
+        &cluster.timing(),
+    )
 }
 
 /// When every fixed lease that a session may have assigned has run out.
@@ -36,18 +42,25 @@ pub(crate) fn max_fixed_expiry(
 ) -> ClusterTime {
     reservations
         .bounds_max()
-        .map_or(ClusterTime::ZERO, |bounds| fixed_expiry(cluster, session, bounds, ClusterTime::NEVER))
+        .map_or(ClusterTime::ZERO, |bounds| {
+            fixed_expiry(cluster, session, bounds, ClusterTime::NEVER)
+        })
 }
 
 /// When all fixed leases will have run out if every session loses contact with the store now.
-pub(crate) fn max_fixed_expiry_from_now(cluster: &Cluster, reservations: &ReservationTable) -> ClusterTime {
-    reservations.bounds_max().map_or(ClusterTime::ZERO, |FixedBounds { autonomy, valid }| {
-        full_expiry(
-            cluster.time,
-            cluster.time + autonomy,
-            ClusterTime::ZERO,
-            valid.as_duration(),
-            &cluster.timing(),
-        )
-    })
+pub(crate) fn max_fixed_expiry_from_now(
+    cluster: &Cluster,
+    reservations: &ReservationTable,
+) -> ClusterTime {
+    reservations
+        .bounds_max()
+        .map_or(ClusterTime::ZERO, |FixedBounds { autonomy, valid }| {
+            full_expiry(
+                cluster.time,
+                cluster.time + autonomy,
+                ClusterTime::ZERO,
+                valid.as_duration(),
+                &cluster.timing(),
+            )
+        })
 }

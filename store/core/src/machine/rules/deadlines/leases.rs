@@ -36,11 +36,20 @@ pub(crate) fn end_time(
 }
 
 /// When a declined address may be reused: after the quarantine and all its promises have ended (FO-509).
-fn quarantine_end(cluster: &Cluster, pools: &PoolTable, leases: &LeaseTable, lease: &Lease) -> ClusterTime {
-    let Some(pool) = pools.get(&lease.pool) else { return ClusterTime::NEVER };
+fn quarantine_end(
+    cluster: &Cluster,
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    lease: &Lease,
+) -> ClusterTime {
+    let Some(pool) = pools.get(&lease.pool) else {
+        return ClusterTime::NEVER;
+    };
     let promises_expiry = expires_at(lease.valid_until, lease.valid, &cluster.timing());
     let requested = leases.quarantines.get(&lease.prefix).copied();
-    requested.unwrap_or(lease.state_since + pool.pool.decline_quarantine).max(promises_expiry)
+    requested
+        .unwrap_or(lease.state_since + pool.pool.decline_quarantine)
+        .max(promises_expiry)
 }
 
 /// When a lease expires or leaves quarantine. `NEVER` if it has already ended.
@@ -50,7 +59,9 @@ pub(crate) fn lease_deadline(
     leases: &LeaseTable,
     prefix: Prefix,
 ) -> ClusterTime {
-    leases.get(&prefix).map_or(ClusterTime::NEVER, |lease| end_time(cluster, pools, leases, &lease))
+    leases.get(&prefix).map_or(ClusterTime::NEVER, |lease| {
+        end_time(cluster, pools, leases, &lease)
+    })
 }
 
 /// The sessions that could have extended a relationship's leases. Excludes sessions with no applied batch, which
@@ -78,7 +89,9 @@ pub(crate) fn may_free(
     lease: &Lease,
     relationship: RelationshipId,
 ) -> bool {
-    let Some(pool) = pools.get(&lease.pool) else { return true };
+    let Some(pool) = pools.get(&lease.pool) else {
+        return true;
+    };
     if cluster.time < cluster.held_for_old_promises(lease) {
         // Unknown sessions of the old cluster may have extended it.
         return false;
@@ -91,7 +104,9 @@ pub(crate) fn may_free(
     extenders(cluster, sessions, relationship)
         .filter(|s| !s.is_terminated() || may_know(cluster, sessions, relationship, s, lease))
         .filter(|s| could_have_extended(s, lease) && !is_overridden(s, lease))
-        .all(|s| s.acked_index >= lease.version || is_fully_expired(cluster, s, pool, lease.acked_until))
+        .all(|s| {
+            s.acked_index >= lease.version || is_fully_expired(cluster, s, pool, lease.acked_until)
+        })
 }
 
 /// Until when a released lease must stay with its line, because an earlier client on that line may still use it.
@@ -113,8 +128,13 @@ pub(crate) fn blocked_until(
 ) -> Option<ClusterTime> {
     let pool = pools.get(&lease.pool)?;
     extenders(cluster, sessions, pool.pool.relationship)
-        .filter(|s| s.is_terminated() && s.acked_index < lease.version && could_have_extended(s, lease))
-        .filter(|s| may_know(cluster, sessions, pool.pool.relationship, s, lease) && !is_overridden(s, lease))
+        .filter(|s| {
+            s.is_terminated() && s.acked_index < lease.version && could_have_extended(s, lease)
+        })
+        .filter(|s| {
+            may_know(cluster, sessions, pool.pool.relationship, s, lease)
+                && !is_overridden(s, lease)
+        })
         .map(|s| full_expiry(cluster, s, pool, lease.acked_until))
         .chain(Some(cluster.held_for_old_promises(lease)).filter(|held| lease.state_since < *held))
         .chain(Some(held_for_line(cluster, lease)).filter(|held| lease.state_since < *held))
@@ -134,7 +154,10 @@ pub(crate) fn free_at_latest(
     } else {
         lease_deadline(cluster, pools, leases, lease.prefix)
     };
-    let ended = Lease { version: cluster.applied, ..lease.clone() };
+    let ended = Lease {
+        version: cluster.applied,
+        ..lease.clone()
+    };
     blocked_until(cluster, sessions, pools, &ended).map_or(ends, |held| held.max(ends))
 }
 
@@ -160,7 +183,10 @@ pub(crate) fn active_watermark(
     relationship: RelationshipId,
 ) -> LogIndex {
     let active = extenders(cluster, sessions, relationship).filter(|s| !s.is_terminated());
-    active.map(|s| s.acked_index).min().unwrap_or(LogIndex(u64::MAX))
+    active
+        .map(|s| s.acked_index)
+        .min()
+        .unwrap_or(LogIndex(u64::MAX))
 }
 
 /// R12: whether a Release overrides the unreported extensions of all sessions that are exempt from newer leases, so
@@ -176,15 +202,17 @@ pub(crate) fn is_released_after_terminations(
     let relationship = pool.pool.relationship;
     let mut overrides_any = false;
     for session in extenders(cluster, sessions, relationship) {
-        let is_exempt_from_newer =
-            session.superseded_by.is_some() || left_at(cluster, sessions, relationship, session).is_some();
+        let is_exempt_from_newer = session.superseded_by.is_some()
+            || left_at(cluster, sessions, relationship, session).is_some();
         if !is_exempt_from_newer
             || !could_have_extended(session, lease)
             || is_fully_expired(cluster, session, pool, lease.acked_until)
         {
             continue;
         }
-        let Some(terminated) = session.proven_terminated else { return false };
+        let Some(terminated) = session.proven_terminated else {
+            return false;
+        };
         let was_seen = (LogIndex(1)..=seen).contains(&session.terminated_index)
             && terminated + cluster.timing().margin(Duration::ZERO) <= cluster.time;
         if !was_seen && !is_off(Mechanism::ReleaseAfterTermination) {

@@ -59,7 +59,9 @@ pub(crate) fn is_fully_expired_in(
     relationship: RelationshipId,
     session: &Session,
 ) -> bool {
-    let mut own_pools = pools.with_distinct_limits().filter(|p| p.pool.relationship == relationship);
+    let mut own_pools = pools
+        .with_distinct_limits()
+        .filter(|p| p.pool.relationship == relationship);
     own_pools.all(|p| is_fully_expired(cluster, session, p, leases.acked_until_max()))
 }
 
@@ -72,7 +74,8 @@ pub(crate) fn may_extend(
     session: &Session,
 ) -> bool {
     let is_past = session.is_terminated() || cluster.time >= deadline_of(sessions, pools, session);
-    let allowed = !is_past || (is_off(Mechanism::NoExtensionPastDeadline) && session.superseded_by.is_none());
+    let allowed =
+        !is_past || (is_off(Mechanism::NoExtensionPastDeadline) && session.superseded_by.is_none());
     allowed && !session.closed && !session.journal_accepted && is_extendable(cluster, session)
 }
 
@@ -81,9 +84,13 @@ pub(crate) fn may_extend(
 ///
 /// The shortest autonomy applies because sessions are extended as a whole. A later extension could revive the
 /// session's right to ranges of that pool which the store has already reopened.
-pub(crate) fn deadline_of(sessions: &SessionTable, pools: &PoolTable, session: &Session) -> ClusterTime {
-    let autonomies =
-        pools_of(sessions, pools, &session.frontend).map(|p| p.limits_for(session.acked_index).autonomy);
+pub(crate) fn deadline_of(
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    session: &Session,
+) -> ClusterTime {
+    let autonomies = pools_of(sessions, pools, &session.frontend)
+        .map(|p| p.limits_for(session.acked_index).autonomy);
     let autonomy = autonomies.min().unwrap_or(Duration::MAX);
     deadline(session, autonomy)
 }
@@ -101,8 +108,16 @@ pub(crate) fn full_expiry(
     }
     let limits = pool.limits_for(session.acked_index);
     let deadline = deadline(session, limits.autonomy);
-    let acked_until = session.knows_until.map_or(acked_until, |known| known.min(acked_until));
-    lifetimes::full_expiry(session.extended_at, deadline, acked_until, limits.mclt, &cluster.timing())
+    let acked_until = session
+        .knows_until
+        .map_or(acked_until, |known| known.min(acked_until));
+    lifetimes::full_expiry(
+        session.extended_at,
+        deadline,
+        acked_until,
+        limits.mclt,
+        &cluster.timing(),
+    )
 }
 
 /// R4: whether a session has fully expired for a lease or address. Regardless of the time, it must first have
@@ -119,6 +134,12 @@ pub(crate) fn is_fully_expired(
 
 /// R4: when a session's autonomy ends in pools with this autonomy.
 fn deadline(session: &Session, autonomy: Duration) -> ClusterTime {
-    let granted = if autonomy == Duration::MAX { ClusterTime::NEVER } else { session.extended_at + autonomy };
-    session.autonomy_ended().map_or(granted, |ended| granted.min(ended))
+    let granted = if autonomy == Duration::MAX {
+        ClusterTime::NEVER
+    } else {
+        session.extended_at + autonomy
+    };
+    session
+        .autonomy_ended()
+        .map_or(granted, |ended| granted.min(ended))
 }

@@ -47,13 +47,20 @@ pub(super) enum EditRefusal {
 
 fn result(outcome: Result<HostChange, EditRefusal>) -> HostResult {
     match outcome {
-        Ok(change) => HostResult { change: change.into(), ..Default::default() },
+        Ok(change) => HostResult {
+            change: change.into(),
+            ..Default::default()
+        },
         Err(why) => HostResult::refused(HostRefusal::Unspecified, why.to_string()),
     }
 }
 
 pub(super) fn join_errors(errors: &[NetworkError]) -> String {
-    errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+    errors
+        .iter()
+        .map(ToString::to_string)
+        .collect::<Vec<_>>()
+        .join("; ")
 }
 
 /// Adds hosts to the store, accepting or refusing each independently. With `replace`, a host replaces one of the
@@ -72,15 +79,26 @@ pub(crate) fn put_hosts(
         Err(errors) => HostResult::refused(HostRefusal::Invalid, join_errors(&errors)),
         Ok(_) if raw.encoded_len() > BYTES_MAX => HostResult::refused(
             HostRefusal::Invalid,
-            format!("a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"),
+            format!(
+                "a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"
+            ),
         ),
-        Ok(host) if host.is_roaming() && writer.cluster.format < FORMAT_LINES => HostResult::refused(
-            HostRefusal::Invalid,
-            "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes".to_owned(),
-        ),
+        Ok(host) if host.is_roaming() && writer.cluster.format < FORMAT_LINES => {
+            HostResult::refused(
+                HostRefusal::Invalid,
+                "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes"
+                    .to_owned(),
+            )
+        }
         Ok(host) => result(put_host(writer, &network, Arc::new(host), replace, out)),
     };
-    Outcome::Hosts(hosts.iter().zip(network.check_hosts(hosts)).map(put).collect())
+    Outcome::Hosts(
+        hosts
+            .iter()
+            .zip(network.check_hosts(hosts))
+            .map(put)
+            .collect(),
+    )
 }
 
 pub(crate) fn change_answers(
@@ -98,7 +116,10 @@ pub(crate) fn change_answers(
 }
 
 fn remove_answer(writer: &mut HostWriter<'_>, name: &str, out: &mut Applied) {
-    if writer.hosts.named(name).is_some_and(|host| host.answer().is_some())
+    if writer
+        .hosts
+        .named(name)
+        .is_some_and(|host| host.answer().is_some())
         && let Some(old) = writer.hosts.remove(name)
     {
         withdraw(writer, &old, None, out);
@@ -110,18 +131,35 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     if host.answer().is_some() || !writer.hosts.has_answers() {
         return;
     }
-    let reserved = host.fixed.iter().flat_map(|prefix| writer.reservations.at(*prefix));
-    let keys = host.key.variants().chain(reserved.filter_map(|reservation| reservation.host.clone()));
-    let names: Vec<_> = keys.filter_map(|key| Some(writer.hosts.with_key(&key)?.name.clone())).collect();
+    let reserved = host
+        .fixed
+        .iter()
+        .flat_map(|prefix| writer.reservations.at(*prefix));
+    let keys = host
+        .key
+        .variants()
+        .chain(reserved.filter_map(|reservation| reservation.host.clone()));
+    let names: Vec<_> = keys
+        .filter_map(|key| Some(writer.hosts.with_key(&key)?.name.clone()))
+        .collect();
     for name in names {
         remove_answer(writer, &name, out);
     }
 }
 
 /// The comparison is part of the entry, because the leader cannot see changes that are still in flight.
-pub(crate) fn swap_host(writer: &mut HostWriter<'_>, swap: &v1::SwapHost, out: &mut Applied) -> Outcome {
-    let name = swap.expected.as_ref().map(|host| host.name.clone()).unwrap_or_default();
-    let current = host_named(writer.cluster, writer.hosts, &name).map(|host| v1::Host::from(&**host));
+pub(crate) fn swap_host(
+    writer: &mut HostWriter<'_>,
+    swap: &v1::SwapHost,
+    out: &mut Applied,
+) -> Outcome {
+    let name = swap
+        .expected
+        .as_ref()
+        .map(|host| host.name.clone())
+        .unwrap_or_default();
+    let current =
+        host_named(writer.cluster, writer.hosts, &name).map(|host| v1::Host::from(&**host));
     if current != swap.expected {
         let why = format!("host `{name}` has changed since it was read: read it again");
         return Outcome::Hosts(vec![HostResult::refused(HostRefusal::Modified, why)]);
@@ -156,14 +194,24 @@ pub(super) fn put_host(
         old => old.is_some(),
     };
     let is_obstacle = |other: &Host| other.name != *name && (is_answer || other.answer().is_none());
-    if let Some(clash) = find_clash(writer.cluster, writer.hosts, writer.reservations, &host, is_obstacle) {
+    if let Some(clash) = find_clash(
+        writer.cluster,
+        writer.hosts,
+        writer.reservations,
+        &host,
+        is_obstacle,
+    ) {
         return Err(EditRefusal::Clash(clash));
     }
     if exists && let Some(old) = writer.hosts.remove(name) {
         withdraw(writer, &old, Some(&host), out);
     }
     add(writer, host, out);
-    Ok(if exists { HostChange::Changed } else { HostChange::Added })
+    Ok(if exists {
+        HostChange::Changed
+    } else {
+        HostChange::Added
+    })
 }
 
 fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
@@ -173,7 +221,11 @@ fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
     out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Host(host)));
 }
 
-pub(crate) fn remove_hosts(writer: &mut HostWriter<'_>, names: &[String], out: &mut Applied) -> Outcome {
+pub(crate) fn remove_hosts(
+    writer: &mut HostWriter<'_>,
+    names: &[String],
+    out: &mut Applied,
+) -> Outcome {
     if writer.cluster.identity.is_none() {
         return Outcome::NotBootstrapped;
     }
@@ -194,7 +246,10 @@ pub(crate) fn remove_hosts(writer: &mut HostWriter<'_>, names: &[String], out: &
 fn withdraw(writer: &mut HostWriter<'_>, old: &Host, new: Option<&Host>, out: &mut Applied) {
     let new = new.filter(|new| new.key == old.key);
     if new.is_none() {
-        out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::HostRemoved(old.key.clone())));
+        out.emit(
+            Audience::Everyone,
+            StoreEvent::Host(HostEvent::HostRemoved(old.key.clone())),
+        );
     }
     writer.end_reservations(old, new, out);
 }
@@ -213,7 +268,9 @@ pub(crate) fn follow_network(
         writer.reservations.network_changed(writer.cluster.applied);
     }
     for host in old.iter().flat_map(|old| &old.hosts) {
-        let kept = new.host_by_key(&host.key).filter(|kept| kept.key == host.key);
+        let kept = new
+            .host_by_key(&host.key)
+            .filter(|kept| kept.key == host.key);
         writer.end_reservations(host, kept.map(AsRef::as_ref), out);
     }
     for (name, host) in &renumbered {
@@ -238,7 +295,10 @@ pub(crate) fn follow_network(
         }
     }
     if !reidentified.is_empty() {
-        let hosts = writer.hosts.after("").filter(|host| reidentified.contains(host.key.link()));
+        let hosts = writer
+            .hosts
+            .after("")
+            .filter(|host| reidentified.contains(host.key.link()));
         for host in hosts.cloned().collect::<Vec<_>>() {
             writer.reserve_for(&host, out);
         }

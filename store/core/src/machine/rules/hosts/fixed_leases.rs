@@ -12,7 +12,9 @@ use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expi
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
 use leasehold_model::host::{Access, Reservation};
-use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{
+    Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
+};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Epoch, LogIndex, PoolId, Prefix};
@@ -26,15 +28,25 @@ pub(crate) fn apply_fixed(
     out: &mut Applied,
 ) {
     for update in updates {
-        let Some(old) = writer.reservations.get(&update.prefix) else { continue };
+        let Some(old) = writer.reservations.get(&update.prefix) else {
+            continue;
+        };
         let new = match update.kind {
             UpdateKind::Promise => promise_fixed(writer, epoch, update, old.clone()),
-            UpdateKind::Release => {
-                release_fixed(writer.cluster, epoch, update, old.clone(), LeaseState::Released)
-            }
-            UpdateKind::Decline => {
-                release_fixed(writer.cluster, epoch, update, old.clone(), LeaseState::Abandoned)
-            }
+            UpdateKind::Release => release_fixed(
+                writer.cluster,
+                epoch,
+                update,
+                old.clone(),
+                LeaseState::Released,
+            ),
+            UpdateKind::Decline => release_fixed(
+                writer.cluster,
+                epoch,
+                update,
+                old.clone(),
+                LeaseState::Abandoned,
+            ),
             UpdateKind::Adopt => claim(writer.cluster, update, old.clone()),
         };
         let Some(new) = new else { continue };
@@ -47,7 +59,13 @@ pub(crate) fn apply_fixed(
                 && former.binding != lease.binding
                 && (new.is_by_line || new.link == ANY_LINK && new.shared.host.is_some())
             {
-                record_replacement(writer.sessions, writer.pools, writer.activity, former, epoch);
+                record_replacement(
+                    writer.sessions,
+                    writer.pools,
+                    writer.activity,
+                    former,
+                    epoch,
+                );
             }
             record_lease_change(
                 writer.sessions,
@@ -58,7 +76,11 @@ pub(crate) fn apply_fixed(
                 lease,
             );
         }
-        if notify { writer.reservations.put(new, out) } else { writer.reservations.put_silently(new) }
+        if notify {
+            writer.reservations.put(new, out)
+        } else {
+            writer.reservations.put_silently(new)
+        }
     }
 }
 
@@ -96,16 +118,30 @@ fn promise_fixed(
     };
     // A router that has changed its DUID but not its hardware address keeps its port.
     if writer.cluster.format >= FORMAT_LINES
-        && record.shared.is_same_router(LeaseExtra::interface(lease.extra.as_ref()))
+        && record
+            .shared
+            .is_same_router(LeaseExtra::interface(lease.extra.as_ref()))
     {
-        record.allow(Access::Only(lease.binding.duid.clone()), writer.cluster.applied);
+        record.allow(
+            Access::Only(lease.binding.duid.clone()),
+            writer.cluster.applied,
+        );
     }
     record.contender = None;
-    if let Some(old) = record.shared.lease.as_deref().filter(|old| old.state != LeaseState::Released) {
+    if let Some(old) = record
+        .shared
+        .lease
+        .as_deref()
+        .filter(|old| old.state != LeaseState::Released)
+    {
         // A late or shorter promise must not hide a longer one (R2).
         lease.valid_until = lease.valid_until.max(old.valid_until);
         lease.valid = lease.valid.max(old.valid);
-        let others_until = if old.binding == lease.binding { old.acked_until } else { old.valid_until };
+        let others_until = if old.binding == lease.binding {
+            old.acked_until
+        } else {
+            old.valid_until
+        };
         lease.acked_until = lease.acked_until.max(others_until);
         lease.created = lease.created.max(old.created);
         lease.others_version = changed_by_others(old, epoch);
@@ -117,11 +153,21 @@ fn promise_fixed(
         }
     }
     // Configured lifetimes may have increased since the reservation was created.
-    let host = record.shared.host.as_ref().and_then(|key| host_with(writer.cluster, writer.hosts, key));
-    let terms = host.zip(writer.cluster.network.as_ref()).map(|(host, network)| {
-        let link = if host.is_roaming() { update.binding.link } else { record.link };
-        network.fixed_terms(host, link, update.prefix, LifetimeHint::default())
-    });
+    let host = record
+        .shared
+        .host
+        .as_ref()
+        .and_then(|key| host_with(writer.cluster, writer.hosts, key));
+    let terms = host
+        .zip(writer.cluster.network.as_ref())
+        .map(|(host, network)| {
+            let link = if host.is_roaming() {
+                update.binding.link
+            } else {
+                record.link
+            };
+            network.fixed_terms(host, link, update.prefix, LifetimeHint::default())
+        });
     let shared = &mut record.shared;
     shared.bounds = terms.map_or(shared.bounds, |terms| terms.bounds.at_least(shared.bounds));
     shared.lease = Some(Arc::new(lease));
@@ -143,9 +189,16 @@ fn release_fixed(
     if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
         return None;
     }
-    let others_expiry =
-        fixed_lease_expiry(cluster, &Lease { valid_until: lease.acked_until, ..lease.clone() });
-    if state == LeaseState::Released && lease.acked_until > ClusterTime::ZERO && cluster.time < others_expiry
+    let others_expiry = fixed_lease_expiry(
+        cluster,
+        &Lease {
+            valid_until: lease.acked_until,
+            ..lease.clone()
+        },
+    );
+    if state == LeaseState::Released
+        && lease.acked_until > ClusterTime::ZERO
+        && cluster.time < others_expiry
     {
         return None;
     }
@@ -161,7 +214,9 @@ fn claim(
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
     if !record.shared.confirmation.is_confirmed() {
-        record.shared.lease_disputed_by(update.binding.duid.as_bytes())?;
+        record
+            .shared
+            .lease_disputed_by(update.binding.duid.as_bytes())?;
         record.shared.confirmation = Confirmation::Disputed;
         return Some(record);
     }
@@ -169,9 +224,16 @@ fn claim(
         return None;
     }
     let duid = update.binding.duid.clone();
-    let is_in_use =
-        record.shared.lease.as_ref().is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
-    let may_share_binding = record.shared.host.as_ref().is_some_and(|key| key.has_several_link_layers());
+    let is_in_use = record
+        .shared
+        .lease
+        .as_ref()
+        .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
+    let may_share_binding = record
+        .shared
+        .host
+        .as_ref()
+        .is_some_and(|key| key.has_several_link_layers());
     let is_others = record
         .shared
         .lease
@@ -179,8 +241,12 @@ fn claim(
         .is_some_and(|lease| may_share_binding || lease.binding != update.binding);
     match record.is_port().then(|| record.shared.access.clone()) {
         Some(Access::Open) => record.allow(Access::Only(duid), cluster.applied),
-        Some(Access::Paused(last)) if last == duid => record.allow(Access::Only(duid), cluster.applied),
-        Some(Access::Only(last)) if last != duid && !is_in_use => hand_over(cluster, &mut record, last, duid),
+        Some(Access::Paused(last)) if last == duid => {
+            record.allow(Access::Only(duid), cluster.applied)
+        }
+        Some(Access::Only(last)) if last != duid && !is_in_use => {
+            hand_over(cluster, &mut record, last, duid)
+        }
         _ if cluster.format < FORMAT_CONTENDERS || !is_others => return None,
         // Frontends do not see renewals, so they cannot tell that a lease has expired.
         _ if !is_in_use => record.shared.lease = None,
@@ -198,35 +264,66 @@ fn hand_over(cluster: &Cluster, record: &mut ReservationRecord, last: Duid, next
 
 /// Records a fixed lease assigned by another server, so that the reservation does not end before it.
 pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &mut Applied) {
-    let held = writer.reservations.shared(lease.prefix).and_then(|reserved| reserved.lease.as_ref());
+    let held = writer
+        .reservations
+        .shared(lease.prefix)
+        .and_then(|reserved| reserved.lease.as_ref());
     if held.is_some_and(|held| held.binding.duid != lease.binding.duid) {
         end_imported_fixed(writer, lease.prefix, out);
     }
-    let Some(mut record) = writer.reservations.get(&lease.prefix).cloned() else { return };
-    let old = record.shared.lease.clone().filter(|old| old.state == LeaseState::Active);
+    let Some(mut record) = writer.reservations.get(&lease.prefix).cloned() else {
+        return;
+    };
+    let old = record
+        .shared
+        .lease
+        .clone()
+        .filter(|old| old.state == LeaseState::Active);
     match old.as_deref() {
         Some(old) if old.valid_until >= lease.valid_until => return,
         Some(old) => {
-            lease = Lease { valid_until: lease.valid_until, valid: lease.valid.max(old.valid), ..old.clone() }
+            lease = Lease {
+                valid_until: lease.valid_until,
+                valid: lease.valid.max(old.valid),
+                ..old.clone()
+            }
         }
         None => lease.created = record.shared.since,
     }
     let is_open_port = record.is_port() && record.shared.access == Access::Open;
     if is_open_port || matches!(record.shared.access, Access::Only(_) | Access::Paused(_)) {
-        record.allow(Access::Only(lease.binding.duid.clone()), writer.cluster.applied);
+        record.allow(
+            Access::Only(lease.binding.duid.clone()),
+            writer.cluster.applied,
+        );
     }
     record.assigned_since = record.assigned_since.or(Some(writer.cluster.applied));
     let lease = Arc::new(lease);
-    record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, old, &lease);
+    record_lease_change(
+        writer.sessions,
+        writer.pools,
+        writer.leases,
+        writer.activity,
+        old,
+        &lease,
+    );
     record.shared.lease = Some(lease);
     writer.reservations.put(record, out);
 }
 
 /// Ends a fixed lease that the other server has ended or reassigned.
 pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) {
-    let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return };
-    let Some(old) = record.shared.lease.take() else { return };
-    let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(&old) };
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
+        return;
+    };
+    let Some(old) = record.shared.lease.take() else {
+        return;
+    };
+    let ended = Lease {
+        state: LeaseState::PendingFree,
+        epoch: Epoch::NONE,
+        ..Lease::clone(&old)
+    };
     record_lease_change(
         writer.sessions,
         writer.pools,
@@ -240,10 +337,17 @@ pub(crate) fn end_imported_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, ou
 
 /// Operator override: frees a fixed lease regardless of what terminated sessions may have promised. Returns
 /// whether anything changed.
-pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out: &mut Applied) -> bool {
-    let Some(mut record) = writer.reservations.get(&prefix).cloned() else { return false };
+pub(crate) fn force_free_fixed(
+    writer: &mut HostWriter<'_>,
+    prefix: Prefix,
+    out: &mut Applied,
+) -> bool {
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
+        return false;
+    };
     // Start the handover now, so that the override covers its wait too.
-    if let (Some(next), Access::Only(last)) = (record.contender.take(), record.shared.access.clone())
+    if let (Some(next), Access::Only(last)) =
+        (record.contender.take(), record.shared.access.clone())
         && *next != last
     {
         hand_over(writer.cluster, &mut record, last, *next);
@@ -251,8 +355,17 @@ pub(crate) fn force_free_fixed(writer: &mut HostWriter<'_>, prefix: Prefix, out:
     if let Some(former) = record.wait.as_mut().and_then(|wait| wait.former.as_mut()) {
         former.is_overridden = true;
     }
-    if let Some(lease) = record.shared.lease.as_mut().filter(|lease| lease.state != LeaseState::Released) {
-        let ended = Lease { state: LeaseState::PendingFree, epoch: Epoch::NONE, ..Lease::clone(lease) };
+    if let Some(lease) = record
+        .shared
+        .lease
+        .as_mut()
+        .filter(|lease| lease.state != LeaseState::Released)
+    {
+        let ended = Lease {
+            state: LeaseState::PendingFree,
+            epoch: Epoch::NONE,
+            ..Lease::clone(lease)
+        };
         record_lease_change(
             writer.sessions,
             writer.pools,
@@ -288,7 +401,11 @@ pub(crate) fn fixed_lease(cluster: &Cluster, reservation: &Reservation) -> Optio
 
 /// The log index of the last promise by a session other than `epoch`.
 fn changed_by_others(lease: &Lease, epoch: Epoch) -> LogIndex {
-    if lease.epoch == epoch { lease.others_version } else { lease.version }
+    if lease.epoch == epoch {
+        lease.others_version
+    } else {
+        lease.version
+    }
 }
 
 /// Whether only the lease's times differ. Plain renewals emit no event, because it would go to every frontend.
@@ -298,18 +415,28 @@ fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
             == (&new.binding, new.state, new.state_since, &new.extra)
     };
     (&old.access, old.bounds, old.confirmation) == (&new.access, new.bounds, new.confirmation)
-        && old.lease.as_deref().zip(new.lease.as_deref()).is_some_and(is_same)
+        && old
+            .lease
+            .as_deref()
+            .zip(new.lease.as_deref())
+            .is_some_and(is_same)
 }
 
 /// Makes reservations that overlap an imported pool lease wait for it, as if they had been added after it.
 pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: Prefix, out: &mut Applied) {
-    let reserved: Vec<Prefix> =
-        writer.reservations.overlapping(lease).map(|record| record.shared.prefix).collect();
+    let reserved: Vec<Prefix> = writer
+        .reservations
+        .overlapping(lease)
+        .map(|record| record.shared.prefix)
+        .collect();
     for prefix in reserved {
         end_imported_fixed(writer, prefix, out);
-        let Some(mut record) = writer.reservations.get(&prefix).cloned() else { continue };
-        record.stop(writer.cluster.applied, writer.cluster.time).taken_from_pools =
-            Some(writer.cluster.applied);
+        let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
+            continue;
+        };
+        record
+            .stop(writer.cluster.applied, writer.cluster.time)
+            .taken_from_pools = Some(writer.cluster.applied);
         writer.reservations.put(record, out);
     }
 }

@@ -26,7 +26,12 @@ fn host_position(host: &Host) -> Vec<u8> {
 }
 
 fn reservation_position(prefix: Prefix) -> Vec<u8> {
-    [&[RESERVATION][..], &prefix.bits().to_be_bytes(), &[prefix.len_bits()]].concat()
+    [
+        &[RESERVATION][..],
+        &prefix.bits().to_be_bytes(),
+        &[prefix.len_bits()],
+    ]
+    .concat()
 }
 
 /// The positions that one part covers. Items between them that it lacks did not exist.
@@ -37,9 +42,17 @@ pub(crate) struct Covered {
 
 /// Moves a handover's position past a part that follows its header.
 pub(crate) fn advance(reached: &mut Vec<u8>, part: &Handover) -> Covered {
-    let last = part.reservations.last().map(|last| reservation_position(last.prefix));
-    let last = last.or_else(|| part.hosts.last().map(|last| host_position(last))).unwrap_or(vec![END]);
-    Covered { after: std::mem::replace(reached, last.clone()), last }
+    let last = part
+        .reservations
+        .last()
+        .map(|last| reservation_position(last.prefix));
+    let last = last
+        .or_else(|| part.hosts.last().map(|last| host_position(last)))
+        .unwrap_or(vec![END]);
+    Covered {
+        after: std::mem::replace(reached, last.clone()),
+        last,
+    }
 }
 
 /// One frontend's copy, as of log index `index` of the lost cluster.
@@ -53,13 +66,22 @@ pub(crate) struct HostMerge<'a> {
 impl HostMerge<'_> {
     fn is_newest_at(&self, position: &[u8]) -> bool {
         let old = &self.writer.cluster.old_frontends;
-        let mut others = old.by_name.iter().filter(|(name, _)| *name != self.frontend);
+        let mut others = old
+            .by_name
+            .iter()
+            .filter(|(name, _)| *name != self.frontend);
         self.index > old.succession.rows_index
-            && !others.any(|(_, other)| other.index >= self.index && other.reached.as_slice() >= position)
+            && !others
+                .any(|(_, other)| other.index >= self.index && other.reached.as_slice() >= position)
     }
 
     fn may_replace(&self, host: &Host) -> bool {
-        !self.writer.cluster.old_frontends.succession.are_hosts_edited
+        !self
+            .writer
+            .cluster
+            .old_frontends
+            .succession
+            .are_hosts_edited
             && self.is_newest_at(&host_position(host))
     }
 
@@ -75,7 +97,9 @@ impl HostMerge<'_> {
             _ => return,
         };
         let names: BTreeSet<&str> = part.hosts.iter().map(|host| &*host.name).collect();
-        let known = host.into_iter().flat_map(|after| self.writer.hosts.after(after));
+        let known = host
+            .into_iter()
+            .flat_map(|after| self.writer.hosts.after(after));
         let removed: Vec<String> = known
             .take_while(|host| host_position(host) <= covered.last)
             .filter(|host| !names.contains(&*host.name) && self.may_replace(host))
@@ -86,10 +110,16 @@ impl HostMerge<'_> {
             self.merge_host(host, out);
         }
         let prefixes: BTreeSet<Prefix> = part.reservations.iter().map(|r| r.prefix).collect();
-        let known = self.writer.reservations.above(reservation).map(|r| r.prefix);
+        let known = self
+            .writer
+            .reservations
+            .above(reservation)
+            .map(|r| r.prefix);
         let ended: Vec<Prefix> = known
             .take_while(|prefix| reservation_position(*prefix) <= covered.last)
-            .filter(|prefix| !prefixes.contains(prefix) && self.is_newest_at(&reservation_position(*prefix)))
+            .filter(|prefix| {
+                !prefixes.contains(prefix) && self.is_newest_at(&reservation_position(*prefix))
+            })
             .collect();
         for prefix in ended {
             self.end_reservation(prefix, out);
@@ -97,14 +127,23 @@ impl HostMerge<'_> {
     }
 
     fn merge_host(&mut self, host: &Arc<Host>, out: &mut Applied) {
-        let Some(network) = self.writer.cluster.network.clone() else { return };
-        let has_link =
-            host.fixed.is_empty() || host.is_roaming() || network.link_named(host.key.link()).is_some();
+        let Some(network) = self.writer.cluster.network.clone() else {
+            return;
+        };
+        let has_link = host.fixed.is_empty()
+            || host.is_roaming()
+            || network.link_named(host.key.link()).is_some();
         if !has_link || !self.is_newest_at(&host_position(host)) {
             return;
         }
-        let reserved = host.fixed.iter().flat_map(|prefix| self.writer.reservations.at(*prefix));
-        let keys = host.key.variants().chain(reserved.filter_map(|reservation| reservation.host.clone()));
+        let reserved = host
+            .fixed
+            .iter()
+            .flat_map(|prefix| self.writer.reservations.at(*prefix));
+        let keys = host
+            .key
+            .variants()
+            .chain(reserved.filter_map(|reservation| reservation.host.clone()));
         let clashing: Vec<String> = keys
             .filter_map(|key| self.writer.hosts.with_key(&key))
             .filter(|other| other.name != host.name && self.may_replace(other))
@@ -118,11 +157,20 @@ impl HostMerge<'_> {
 
     /// Handles a reservation that the lost cluster no longer had, so that a pool may have leased its address.
     fn end_reservation(&mut self, prefix: Prefix, out: &mut Applied) {
-        let record = self.writer.reservations.get(&prefix).filter(|record| !is_served(record));
-        let Some(mut record) = record.cloned() else { return };
+        let record = self
+            .writer
+            .reservations
+            .get(&prefix)
+            .filter(|record| !is_served(record));
+        let Some(mut record) = record.cloned() else {
+            return;
+        };
         if record.shared.host.is_none() {
             self.writer.reservations.remove(prefix, out);
-        } else if record.wait.as_ref().is_none_or(|wait| wait.taken_from_pools.is_none())
+        } else if record
+            .wait
+            .as_ref()
+            .is_none_or(|wait| wait.taken_from_pools.is_none())
             || record.shared.access != Access::Nobody
         {
             hold(self.writer.cluster, &mut record);
@@ -132,11 +180,23 @@ impl HostMerge<'_> {
 
     /// The new record of a handed-over reservation, if it changes. An older copy counts only where it is proof.
     pub(crate) fn merged_reservation(&self, old: &Reservation) -> Option<ReservationRecord> {
-        let (cluster, known) = (self.writer.cluster, self.writer.reservations.get(&old.prefix));
-        let mut record =
-            known.cloned().unwrap_or_else(|| ReservationRecord::new(old.prefix, LinkId(0), cluster.applied));
-        let is_taken = self.writer.leases.overlapping(old.prefix).any(|lease| is_certain(cluster, &lease))
-            || self.writer.reservations.overlapping(old.prefix).any(is_served);
+        let (cluster, known) = (
+            self.writer.cluster,
+            self.writer.reservations.get(&old.prefix),
+        );
+        let mut record = known
+            .cloned()
+            .unwrap_or_else(|| ReservationRecord::new(old.prefix, LinkId(0), cluster.applied));
+        let is_taken = self
+            .writer
+            .leases
+            .overlapping(old.prefix)
+            .any(|lease| is_certain(cluster, &lease))
+            || self
+                .writer
+                .reservations
+                .overlapping(old.prefix)
+                .any(is_served);
         let (is_usable, waits) = match old.access {
             _ if old.host.is_none() || old.host != record.shared.host => (false, true),
             Access::Open => (!is_taken, is_taken),
@@ -145,7 +205,8 @@ impl HostMerge<'_> {
         };
         let mut confirmation = credited(self.index, old.confirmation);
         let is_newest = self.is_newest_at(&reservation_position(old.prefix));
-        let is_proof = is_usable && confirmation.is_confirmed() && (!waits || record.wait.is_some());
+        let is_proof =
+            is_usable && confirmation.is_confirmed() && (!waits || record.wait.is_some());
         if is_served(&record) || !(is_newest || is_proof) {
             return None;
         }
@@ -162,10 +223,16 @@ impl HostMerge<'_> {
             record.shared.lease = None;
         }
         record.allow(old.access.clone(), cluster.applied);
-        let lease = old.lease.as_deref().map(|lease| self.fixed_lease(&record, lease));
+        let lease = old
+            .lease
+            .as_deref()
+            .map(|lease| self.fixed_lease(&record, lease));
         let shared = &mut record.shared;
         let is_current = shared.confirmation.is_confirmed()
-            && shared.lease.as_ref().is_some_and(|kept| kept.state == LeaseState::Active);
+            && shared
+                .lease
+                .as_ref()
+                .is_some_and(|kept| kept.state == LeaseState::Active);
         if let Some(lease) =
             lease.filter(|lease| !is_current || is_newest && lease.state == LeaseState::Active)
         {
@@ -178,7 +245,11 @@ impl HostMerge<'_> {
     fn fixed_lease(&self, record: &ReservationRecord, old: &Lease) -> Lease {
         let now = self.writer.cluster.time;
         let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
-        let link = if is_roaming { old.binding.link } else { record.link };
+        let link = if is_roaming {
+            old.binding.link
+        } else {
+            record.link
+        };
         let same = record
             .shared
             .lease
@@ -186,8 +257,13 @@ impl HostMerge<'_> {
             .filter(|kept| (&kept.binding.duid, kept.state) == (&old.binding.duid, old.state));
         Lease {
             prefix: record.shared.prefix,
-            binding: BindingKey { link, ..old.binding.clone() },
-            state_since: same.map_or(self.shift.apply(old.state_since).min(now), |kept| kept.state_since),
+            binding: BindingKey {
+                link,
+                ..old.binding.clone()
+            },
+            state_since: same.map_or(self.shift.apply(old.state_since).min(now), |kept| {
+                kept.state_since
+            }),
             valid_until: self.shift.apply(old.valid_until),
             acked_until: self.shift.apply(old.acked_until),
             client_last_contact: self.shift.apply(old.client_last_contact).min(now),
@@ -201,10 +277,17 @@ impl HostMerge<'_> {
 }
 
 /// Stores the result of [`HostMerge::merged_reservation`].
-pub(crate) fn put_reservation(writer: &mut HostWriter<'_>, record: ReservationRecord, out: &mut Applied) {
+pub(crate) fn put_reservation(
+    writer: &mut HostWriter<'_>,
+    record: ReservationRecord,
+    out: &mut Applied,
+) {
     let prefix = record.shared.prefix;
     if record.wait.is_none() {
-        let replaced = writer.reservations.overlapping(prefix).filter(|other| other.shared.prefix != prefix);
+        let replaced = writer
+            .reservations
+            .overlapping(prefix)
+            .filter(|other| other.shared.prefix != prefix);
         for mut other in replaced.cloned().collect::<Vec<_>>() {
             hold(writer.cluster, &mut other);
             writer.reservations.put(other, out);
@@ -212,14 +295,25 @@ pub(crate) fn put_reservation(writer: &mut HostWriter<'_>, record: ReservationRe
     }
     if let Some(lease) = &record.shared.lease {
         let before = writer.reservations.fixed_lease(prefix).cloned();
-        record_lease_change(writer.sessions, writer.pools, writer.leases, writer.activity, before, lease);
+        record_lease_change(
+            writer.sessions,
+            writer.pools,
+            writer.leases,
+            writer.activity,
+            before,
+            lease,
+        );
     }
     writer.reservations.put(record, out);
 }
 
 /// Whether a session of this cluster has assigned the reservation, which no handover may undo.
 fn is_served(record: &ReservationRecord) -> bool {
-    record.shared.lease.as_ref().is_some_and(|lease| !lease.epoch.is_none())
+    record
+        .shared
+        .lease
+        .as_ref()
+        .is_some_and(|lease| !lease.epoch.is_none())
 }
 
 /// Makes a reservation wait the full time, because any client may have its address.

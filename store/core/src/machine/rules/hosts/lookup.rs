@@ -22,7 +22,9 @@ pub(crate) fn host_named<'a>(
     hosts: &'a HostTable,
     name: &str,
 ) -> Option<&'a Arc<Host>> {
-    hosts.named(name).or_else(|| cluster.network.as_ref()?.host_named(name))
+    hosts
+        .named(name)
+        .or_else(|| cluster.network.as_ref()?.host_named(name))
 }
 
 /// Finds a host by key, in the store or the network file.
@@ -31,7 +33,9 @@ pub(crate) fn host_with<'a>(
     hosts: &'a HostTable,
     key: &HostKey,
 ) -> Option<&'a Arc<Host>> {
-    hosts.with_key(key).or_else(|| cluster.network.as_ref()?.host_by_key(key))
+    hosts
+        .with_key(key)
+        .or_else(|| cluster.network.as_ref()?.host_by_key(key))
 }
 
 /// Describes a key or address conflict between `host` and another host selected by `include`.
@@ -43,18 +47,36 @@ pub(super) fn find_clash(
     include: impl Fn(&Host) -> bool,
 ) -> Option<String> {
     let describe = |other: &Host| {
-        let source = if hosts.named(&other.name).is_some() { "store" } else { "network file" };
+        let source = if hosts.named(&other.name).is_some() {
+            "store"
+        } else {
+            "network file"
+        };
         format!("host `{}` in the {source}", other.name)
     };
-    if let Some(other) =
-        host.key.variants().filter_map(|key| host_with(cluster, hosts, &key)).find(|other| include(other))
+    if let Some(other) = host
+        .key
+        .variants()
+        .filter_map(|key| host_with(cluster, hosts, &key))
+        .find(|other| include(other))
     {
-        return Some(format!("{} matches the same client: keep only one of the two", describe(other)));
+        return Some(format!(
+            "{} matches the same client: keep only one of the two",
+            describe(other)
+        ));
     }
-    host.fixed.iter().flat_map(|prefix| reservations.at(*prefix)).find_map(|taken| {
-        let other = host_with(cluster, hosts, taken.host.as_ref()?).filter(|other| include(other))?;
-        Some(format!("{} is already reserved for {}", taken.prefix, describe(other)))
-    })
+    host.fixed
+        .iter()
+        .flat_map(|prefix| reservations.at(*prefix))
+        .find_map(|taken| {
+            let other =
+                host_with(cluster, hosts, taken.host.as_ref()?).filter(|other| include(other))?;
+            Some(format!(
+                "{} is already reserved for {}",
+                taken.prefix,
+                describe(other)
+            ))
+        })
 }
 
 /// Refuses a network whose hosts clash with those of the store.
@@ -65,11 +87,12 @@ pub(crate) fn check_file_hosts(
     new: &Network,
 ) -> Result<(), NetworkRefusal> {
     let clashes = new.hosts.iter().filter_map(|host| {
-        let duplicate = hosts
-            .named(&host.name)
-            .map(|_| "a host with this name already exists in the store: remove one of the two".to_owned());
+        let duplicate = hosts.named(&host.name).map(|_| {
+            "a host with this name already exists in the store: remove one of the two".to_owned()
+        });
         let clash = duplicate.or_else(|| {
-            let is_in_store = |other: &Host| other.answer().is_none() && hosts.named(&other.name).is_some();
+            let is_in_store =
+                |other: &Host| other.answer().is_none() && hosts.named(&other.name).is_some();
             find_clash(cluster, hosts, reservations, host, is_in_store)
         })?;
         Some(format!("host `{}` in the network file: {clash}", host.name))
@@ -90,15 +113,20 @@ pub fn check_store_hosts(
     renumbered: &Renumbered,
 ) -> Result<(), NetworkRefusal> {
     let has_class = |name: &String| new.classes.iter().any(|class| class.name == *name);
-    let keeps_links = old
-        .links
-        .iter()
-        .all(|link| new.link_named(&link.name).is_some_and(|new| new.prefixes == link.prefixes));
+    let keeps_links = old.links.iter().all(|link| {
+        new.link_named(&link.name)
+            .is_some_and(|new| new.prefixes == link.prefixes)
+    });
     let layout = |network: &Network| -> Vec<_> {
         let link = |id| network.link(id).map(|link| link.name.clone());
-        network.pools.iter().map(|pool| (pool.geometry, pool.exclude, link(pool.link))).collect()
+        network
+            .pools
+            .iter()
+            .map(|pool| (pool.geometry, pool.exclude, link(pool.link)))
+            .collect()
     };
-    let keeps_layout = keeps_links && old.links.len() == new.links.len() && layout(old) == layout(new);
+    let keeps_layout =
+        keeps_links && old.links.len() == new.links.len() && layout(old) == layout(new);
     if keeps_layout && old.classes.iter().all(|class| has_class(&class.name)) {
         return Ok(());
     }
@@ -110,18 +138,24 @@ pub fn check_store_hosts(
         let conflict = |link| {
             host.fixed.iter().find_map(|prefix| {
                 let reason = new.reservation_error(link, *prefix)?;
-                Some(format!("{prefix}, which in the new configuration {reason}: {UNDO}"))
+                Some(format!(
+                    "{prefix}, which in the new configuration {reason}: {UNDO}"
+                ))
             })
         };
         let name = host.key.link();
         if name.is_empty() {
             return conflict(None);
         }
-        let Some(link) = new.link_named(name) else { return Some(format!("link `{name}`: {UNDO}")) };
+        let Some(link) = new.link_named(name) else {
+            return Some(format!("link `{name}`: {UNDO}"));
+        };
         if let Some(off) = host.fixed.iter().find(|prefix| link.is_off_link(**prefix)) {
-            let on_link =
-                old.link_named(name).and_then(|link| link.prefixes.iter().find(|p| p.contains(*off)));
-            let suffix = Prefix::address(off.bits() - on_link.map_or(off.bits() >> 64 << 64, |p| p.bits()));
+            let on_link = old
+                .link_named(name)
+                .and_then(|link| link.prefixes.iter().find(|p| p.contains(*off)));
+            let suffix =
+                Prefix::address(off.bits() - on_link.map_or(off.bits() >> 64 << 64, |p| p.bits()));
             return Some(format!(
                 "a prefix on link `{name}` that contains {off}: to renumber, first change the host's address \
                  to the suffix {suffix}, which follows the link; or apply both prefixes, update the host, \
@@ -130,15 +164,23 @@ pub fn check_store_hosts(
         }
         conflict(Some(link))
     };
-    let unchanged =
-        hosts.iter().filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
-    refuse(
-        unchanged
-            .filter_map(|host| Some(format!("host `{}` in the store needs {}", host.name, missing(host)?))),
-    )
+    let unchanged = hosts
+        .iter()
+        .filter(|host| host.answer().is_none() && !renumbered.contains_key(&host.name));
+    refuse(unchanged.filter_map(|host| {
+        Some(format!(
+            "host `{}` in the store needs {}",
+            host.name,
+            missing(host)?
+        ))
+    }))
 }
 
 pub(super) fn refuse(reasons: impl Iterator<Item = String>) -> Result<(), NetworkRefusal> {
     let reasons: Vec<String> = reasons.take(CLASHES_MAX).collect();
-    if reasons.is_empty() { Ok(()) } else { Err(NetworkRefusal::Invalid(reasons)) }
+    if reasons.is_empty() {
+        Ok(())
+    } else {
+        Err(NetworkRefusal::Invalid(reasons))
+    }
 }

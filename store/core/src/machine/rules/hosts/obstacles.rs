@@ -4,8 +4,8 @@ use crate::machine::rules::deadlines::fixed::{fixed_expiry, fixed_lease_expiry};
 use crate::machine::rules::deadlines::leases::free_at_latest;
 use crate::machine::rules::deadlines::sessions::full_expiry;
 use crate::machine::tables::{
-    ANY_LINK, Cluster, FormerLeases, LeaseTable, PoolTable, RangeTable, ReservationRecord, ReservationTable,
-    Session, SessionTable, Wait,
+    ANY_LINK, Cluster, FormerLeases, LeaseTable, PoolTable, RangeTable, ReservationRecord,
+    ReservationTable, Session, SessionTable, Wait,
 };
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -33,7 +33,10 @@ pub enum Obstacle<'m> {
 }
 
 fn session_obstacle(session: &Session) -> Obstacle<'_> {
-    Obstacle::Session { frontend: &session.frontend, is_terminated: session.is_terminated() }
+    Obstacle::Session {
+        frontend: &session.frontend,
+        is_terminated: session.is_terminated(),
+    }
 }
 
 /// Finds what reservations wait for.
@@ -62,7 +65,8 @@ impl<'a> Obstacles<'a> {
 
     /// When a reservation's first obstacle clears at the latest, or `None` if it has no obstacle.
     pub(super) fn first_clears_at(self, record: &'a ReservationRecord) -> Option<ClusterTime> {
-        self.visit(record, &mut |_, until| ControlFlow::Break(until)).break_value()
+        self.visit(record, &mut |_, until| ControlFlow::Break(until))
+            .break_value()
     }
 
     /// Passes each obstacle to `found`, with the current upper bound on when it clears. `found` can stop the search,
@@ -99,7 +103,10 @@ impl<'a> Obstacles<'a> {
             // Other reservations here are ending, but may still have leases.
             for other in self.reservations.overlapping(prefix) {
                 if other.shared.prefix != prefix {
-                    found(Obstacle::Reservation(other.shared.prefix), self.fixed_promises_end(other))?;
+                    found(
+                        Obstacle::Reservation(other.shared.prefix),
+                        self.fixed_promises_end(other),
+                    )?;
                 }
             }
         }
@@ -116,7 +123,9 @@ impl<'a> Obstacles<'a> {
 
     /// The pool leases that overlap `prefix` and are not free.
     pub(crate) fn pool_leases(self, prefix: Prefix) -> impl Iterator<Item = Arc<Lease>> {
-        self.leases.overlapping(prefix).filter(|lease| lease.state != LeaseState::Free)
+        self.leases
+            .overlapping(prefix)
+            .filter(|lease| lease.state != LeaseState::Free)
     }
 
     fn free_at_latest(self, lease: &Lease) -> ClusterTime {
@@ -131,14 +140,24 @@ impl<'a> Obstacles<'a> {
         since: LogIndex,
         found: &mut impl FnMut(Obstacle<'a>, ClusterTime) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        let active =
-            self.cluster.network.iter().flat_map(|network| network.pools_at(prefix)).map(|pool| pool.id);
+        let active = self
+            .cluster
+            .network
+            .iter()
+            .flat_map(|network| network.pools_at(prefix))
+            .map(|pool| pool.id);
         let overlapping = self.pools.overlapping(prefix.bits(), prefix.last_bits());
-        let former: BTreeSet<_> =
-            overlapping.filter(|state| state.is_unsettled()).map(|state| state.pool.id).collect();
+        let former: BTreeSet<_> = overlapping
+            .filter(|state| state.is_unsettled())
+            .map(|state| state.pool.id)
+            .collect();
         for id in active.chain(former) {
-            let Some(pool) = self.pools.get(&id) else { continue };
-            let Some(ranges) = pool.pool.ranges_at(prefix) else { continue };
+            let Some(pool) = self.pools.get(&id) else {
+                continue;
+            };
+            let Some(ranges) = pool.pool.ranges_at(prefix) else {
+                continue;
+            };
             for (_, range) in self.ranges.range(ranges) {
                 if let Some(epoch) = range.owner()
                     && let Some(owner) = self.sessions.get(&epoch)
@@ -160,15 +179,25 @@ impl<'a> Obstacles<'a> {
         record: &'a ReservationRecord,
         found: &mut impl FnMut(Obstacle<'a>, ClusterTime) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        let Some(wait) = &record.wait else { return ControlFlow::Continue(()) };
-        let (first, last) = (record.shared.prefix.bits(), record.shared.prefix.last_bits());
+        let Some(wait) = &record.wait else {
+            return ControlFlow::Continue(());
+        };
+        let (first, last) = (
+            record.shared.prefix.bits(),
+            record.shared.prefix.last_bits(),
+        );
         if self.cluster.data_loss.holds(first, last) {
             found(Obstacle::Restore, ClusterTime::NEVER)?;
         }
         if self.awaits_old_promises(record.shared.prefix, wait) {
-            found(Obstacle::Restore, self.cluster.old_promises_end((first, last)))?;
+            found(
+                Obstacle::Restore,
+                self.cluster.old_promises_end((first, last)),
+            )?;
         }
-        let Some(former) = wait.former else { return ControlFlow::Continue(()) };
+        let Some(former) = wait.former else {
+            return ControlFlow::Continue(());
+        };
         if is_off(Mechanism::ReservationEnds) {
             return ControlFlow::Continue(());
         }
@@ -184,7 +213,12 @@ impl<'a> Obstacles<'a> {
             if !self.may_have_assigned(session, record, former) {
                 continue;
             }
-            let until = fixed_expiry(self.cluster, session, record.shared.bounds, former.stopped_at);
+            let until = fixed_expiry(
+                self.cluster,
+                session,
+                record.shared.bounds,
+                former.stopped_at,
+            );
             if self.cluster.time < until {
                 found(session_obstacle(session), until)?;
             }
@@ -211,15 +245,21 @@ impl<'a> Obstacles<'a> {
         if !cluster.old_frontends.knows_hosts() || wait.former.is_some() {
             return true;
         }
-        wait.taken_from_pools.is_some() && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
+        wait.taken_from_pools.is_some()
+            && cluster.is_closed_by_old_cluster(prefix.bits(), prefix.last_bits())
     }
 
-    fn may_have_assigned(self, session: &Session, record: &ReservationRecord, former: FormerLeases) -> bool {
+    fn may_have_assigned(
+        self,
+        session: &Session,
+        record: &ReservationRecord,
+        former: FormerLeases,
+    ) -> bool {
         let has_reported_all = session.closed
             || session.applied_sequence == UpdateSeq(0)
             || session.acked_index >= record.shared.since;
-        let stopped_before =
-            session.superseded_by.is_some() && Some(session.superseded_index) < record.assigned_since;
+        let stopped_before = session.superseded_by.is_some()
+            && Some(session.superseded_index) < record.assigned_since;
         let is_overridden = former.is_overridden && session.is_terminated();
         if has_reported_all || stopped_before || is_overridden {
             return false;

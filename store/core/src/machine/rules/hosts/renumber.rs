@@ -21,29 +21,44 @@ pub(crate) fn plan(
     };
     let moves = |host: &&Arc<Host>| {
         let mut suffixes = host.settings().suffixes.iter();
-        suffixes.any(|suffix| old.and_then(|old| resolve(old, host, *suffix)) != resolve(new, host, *suffix))
+        suffixes.any(|suffix| {
+            old.and_then(|old| resolve(old, host, *suffix)) != resolve(new, host, *suffix)
+        })
     };
-    let moving: Vec<v1::Host> =
-        hosts.with_suffixes().filter(moves).map(|host| host.as_ref().into()).collect();
+    let moving: Vec<v1::Host> = hosts
+        .with_suffixes()
+        .filter(moves)
+        .map(|host| host.as_ref().into())
+        .collect();
     if moving.is_empty() {
         return Ok(Renumbered::new());
     }
     let checked = new.check_hosts(&moving);
     refuse(moving.iter().zip(&checked).filter_map(|(raw, checked)| {
-        Some(format!("host `{}` in the store: {}", raw.name, join_errors(checked.as_ref().err()?)))
+        Some(format!(
+            "host `{}` in the store: {}",
+            raw.name,
+            join_errors(checked.as_ref().err()?)
+        ))
     }))?;
-    let renumbered: Renumbered =
-        checked.into_iter().flatten().map(|host| (host.name.clone(), Arc::new(host))).collect();
+    let renumbered: Renumbered = checked
+        .into_iter()
+        .flatten()
+        .map(|host| (host.name.clone(), Arc::new(host)))
+        .collect();
     let all = hosts
         .values()
         .filter(|host| host.answer().is_none())
         .map(|host| renumbered.get(&host.name).unwrap_or(host))
         .chain(&new.hosts);
-    let mut reserved: Vec<_> =
-        all.flat_map(|host| host.fixed.iter().map(|prefix| (*prefix, &host.name))).collect();
+    let mut reserved: Vec<_> = all
+        .flat_map(|host| host.fixed.iter().map(|prefix| (*prefix, &host.name)))
+        .collect();
     reserved.sort_unstable();
-    let overlapping =
-        reserved.iter().zip(reserved.iter().skip(1)).filter(|(one, next)| one.0.overlaps(next.0));
+    let overlapping = reserved
+        .iter()
+        .zip(reserved.iter().skip(1))
+        .filter(|(one, next)| one.0.overlaps(next.0));
     refuse(overlapping.map(|((_, one), (prefix, other))| {
         format!(
             "{prefix} would be reserved for both host `{one}` and host `{other}`: change one of them first"
@@ -56,9 +71,13 @@ pub(crate) fn plan(
 pub(crate) fn preview(hosts: &HostTable, old: &Network, new: &Network) -> Vec<[Arc<Host>; 2]> {
     let stored = plan(hosts, Some(old), new).unwrap_or_default();
     let moved = stored.values().chain(&new.hosts).filter_map(|after| {
-        let before = hosts.named(&after.name).or_else(|| old.host_named(&after.name))?;
+        let before = hosts
+            .named(&after.name)
+            .or_else(|| old.host_named(&after.name))?;
         let suffixes = &after.settings().suffixes;
-        (!suffixes.is_empty() && *suffixes == before.settings().suffixes && before.fixed != after.fixed)
+        (!suffixes.is_empty()
+            && *suffixes == before.settings().suffixes
+            && before.fixed != after.fixed)
             .then(|| [before, after].map(Arc::clone))
     });
     moved.collect()

@@ -27,7 +27,9 @@ pub(crate) struct HostWriter<'a> {
 impl HostWriter<'_> {
     /// Reserves a host's addresses and prefixes, which must not belong to another host.
     pub(super) fn reserve_for(&mut self, host: &Host, out: &mut Applied) {
-        let Some(network) = &self.cluster.network else { return };
+        let Some(network) = &self.cluster.network else {
+            return;
+        };
         let link = match network.link_named(host.key.link()) {
             Some(link) => link.id,
             None if host.is_roaming() => ANY_LINK,
@@ -35,15 +37,18 @@ impl HostWriter<'_> {
         };
         for &prefix in &host.fixed {
             let old = self.reservations.get(&prefix);
-            let mut record =
-                old.cloned().unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
+            let mut record = old
+                .cloned()
+                .unwrap_or_else(|| ReservationRecord::new(prefix, link, self.cluster.applied));
             record.link = link;
             record.set_by_line(network.is_identified_by_line(host), self.cluster.applied);
             let shared = &mut record.shared;
             shared.host = Some(host.key.clone());
-            shared.bounds = shared
-                .bounds
-                .at_least(network.fixed_terms(host, link, prefix, LifetimeHint::default()).bounds);
+            shared.bounds = shared.bounds.at_least(
+                network
+                    .fixed_terms(host, link, prefix, LifetimeHint::default())
+                    .bounds,
+            );
             let record = self.try_advance(&record).unwrap_or(record);
             if old != Some(&record) {
                 self.reservations.put(record, out);
@@ -53,8 +58,14 @@ impl HostWriter<'_> {
 
     /// Starts ending the reservations of `old` that `new` does not keep. Both must have the same key.
     pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
-        for prefix in old.fixed.iter().filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix))) {
-            let Some(mut record) = self.reservations.get(prefix).cloned() else { continue };
+        for prefix in old
+            .fixed
+            .iter()
+            .filter(|prefix| new.is_none_or(|new| !new.fixed.contains(prefix)))
+        {
+            let Some(mut record) = self.reservations.get(prefix).cloned() else {
+                continue;
+            };
             record.stop(self.cluster.applied, self.cluster.time);
             record.shared.host = None;
             self.reservations.put(record, out);
@@ -69,7 +80,9 @@ impl HostWriter<'_> {
         if has_changes {
             self.reservations.request_round(self.cluster.time);
         }
-        let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else { return };
+        let Some(prefixes) = self.reservations.next_scan(self.cluster.time) else {
+            return;
+        };
         for &prefix in &prefixes {
             let Some(record) = self.reservations.get(&prefix) else {
                 out.record_violation("a waiting reservation is missing");
@@ -77,14 +90,21 @@ impl HostWriter<'_> {
             };
             let obstacle = self.obstacles().first_clears_at(record);
             if obstacle.is_none() && record.shared.host.is_none() {
-                if record.wait.as_ref().is_some_and(|wait| wait.taken_from_pools.is_none()) {
+                if record
+                    .wait
+                    .as_ref()
+                    .is_some_and(|wait| wait.taken_from_pools.is_none())
+                {
                     self.forbid_adoption(prefix);
                 }
                 self.reservations.remove(prefix, out);
                 // Another reservation may have waited for this one.
                 self.reservations.request_round(self.cluster.time);
             } else if obstacle.is_none() && record.contender.is_some() {
-                self.reservations.put_silently(ReservationRecord { contender: None, ..record.clone() });
+                self.reservations.put_silently(ReservationRecord {
+                    contender: None,
+                    ..record.clone()
+                });
             } else if let Some(record) = self.try_advance(record) {
                 self.reservations.put(record, out);
             }
@@ -100,12 +120,18 @@ impl HostWriter<'_> {
     ///
     /// Limitation: nothing is recorded outside pools, although a pool may cover the address later.
     fn forbid_adoption(&mut self, prefix: Prefix) {
-        let pools = self.cluster.network.iter().flat_map(|network| network.pools_at(prefix));
+        let pools = self
+            .cluster
+            .network
+            .iter()
+            .flat_map(|network| network.pools_at(prefix));
         for ranges in pools.filter_map(|pool| pool.ranges_at(prefix)) {
             if !self.ranges.contains_key(ranges.end()) {
                 // A range that was never granted has no record to mark. It is checked against `granted_before` when it
                 // is granted.
-                self.ranges.granted_before.add(prefix.bits(), prefix.last_bits());
+                self.ranges
+                    .granted_before
+                    .add(prefix.bits(), prefix.last_bits());
             }
             let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
             for range in granted {
@@ -129,22 +155,33 @@ impl HostWriter<'_> {
             if record.shared.access != Access::Nobody {
                 return None;
             }
-            let client = self.current_client(&record.shared).or_else(|| self.sole_blocking_client(record))?;
+            let client = self
+                .current_client(&record.shared)
+                .or_else(|| self.sole_blocking_client(record))?;
             let mut record = record.clone();
             record.allow(Access::Only(client), self.cluster.applied);
             return Some(record);
         }
-        let mut record = ReservationRecord { wait: None, ..record.clone() };
+        let mut record = ReservationRecord {
+            wait: None,
+            ..record.clone()
+        };
         if !matches!(record.shared.access, Access::Only(_)) {
             record.assigned_since = None;
         }
         let access = match (&record.shared.access, &wait.claimed_by) {
-            (Access::Only(duid), _) | (_, Some(duid)) if record.is_port() => Access::Only(duid.clone()),
+            (Access::Only(duid), _) | (_, Some(duid)) if record.is_port() => {
+                Access::Only(duid.clone())
+            }
             _ => Access::Open,
         };
         record.allow(access, self.cluster.applied);
         let shared = &mut record.shared;
-        if shared.lease.as_ref().is_some_and(|lease| lease.created < shared.since) {
+        if shared
+            .lease
+            .as_ref()
+            .is_some_and(|lease| lease.created < shared.since)
+        {
             shared.lease = None;
         }
         Some(record)
@@ -155,7 +192,9 @@ impl HostWriter<'_> {
     fn sole_blocking_client(&self, record: &ReservationRecord) -> Option<Duid> {
         let mut sole: Option<Duid> = None;
         let search = self.obstacles().visit(record, &mut |obstacle, _| {
-            let Some(client) = self.client_behind(obstacle) else { return ControlFlow::Break(()) };
+            let Some(client) = self.client_behind(obstacle) else {
+                return ControlFlow::Break(());
+            };
             if sole.as_ref().is_some_and(|earlier| *earlier != client) {
                 return ControlFlow::Break(());
             }
@@ -169,7 +208,9 @@ impl HostWriter<'_> {
     fn client_behind(&self, obstacle: Obstacle<'_>) -> Option<Duid> {
         match obstacle {
             Obstacle::Lease(lease) if is_certainly_held(&lease) => Some(lease.binding.duid.clone()),
-            Obstacle::Reservation(other) => self.current_client(&self.reservations.get(&other)?.shared),
+            Obstacle::Reservation(other) => {
+                self.current_client(&self.reservations.get(&other)?.shared)
+            }
             _ => None,
         }
     }
@@ -182,13 +223,31 @@ impl HostWriter<'_> {
         if let Some(fixed) = &reservation.lease {
             return Some(fixed.binding.duid.clone());
         }
-        let pool_lease = self.leases.get(&reservation.prefix).filter(|lease| is_certainly_held(lease))?;
+        let pool_lease = self
+            .leases
+            .get(&reservation.prefix)
+            .filter(|lease| is_certainly_held(lease))?;
         Some(pool_lease.binding.duid.clone())
     }
 
     fn obstacles(&self) -> Obstacles<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
-        Obstacles { cluster, sessions, pools, ranges, leases, reservations }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            ..
+        } = self;
+        Obstacles {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+        }
     }
 }
 

@@ -15,7 +15,9 @@ use super::writer::LeaseWriter;
 use crate::machine::format::FORMAT_LINES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::ranges::selection::held_by_others;
-use crate::machine::tables::{Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable};
+use crate::machine::tables::{
+    Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable,
+};
 use leasehold_model::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -51,17 +53,24 @@ pub(super) fn adopt(
         }
         // R11: the store cannot tell who holds an unconfirmed lease, so it extends it for neither client.
         Some(record) if !record.confirmation.is_confirmed() => {
-            if record
-                .confirmation
-                .is_disputed_by(update.binding.duid.as_bytes(), (&record.binding, record.state))
-            {
+            if record.confirmation.is_disputed_by(
+                update.binding.duid.as_bytes(),
+                (&record.binding, record.state),
+            ) {
                 record_dispute(writer, epoch, update, &record.binding, out);
-                writer.publish(Lease { confirmation: Confirmation::Disputed, ..record.clone() }, out);
+                writer.publish(
+                    Lease {
+                        confirmation: Confirmation::Disputed,
+                        ..record.clone()
+                    },
+                    out,
+                );
             }
             return Err(UpdateRefusal::NotAdopted);
         }
         Some(record)
-            if is_same_assignment(writer.cluster, record, update) && record.state != LeaseState::Free =>
+            if is_same_assignment(writer.cluster, record, update)
+                && record.state != LeaseState::Free =>
         {
             return promise_existing(writer, epoch, update, record, home, out);
         }
@@ -104,7 +113,14 @@ fn put_adopted(
 
 /// Whether no session can have assigned a free address.
 fn is_unowned(writer: &LeaseWriter<'_>, update: &LeaseUpdate) -> bool {
-    let LeaseWriter { cluster, pools, ranges, leases, reservations, .. } = writer;
+    let LeaseWriter {
+        cluster,
+        pools,
+        ranges,
+        leases,
+        reservations,
+        ..
+    } = writer;
     let inquiry = Inquiry {
         binding: update.binding.clone(),
         prefix: update.prefix,
@@ -130,26 +146,46 @@ pub(crate) fn promiser_of(
     reservations: &ReservationTable,
     inquiry: &Inquiry,
 ) -> Promiser {
-    let Some(pool) = pools.get(&inquiry.pool).filter(|p| p.offers(inquiry.prefix)) else {
+    let Some(pool) = pools
+        .get(&inquiry.pool)
+        .filter(|p| p.offers(inquiry.prefix))
+    else {
         return Promiser::Unknown;
     };
     if reservations.at(inquiry.prefix).next().is_some() {
         return Promiser::Unknown;
     }
-    if let Some(lease) = leases.get(&inquiry.prefix).filter(|l| l.state != LeaseState::Free) {
+    if let Some(lease) = leases
+        .get(&inquiry.prefix)
+        .filter(|l| l.state != LeaseState::Free)
+    {
         // The address cannot be reassigned until this lease is free (R2).
         let may_be_theirs = lease.binding == inquiry.binding || !lease.confirmation.is_confirmed();
-        return if may_be_theirs { Promiser::Unknown } else { Promiser::Nobody };
+        return if may_be_theirs {
+            Promiser::Unknown
+        } else {
+            Promiser::Nobody
+        };
     }
-    let range = pool.pool.range_of(inquiry.prefix).and_then(|range| ranges.get(&range));
+    let range = pool
+        .pool
+        .range_of(inquiry.prefix)
+        .and_then(|range| ranges.get(&range));
     match range.map(|range| range.used) {
         Some(RangeUse::Closed(_)) => Promiser::Unknown,
         Some(RangeUse::Granted(owner)) => Promiser::Owner(owner),
         Some(RangeUse::Free | RangeUse::Skipped) | None => {
             let (first, last) = (inquiry.prefix.bits(), inquiry.prefix.last_bits());
             let mut budget = SCAN_MAX;
-            let is_held = held_by_others(pools, ranges, leases, inquiry.pool, first, last, &mut budget)
-                || cluster.data_loss.holds(first, last);
+            let is_held = held_by_others(
+                pools,
+                ranges,
+                leases,
+                inquiry.pool,
+                first,
+                last,
+                &mut budget,
+            ) || cluster.data_loss.holds(first, last);
             if is_held || cluster.old_promises_may_hold_at(inquiry.prefix) {
                 Promiser::Unknown
             } else {

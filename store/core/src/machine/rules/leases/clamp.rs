@@ -42,7 +42,8 @@ pub(super) fn clamp_times(
     let session = sessions.get(&epoch)?;
     let assignment = record.filter(|record| is_same_assignment(cluster, record, update));
     let acked_until = assignment.map_or(ClusterTime::ZERO, |r| r.acked_until);
-    let deadline = session.extended_at + pool.autonomy_max + cluster.timing().margin(pool.autonomy_max);
+    let deadline =
+        session.extended_at + pool.autonomy_max + cluster.timing().margin(pool.autonomy_max);
     let longest = assignment.map_or(pool.valid_max, |r| r.valid.max(pool.valid_max));
     let furthest = cluster.time + longest.as_duration().saturating_mul(LIFETIMES_AHEAD);
     let latest = cluster.time.max(deadline).max(acked_until.min(furthest));
@@ -52,13 +53,33 @@ pub(super) fn clamp_times(
     let valid = update.valid.min(longest);
     let preferred = update.preferred.min(valid);
     // T1 is part of the preferred lifetime, so the valid lifetime is an upper bound for it.
-    let ack_until = update.ack_until.min(latest.after_lifetime(longest).after_lifetime(longest));
+    let ack_until = update
+        .ack_until
+        .min(latest.after_lifetime(longest).after_lifetime(longest));
     let client_last_contact = update.client_last_contact.min(latest);
-    let within_limits = (valid_until, valid, preferred, ack_until, client_last_contact)
-        == (update.valid_until, update.valid, update.preferred, update.ack_until, update.client_last_contact);
+    let within_limits = (
+        valid_until,
+        valid,
+        preferred,
+        ack_until,
+        client_last_contact,
+    ) == (
+        update.valid_until,
+        update.valid,
+        update.preferred,
+        update.ack_until,
+        update.client_last_contact,
+    );
     let clamped = || {
         let update = update.clone();
-        LeaseUpdate { valid_until, valid, preferred, ack_until, client_last_contact, ..update }
+        LeaseUpdate {
+            valid_until,
+            valid,
+            preferred,
+            ack_until,
+            client_last_contact,
+            ..update
+        }
     };
     (!within_limits).then(clamped)
 }

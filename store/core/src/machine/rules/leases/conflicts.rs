@@ -22,8 +22,18 @@ pub(super) fn record_two_clients(
     record: &Lease,
     out: &mut Applied,
 ) {
-    let kind = ConflictKind::TwoClients { lost: update.binding.clone(), valid_until: update.valid_until };
-    record_conflict(writer, epoch, update.prefix, record.binding.clone(), kind, out);
+    let kind = ConflictKind::TwoClients {
+        lost: update.binding.clone(),
+        valid_until: update.valid_until,
+    };
+    record_conflict(
+        writer,
+        epoch,
+        update.prefix,
+        record.binding.clone(),
+        kind,
+        out,
+    );
 }
 
 /// R11: records that a client claimed the unconfirmed lease of `holder`.
@@ -34,7 +44,9 @@ pub(crate) fn record_dispute(
     holder: &BindingKey,
     out: &mut Applied,
 ) {
-    let kind = ConflictKind::Disputed { claimant: claim.binding.clone() };
+    let kind = ConflictKind::Disputed {
+        claimant: claim.binding.clone(),
+    };
     record_conflict(writer, epoch, claim.prefix, holder.clone(), kind, out);
 }
 
@@ -47,11 +59,17 @@ pub(super) fn record_two_addresses(
     out: &mut Applied,
 ) {
     let is_offered = |lease: &Lease| {
-        let mut pools = writer.pools.compatible(lease.binding.link, lease.binding.kind);
+        let mut pools = writer
+            .pools
+            .compatible(lease.binding.link, lease.binding.kind);
         writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
     };
     // Routers on different lines may have the same DUID.
-    let link = writer.cluster.network.as_ref().and_then(|network| network.link(lease.binding.link));
+    let link = writer
+        .cluster
+        .network
+        .as_ref()
+        .and_then(|network| network.link(lease.binding.link));
     if link.is_some_and(|link| link.identify_by.is_some()) {
         return;
     }
@@ -63,7 +81,14 @@ pub(super) fn record_two_addresses(
         .map(|l| l.prefix);
     if let Some(earlier) = earlier {
         let kind = ConflictKind::TwoAddresses { earlier };
-        record_conflict(writer, epoch, lease.prefix, lease.binding.clone(), kind, out);
+        record_conflict(
+            writer,
+            epoch,
+            lease.prefix,
+            lease.binding.clone(),
+            kind,
+            out,
+        );
     }
 }
 
@@ -84,8 +109,19 @@ fn record_conflict(
         ConflictKind::TwoAddresses { .. } => writer.activity.counters.conflicts_two_addresses += 1,
         ConflictKind::Disputed { .. } => {}
     }
-    let number = writer.leases.conflicts.last_key_value().map_or(1, |(last, _)| last + 1);
-    let conflict = Conflict { at: writer.cluster.time, prefix, kept, frontend, epoch, kind };
+    let number = writer
+        .leases
+        .conflicts
+        .last_key_value()
+        .map_or(1, |(last, _)| last + 1);
+    let conflict = Conflict {
+        at: writer.cluster.time,
+        prefix,
+        kept,
+        frontend,
+        epoch,
+        kind,
+    };
     writer.leases.conflicts.insert(number, conflict);
     if writer.leases.conflicts.len() > CONFLICTS_MAX
         && let Some(oldest) = writer.leases.conflicts.keys().next().copied()

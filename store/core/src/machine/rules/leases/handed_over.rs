@@ -49,39 +49,47 @@ pub(crate) fn record_all(
             .find(|pool| pool.range_of(prefix).is_some());
         let pools = writer.pools;
         let pool = offering.or_else(|| Some(&*pools.get(&writer.leases.get(&prefix)?.pool)?.pool));
-        let is_recorded = pool.filter(|pool| pool.kind == old.binding.kind).is_some_and(|pool| {
-            let update = LeaseUpdate {
-                binding: BindingKey { link: pool.link, ..old.binding.clone() },
-                valid_until,
-                ack_until: shift.apply(old.ack_until),
-                client_last_contact: shift.apply(old.client_last_contact).min(cluster.time),
-                ..old.clone()
-            };
-            let state = match old.kind {
-                UpdateKind::Promise => LeaseState::Active,
-                UpdateKind::Decline => LeaseState::Abandoned,
-                UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
-            };
-            let rival = writer.leases.get(&prefix).filter(|known| {
-                known.binding != update.binding
-                    && known.state == LeaseState::Active
-                    && is_certain(cluster, known)
+        let is_recorded = pool
+            .filter(|pool| pool.kind == old.binding.kind)
+            .is_some_and(|pool| {
+                let update = LeaseUpdate {
+                    binding: BindingKey {
+                        link: pool.link,
+                        ..old.binding.clone()
+                    },
+                    valid_until,
+                    ack_until: shift.apply(old.ack_until),
+                    client_last_contact: shift.apply(old.client_last_contact).min(cluster.time),
+                    ..old.clone()
+                };
+                let state = match old.kind {
+                    UpdateKind::Promise => LeaseState::Active,
+                    UpdateKind::Decline => LeaseState::Abandoned,
+                    UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
+                };
+                let rival = writer.leases.get(&prefix).filter(|known| {
+                    known.binding != update.binding
+                        && known.state == LeaseState::Active
+                        && is_certain(cluster, known)
+                });
+                if let Some(rival) = rival
+                    && part.confirmation.is_confirmed()
+                {
+                    record_two_clients(writer, sender, &update, &rival, out);
+                }
+                let home = LeasePool {
+                    pool: pool.id,
+                    relationship: pool.relationship,
+                };
+                let lease = Lease {
+                    state,
+                    confirmation,
+                    created: LogIndex(0),
+                    others_version: cluster.applied,
+                    ..fresh_lease(writer, Epoch::NONE, &update, home)
+                };
+                record(writer, lease, is_news, out)
             });
-            if let Some(rival) = rival
-                && part.confirmation.is_confirmed()
-            {
-                record_two_clients(writer, sender, &update, &rival, out);
-            }
-            let home = LeasePool { pool: pool.id, relationship: pool.relationship };
-            let lease = Lease {
-                state,
-                confirmation,
-                created: LogIndex(0),
-                others_version: cluster.applied,
-                ..fresh_lease(writer, Epoch::NONE, &update, home)
-            };
-            record(writer, lease, is_news, out)
-        });
         if !is_recorded {
             // One span for each range, or for a whole pool that no longer exists.
             let group = (old.pool, offering.and_then(|pool| pool.range_of(prefix)));
@@ -93,7 +101,12 @@ pub(crate) fn record_all(
 }
 
 /// Returns whether a record now blocks the lease's address. `is_news` means that it is newer than the restored rows.
-fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &mut Applied) -> bool {
+fn record(
+    writer: &mut LeaseWriter<'_>,
+    mut lease: Lease,
+    is_news: bool,
+    out: &mut Applied,
+) -> bool {
     let (cluster, prefix) = (writer.cluster, lease.prefix);
     if writer.reservations.blocks(prefix) {
         return !lease.confirmation.is_confirmed() && writer.reservations.get(&prefix).is_some();
@@ -105,7 +118,10 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
             && writer.leases.quarantines.contains_key(&prefix);
         if is_quarantined || !replaces(&lease, known, is_certain(cluster, known), is_news) {
             if is_only_in_rows(known) {
-                let seen = Lease { others_version: cluster.applied, ..Lease::clone(known) };
+                let seen = Lease {
+                    others_version: cluster.applied,
+                    ..Lease::clone(known)
+                };
                 writer.publish(seen, out);
             }
             return true;
@@ -128,9 +144,16 @@ fn record(writer: &mut LeaseWriter<'_>, mut lease: Lease, is_news: bool, out: &m
         let is_in_the_way = |other: &Lease| {
             is_certain(cluster, other)
                 || other.state != LeaseState::Free && !lease.confirmation.is_confirmed()
-                || writer.pools.get(&other.pool).is_some_and(|pool| pool.offers(other.prefix))
+                || writer
+                    .pools
+                    .get(&other.pool)
+                    .is_some_and(|pool| pool.offers(other.prefix))
         };
-        if writer.leases.overlapping(prefix).any(|other| is_in_the_way(&other)) {
+        if writer
+            .leases
+            .overlapping(prefix)
+            .any(|other| is_in_the_way(&other))
+        {
             return false;
         }
         free_overlapping(writer, prefix, out);
@@ -157,8 +180,12 @@ fn replaces(new: &Lease, known: &Lease, is_known_certain: bool, is_news: bool) -
         };
         is_handed_over && new.confirmation.is_confirmed() && adds
     } else if new.confirmation.is_confirmed() {
-        is_news || !is_same_client || !matches!(known.state, LeaseState::Abandoned | LeaseState::PendingFree)
-    } else if known.confirmation == Confirmation::Restored && (!is_same_client || new.state != known.state) {
+        is_news
+            || !is_same_client
+            || !matches!(known.state, LeaseState::Abandoned | LeaseState::PendingFree)
+    } else if known.confirmation == Confirmation::Restored
+        && (!is_same_client || new.state != known.state)
+    {
         is_news
     } else {
         new.confirmation < known.confirmation && known.confirmation != Confirmation::Disputed
@@ -180,23 +207,45 @@ pub(crate) fn end_if_freed(
     out: &mut Applied,
 ) -> bool {
     let rows_index = writer.cluster.old_frontends.succession.rows_index;
-    let is_freed = |lease: &Lease| is_only_in_rows(lease) && UNRELATED < rows_index && rows_index < index;
-    let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else { return false };
+    let is_freed =
+        |lease: &Lease| is_only_in_rows(lease) && UNRELATED < rows_index && rows_index < index;
+    let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else {
+        return false;
+    };
     // As this cluster's own lease, it waits only for this cluster's sessions (R2).
-    let lease = Lease { confirmation: Confirmation::Confirmed, created: LogIndex(1), ..Lease::clone(&lease) };
+    let lease = Lease {
+        confirmation: Confirmation::Confirmed,
+        created: LogIndex(1),
+        ..Lease::clone(&lease)
+    };
     writer.end_as(LeaseState::Reset, lease, out);
     true
 }
 
 /// Applies [`end_if_freed`] to a bounded number of leases in a frontend's own ranges.
-pub(crate) fn end_freed_in(writer: &mut LeaseWriter<'_>, owned: &[Span], index: LogIndex, out: &mut Applied) {
+pub(crate) fn end_freed_in(
+    writer: &mut LeaseWriter<'_>,
+    owned: &[Span],
+    index: LogIndex,
+    out: &mut Applied,
+) {
     let within = |&(first, last): &Span| {
-        let before_end = writer.leases.unconfirmed().range(..=Prefix::address(last)).rev();
+        let before_end = writer
+            .leases
+            .unconfirmed()
+            .range(..=Prefix::address(last))
+            .rev();
         before_end
             .take_while(move |prefix| prefix.bits() >= first)
             .filter(move |prefix| prefix.last_bits() <= last)
     };
-    for prefix in owned.iter().flat_map(within).take(FREED_MAX).copied().collect::<Vec<_>>() {
+    for prefix in owned
+        .iter()
+        .flat_map(within)
+        .take(FREED_MAX)
+        .copied()
+        .collect::<Vec<_>>()
+    {
         end_if_freed(writer, prefix, index, out);
     }
 }
@@ -204,7 +253,10 @@ pub(crate) fn end_freed_in(writer: &mut LeaseWriter<'_>, owned: &[Span], index: 
 /// Frees the outdated records that overlap a prefix which has been put to another use since.
 pub(crate) fn free_overlapping(writer: &mut LeaseWriter<'_>, prefix: Prefix, out: &mut Applied) {
     for old in writer.leases.overlapping(prefix).collect::<Vec<_>>() {
-        let freed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(&old) };
+        let freed = Lease {
+            confirmation: Confirmation::Confirmed,
+            ..Lease::clone(&old)
+        };
         writer.end_as(LeaseState::Free, freed, out);
     }
 }
@@ -217,13 +269,24 @@ pub(crate) fn apply_handover_lease(
     out: &mut Applied,
 ) -> bool {
     let is_active = update.kind == UpdateKind::Promise;
-    if let Some(record) = &writer.leases.get(&update.prefix).filter(|l| l.state != LeaseState::Free) {
+    if let Some(record) = &writer
+        .leases
+        .get(&update.prefix)
+        .filter(|l| l.state != LeaseState::Free)
+    {
         // The export or an earlier handover may be stale. An active lease wins over an ended one; between two
         // active leases, the later client contact wins.
         let is_later = if record.binding == update.binding {
-            if is_active && record.state == LeaseState::Active && !record.confirmation.is_confirmed() {
-                let mut confirmed = Lease { confirmation: Confirmation::Confirmed, ..Lease::clone(record) };
-                if update.client_last_contact > record.client_last_contact && update.extra.is_some() {
+            if is_active
+                && record.state == LeaseState::Active
+                && !record.confirmation.is_confirmed()
+            {
+                let mut confirmed = Lease {
+                    confirmation: Confirmation::Confirmed,
+                    ..Lease::clone(record)
+                };
+                if update.client_last_contact > record.client_last_contact && update.extra.is_some()
+                {
                     confirmed.extra.clone_from(&update.extra);
                 }
                 writer.publish(confirmed, out);
@@ -240,10 +303,14 @@ pub(crate) fn apply_handover_lease(
     }
     let matching = pool_of_update(writer.cluster, writer.pools, update).filter(|state| {
         let pool = &state.pool;
-        state.offers(update.prefix) && (pool.kind, pool.link) == (update.binding.kind, update.binding.link)
+        state.offers(update.prefix)
+            && (pool.kind, pool.link) == (update.binding.kind, update.binding.link)
     });
     let Some(state) = matching else { return false };
-    let home = LeasePool { pool: state.pool.id, relationship: state.pool.relationship };
+    let home = LeasePool {
+        pool: state.pool.id,
+        relationship: state.pool.relationship,
+    };
     let mut budget = 16;
     if held_by_others(
         writer.pools,
@@ -262,7 +329,11 @@ pub(crate) fn apply_handover_lease(
     let lease = Lease {
         // `Reset` stops the client from reviving an ended lease, because another frontend may know of a later
         // client.
-        state: if is_active { LeaseState::Active } else { LeaseState::Reset },
+        state: if is_active {
+            LeaseState::Active
+        } else {
+            LeaseState::Reset
+        },
         valid_until: update.valid_until.min(writer.cluster.old_promises_until),
         acked_until: update.ack_until.min(writer.cluster.old_promises_until),
         created: LogIndex(0),

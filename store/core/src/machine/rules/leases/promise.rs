@@ -35,7 +35,9 @@ impl LeasePool {
 pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
     let [recorded, reported] =
         [&record.extra, &update.extra].map(|extra| LeaseExtra::first_binding(extra.as_ref()));
-    record.binding.shares_assignment(recorded, &update.binding, reported)
+    record
+        .binding
+        .shares_assignment(recorded, &update.binding, reported)
         && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
 }
 
@@ -46,12 +48,18 @@ pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &Lea
 /// one.
 fn owns_range(writer: &LeaseWriter<'_>, epoch: Epoch, update: &LeaseUpdate) -> bool {
     let owns = |pool: &PoolState| {
-        let range = pool.pool.range_of(update.prefix).and_then(|range| writer.ranges.get(&range));
+        let range = pool
+            .pool
+            .range_of(update.prefix)
+            .and_then(|range| writer.ranges.get(&range));
         range.is_some_and(|range| range.owner() == Some(epoch))
     };
     writer.pools.get(&update.pool).is_some_and(owns)
         || writer.cluster.format >= FORMAT_LEASES_FOLLOW
-            && writer.pools.compatible(update.binding.link, update.binding.kind).any(owns)
+            && writer
+                .pools
+                .compatible(update.binding.link, update.binding.kind)
+                .any(owns)
 }
 
 pub(super) fn create(
@@ -61,7 +69,8 @@ pub(super) fn create(
     home: LeasePool,
     out: &mut Applied,
 ) -> Result<(), UpdateRefusal> {
-    let is_granted = owns_range(writer, epoch, update) && !writer.reservations.blocks(update.prefix);
+    let is_granted =
+        owns_range(writer, epoch, update) && !writer.reservations.blocks(update.prefix);
     if !is_granted && !is_off(Mechanism::StoreFence) {
         return Err(UpdateRefusal::NotGranted);
     }
@@ -77,10 +86,16 @@ pub(super) fn create(
 /// superseded or its frontend left the relationship, it created the assignment before learning that, so the index
 /// is backdated. No other session has seen the assignment yet, but this one knows it and must be waited for (R2).
 fn creation_index(writer: &LeaseWriter<'_>, epoch: Epoch, home: LeasePool) -> LogIndex {
-    let Some(session) = writer.sessions.get(&epoch) else { return writer.cluster.applied };
+    let Some(session) = writer.sessions.get(&epoch) else {
+        return writer.cluster.applied;
+    };
     let superseded = session.superseded_by.map(|_| session.superseded_index);
     let left = left_at(writer.cluster, writer.sessions, home.relationship, session);
-    superseded.into_iter().chain(left).min().unwrap_or(writer.cluster.applied)
+    superseded
+        .into_iter()
+        .chain(left)
+        .min()
+        .unwrap_or(writer.cluster.applied)
 }
 
 /// Creates the record of a new assignment, which does not inherit `acked_until` (R2).
@@ -130,16 +145,28 @@ pub(super) fn promise_existing(
         }
         return Err(UpdateRefusal::OtherClient);
     }
-    let mut lease =
-        if is_other { fresh_lease(writer, epoch, update, home) } else { acknowledge(record, update) };
+    let mut lease = if is_other {
+        fresh_lease(writer, epoch, update, home)
+    } else {
+        acknowledge(record, update)
+    };
     if !is_other && lease.binding != record.binding {
         lease.state_since = writer.cluster.time;
-        record_replacement(writer.sessions, writer.pools, writer.activity, record, epoch);
+        record_replacement(
+            writer.sessions,
+            writer.pools,
+            writer.activity,
+            record,
+            epoch,
+        );
     }
     let migrates = lease.pool != home.pool;
     let mut former_relationship = None;
     if migrates {
-        former_relationship = writer.pools.get(&lease.pool).map(|state| state.pool.relationship);
+        former_relationship = writer
+            .pools
+            .get(&lease.pool)
+            .map(|state| state.pool.relationship);
         lease = lease_in_pool(writer.pools, home.pool, &lease);
     }
     stamp(writer.cluster, &mut lease, epoch);
@@ -160,7 +187,11 @@ pub(super) fn promise_existing(
     }
     writer.put(lease);
     // Include the sender if it revived the record, because its stream has already reported the lease as ended.
-    writer.emit_lease(update, home.audience(epoch, revived || requarantined || migrates), out);
+    writer.emit_lease(
+        update,
+        home.audience(epoch, revived || requarantined || migrates),
+        out,
+    );
     if let Some(former) = former_relationship
         && former != home.relationship
     {
@@ -182,10 +213,15 @@ fn acknowledge(record: &Lease, update: &LeaseUpdate) -> Lease {
     // The margin must cover the longest promise that may still be valid. While `acked_until` does not advance,
     // later promises are shorter but end at the same time, and the Reply with the shorter one may be lost.
     lease.valid = record.valid.max(update.valid);
-    lease.acked_until = if lowers { update.ack_until } else { record.acked_until.max(update.ack_until) };
+    lease.acked_until = if lowers {
+        update.ack_until
+    } else {
+        record.acked_until.max(update.ack_until)
+    };
     lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
     // The lease shows the client of its line that was heard last.
-    if update.binding == record.binding || update.client_last_contact >= record.client_last_contact {
+    if update.binding == record.binding || update.client_last_contact >= record.client_last_contact
+    {
         lease.binding = update.binding.clone();
         if update.extra.is_some() {
             lease.extra.clone_from(&update.extra);
@@ -206,7 +242,8 @@ pub(super) fn pool_of_update<'a>(
     update: &LeaseUpdate,
 ) -> Option<&'a PoolState> {
     let named = pools.get(&update.pool);
-    if cluster.format < FORMAT_LEASES_FOLLOW || named.is_some_and(|pool| pool.offers(update.prefix)) {
+    if cluster.format < FORMAT_LEASES_FOLLOW || named.is_some_and(|pool| pool.offers(update.prefix))
+    {
         return named;
     }
     let mut compatible = pools.compatible(update.binding.link, update.binding.kind);

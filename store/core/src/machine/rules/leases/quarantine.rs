@@ -12,7 +12,10 @@ pub(crate) fn apply_request(
     request: &QuarantineRequest,
     out: &mut Applied,
 ) -> Outcome {
-    let lease = writer.leases.get(&request.prefix).filter(|lease| lease.binding == request.binding);
+    let lease = writer
+        .leases
+        .get(&request.prefix)
+        .filter(|lease| lease.binding == request.binding);
     let Some(lease) = lease.filter(|lease| writer.pools.contains_key(&lease.pool)) else {
         return Outcome::Quarantined(false);
     };
@@ -30,7 +33,10 @@ pub(crate) fn apply_request(
     let until = ClusterTime::from_millis(writer.cluster.time.as_millis().saturating_add(for_ms));
     writer.leases.quarantines.insert(request.prefix, until);
     // A later import must not treat this as an untouched imported record.
-    let lease = Lease { others_version: lease.version, ..Lease::clone(&lease) };
+    let lease = Lease {
+        others_version: lease.version,
+        ..Lease::clone(&lease)
+    };
     if lease.state == LeaseState::Abandoned {
         // Only the timer changes.
         writer.put(lease);

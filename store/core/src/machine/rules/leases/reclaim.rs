@@ -12,8 +12,8 @@ use crate::machine::rules::ranges::grants::replace_range;
 use crate::machine::rules::ranges::selection::RangeAllocator;
 use crate::machine::rules::registrations::Registrar;
 use crate::machine::tables::{
-    Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
-    Timer, Timers,
+    Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable,
+    SessionTable, Timer, Timers,
 };
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
@@ -50,10 +50,18 @@ impl Reclaimer<'_> {
         for relationship in self.leases.queues.relationships() {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);
             for _ in 0..STEP_MAX {
-                let Some(prefix) = self.leases.queues.next(relationship, watermark) else { break };
+                let Some(prefix) = self.leases.queues.next(relationship, watermark) else {
+                    break;
+                };
                 match self.leases.get(&prefix) {
                     Some(lease)
-                        if !may_free(self.cluster, self.sessions, self.pools, &lease, relationship) =>
+                        if !may_free(
+                            self.cluster,
+                            self.sessions,
+                            self.pools,
+                            &lease,
+                            relationship,
+                        ) =>
                     {
                         defer_lease(
                             self.cluster,
@@ -86,12 +94,20 @@ impl Reclaimer<'_> {
             out.record_violation("a lease that is due to be freed has no pool");
             return false;
         };
-        if may_free(self.cluster, self.sessions, self.pools, &lease, relationship) {
+        if may_free(
+            self.cluster,
+            self.sessions,
+            self.pools,
+            &lease,
+            relationship,
+        ) {
             self.free(prefix, relationship, out);
             return true;
         }
         // An active session, possibly a new one, blocks the lease. Recheck after its acknowledgement.
-        self.leases.queues.requeue(relationship, (lease.version, prefix));
+        self.leases
+            .queues
+            .requeue(relationship, (lease.version, prefix));
         false
     }
 
@@ -110,13 +126,17 @@ impl Reclaimer<'_> {
         }
         stamp(self.cluster, &mut freed, Epoch::NONE);
         self.activity.counters.freed += 1;
-        if freed.binding.kind == IaKind::Pd && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES {
+        if freed.binding.kind == IaKind::Pd && self.cluster.format >= FORMAT_REGISTRATION_LIFETIMES
+        {
             self.registrar().end_registrations_in(&freed, out);
         }
         let shared = Arc::new(freed.clone());
         let pool = freed.pool;
         self.lease_writer().put(freed);
-        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(shared));
+        out.emit(
+            Audience::Relationship(relationship),
+            StoreEvent::Lease(shared),
+        );
         self.forget_oldest_free(pool, out);
     }
 
@@ -127,16 +147,28 @@ impl Reclaimer<'_> {
     /// they have no spare ranges.
     fn forget_oldest_free(&mut self, id: PoolId, out: &mut Applied) {
         for _ in 0..DROP_BATCH {
-            let Some(pool) = self.pools.get(&id).map(|state| &state.pool) else { return };
-            let kept = pool.free_leases_kept.or(pool.is_large().then_some(KEPT_IN_LARGE_POOLS));
+            let Some(pool) = self.pools.get(&id).map(|state| &state.pool) else {
+                return;
+            };
+            let kept = pool
+                .free_leases_kept
+                .or(pool.is_large().then_some(KEPT_IN_LARGE_POOLS));
             let free = self.leases.of_pool(id).in_state(LeaseState::Free);
-            if self.cluster.format < FORMAT_FREE_BOUNDED || kept.is_none_or(|kept| free <= u64::from(kept)) {
+            if self.cluster.format < FORMAT_FREE_BOUNDED
+                || kept.is_none_or(|kept| free <= u64::from(kept))
+            {
                 return;
             }
-            let Some(oldest) = self.leases.oldest_free(id) else { return };
+            let Some(oldest) = self.leases.oldest_free(id) else {
+                return;
+            };
             let (range, relationship) = (pool.range_of(oldest.prefix), pool.relationship);
-            self.leases.drop_free(oldest.prefix, self.pools, self.ranges);
-            out.emit(Audience::Relationship(relationship), StoreEvent::Forgotten(oldest));
+            self.leases
+                .drop_free(oldest.prefix, self.pools, self.ranges);
+            out.emit(
+                Audience::Relationship(relationship),
+                StoreEvent::Forgotten(oldest),
+            );
             if let Some(range) = range {
                 replace_range(&mut self.range_allocator(), range, out);
             }
@@ -144,8 +176,23 @@ impl Reclaimer<'_> {
     }
 
     fn range_allocator(&mut self) -> RangeAllocator<'_> {
-        let Self { cluster, sessions, pools, ranges, leases, reservations, .. } = self;
-        RangeAllocator { cluster, sessions, pools, ranges, leases, reservations }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+            ..
+        } = self;
+        RangeAllocator {
+            cluster,
+            sessions,
+            pools,
+            ranges,
+            leases,
+            reservations,
+        }
     }
 
     pub(crate) fn lease_writer(&mut self) -> LeaseWriter<'_> {
@@ -163,8 +210,25 @@ impl Reclaimer<'_> {
     }
 
     fn registrar(&mut self) -> Registrar<'_> {
-        let Self { cluster, sessions, pools, leases, registrations, timers, activity, .. } = self;
-        Registrar { cluster, sessions, pools, leases, registrations, timers, activity }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+            ..
+        } = self;
+        Registrar {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+        }
     }
 }
 
@@ -179,6 +243,8 @@ pub(crate) fn defer_lease(
     relationship: RelationshipId,
 ) {
     let until = blocked_until(cluster, sessions, pools, lease).unwrap_or(ClusterTime::NEVER);
-    leases.queues.block(relationship, (lease.version, lease.prefix));
+    leases
+        .queues
+        .block(relationship, (lease.version, lease.prefix));
     timers.schedule(until, Timer::Free(lease.prefix));
 }

@@ -6,9 +6,13 @@ use super::adoption::adopt;
 use super::clamp::{clamp_times, is_same_promise};
 use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{FORMAT_CONTENDERS, FORMAT_LEASES_FOLLOW, FORMAT_LINES, FORMAT_TIMES_BOUNDED};
+use crate::machine::format::{
+    FORMAT_CONTENDERS, FORMAT_LEASES_FOLLOW, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
+};
 use crate::machine::outcome::{Applied, Audience};
-use crate::machine::rules::deadlines::leases::{could_have_extended, is_released_after_terminations};
+use crate::machine::rules::deadlines::leases::{
+    could_have_extended, is_released_after_terminations,
+};
 use crate::machine::rules::deadlines::sessions::is_fully_expired;
 use crate::machine::rules::membership::{is_extendable, may_report};
 use crate::machine::tables::{Cluster, PoolState};
@@ -34,7 +38,10 @@ pub(crate) fn apply_updates(
             }
             Err(refusal) => {
                 *writer.activity.counters.refused.entry(refusal).or_default() += 1;
-                refused.push(UpdateOutcome { prefix: update.prefix, refusal });
+                refused.push(UpdateOutcome {
+                    prefix: update.prefix,
+                    refusal,
+                });
             }
         }
     }
@@ -47,30 +54,48 @@ fn apply_update(
     update: &LeaseUpdate,
     out: &mut Applied,
 ) -> Result<(), UpdateRefusal> {
-    let pool = pool_of_update(writer.cluster, writer.pools, update).ok_or(UpdateRefusal::UnknownPool)?;
+    let pool =
+        pool_of_update(writer.cluster, writer.pools, update).ok_or(UpdateRefusal::UnknownPool)?;
     let matches_pool = pool.pool.range_of(update.prefix).is_some()
         && pool.pool.kind == update.binding.kind
         && pool.pool.link == update.binding.link;
     if !matches_pool {
         return Err(UpdateRefusal::UnknownPool);
     }
-    let home = LeasePool { pool: pool.pool.id, relationship: pool.pool.relationship };
+    let home = LeasePool {
+        pool: pool.pool.id,
+        relationship: pool.pool.relationship,
+    };
     let record = writer.leases.get_for_update(update.prefix);
     fence(writer, epoch, update, pool, record.as_deref())?;
     let bounded = if writer.cluster.format >= FORMAT_TIMES_BOUNDED {
-        clamp_times(writer.cluster, writer.sessions, epoch, update, pool, record.as_deref())
+        clamp_times(
+            writer.cluster,
+            writer.sessions,
+            epoch,
+            update,
+            pool,
+            record.as_deref(),
+        )
     } else {
         None
     };
-    writer.activity.counters.times_bounded +=
-        u64::from(bounded.as_ref().is_some_and(|clamped| !is_same_promise(update, clamped)));
+    writer.activity.counters.times_bounded += u64::from(
+        bounded
+            .as_ref()
+            .is_some_and(|clamped| !is_same_promise(update, clamped)),
+    );
     let update = bounded.as_ref().unwrap_or(update);
-    let stripped = (writer.cluster.format < FORMAT_LINES)
-        .then(|| LeaseUpdate { extra: extra_in_format(writer.cluster, update), ..update.clone() });
+    let stripped = (writer.cluster.format < FORMAT_LINES).then(|| LeaseUpdate {
+        extra: extra_in_format(writer.cluster, update),
+        ..update.clone()
+    });
     let update = stripped.as_ref().unwrap_or(update);
     match (update.kind, record) {
         (UpdateKind::Promise, None) => create(writer, epoch, update, home, out),
-        (UpdateKind::Promise, Some(record)) => promise_existing(writer, epoch, update, &record, home, out),
+        (UpdateKind::Promise, Some(record)) => {
+            promise_existing(writer, epoch, update, &record, home, out)
+        }
         (UpdateKind::Adopt, record) => adopt(writer, epoch, update, record.as_deref(), home, out),
         (UpdateKind::Release | UpdateKind::Decline, None) => Err(UpdateRefusal::UnknownLease),
         (UpdateKind::Release, Some(record)) => {
@@ -102,12 +127,15 @@ fn fence(
     pool: &PoolState,
     record: Option<&Lease>,
 ) -> Result<(), UpdateRefusal> {
-    let Some(session) = writer.sessions.get(&epoch) else { return Err(UpdateRefusal::Fenced) };
+    let Some(session) = writer.sessions.get(&epoch) else {
+        return Err(UpdateRefusal::Fenced);
+    };
     // `acked_until` is specific to one assignment (R2). That of another client's record, or of a replacement
     // pool's, does not bound this session's promises.
     let assignment = record.filter(|record| {
         is_same_assignment(writer.cluster, record, update)
-            && (writer.cluster.format < FORMAT_LEASES_FOLLOW || could_have_extended(session, record))
+            && (writer.cluster.format < FORMAT_LEASES_FOLLOW
+                || could_have_extended(session, record))
     });
     // Ignore `acked_until` if the frontend was removed from the configuration, or the session could keep raising
     // it and never fully expire. The store still waits for its promises (R2).
@@ -115,10 +143,17 @@ fn fence(
         Some(record) if is_extendable(writer.cluster, session) => record.acked_until,
         _ => ClusterTime::ZERO,
     };
-    if is_fully_expired(writer.cluster, session, pool, acked_until) && !is_off(Mechanism::LateUpdates) {
+    if is_fully_expired(writer.cluster, session, pool, acked_until)
+        && !is_off(Mechanism::LateUpdates)
+    {
         return Err(UpdateRefusal::Fenced);
     }
-    if !may_report(writer.cluster, writer.sessions, pool.pool.relationship, session) {
+    if !may_report(
+        writer.cluster,
+        writer.sessions,
+        pool.pool.relationship,
+        session,
+    ) {
         return Err(UpdateRefusal::NotGranted);
     }
     Ok(())
@@ -129,7 +164,11 @@ fn release_refusal(epoch: Epoch, update: &LeaseUpdate, record: &Lease) -> Option
     if record.binding != update.binding {
         return Some(UpdateRefusal::OtherClient);
     }
-    let by_others = if record.epoch == epoch { record.others_version } else { record.version };
+    let by_others = if record.epoch == epoch {
+        record.others_version
+    } else {
+        record.version
+    };
     let changed = by_others > update.base_version && !is_off(Mechanism::RecordVersions);
     changed.then_some(UpdateRefusal::ChangedSince)
 }
@@ -143,7 +182,10 @@ fn end_lease(
     out: &mut Applied,
 ) -> Result<(), UpdateRefusal> {
     // The record may belong to an earlier pool, and so to another relationship.
-    let pool = writer.pools.get(&record.pool).ok_or(UpdateRefusal::UnknownLease)?;
+    let pool = writer
+        .pools
+        .get(&record.pool)
+        .ok_or(UpdateRefusal::UnknownLease)?;
     let relationship = pool.pool.relationship;
     if !writer
         .sessions
@@ -154,13 +196,18 @@ fn end_lease(
     }
     if let Some(refusal) = release_refusal(epoch, update, record) {
         // The sender has already dropped the lease, so send it the current record.
-        out.emit(Audience::Session(epoch), StoreEvent::Lease(Arc::new(record.clone())));
+        out.emit(
+            Audience::Session(epoch),
+            StoreEvent::Lease(Arc::new(record.clone())),
+        );
         return Err(refusal);
     }
     let ends = match record.state {
         LeaseState::Active => true,
         // An address that was found in use stays in quarantine, even if its lease had already ended.
-        LeaseState::Expired | LeaseState::Released | LeaseState::Reset => state == LeaseState::Abandoned,
+        LeaseState::Expired | LeaseState::Released | LeaseState::Reset => {
+            state == LeaseState::Abandoned
+        }
         LeaseState::Free => return Err(UpdateRefusal::UnknownLease),
         LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::FreeBackup => false,
     };

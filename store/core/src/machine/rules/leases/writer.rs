@@ -6,8 +6,8 @@ use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::deadlines::leases::{end_time, free_deadline};
 use crate::machine::rules::registrations::Registrar;
 use crate::machine::tables::{
-    Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable, SessionTable,
-    Timer, Timers,
+    Activity, Cluster, LeaseTable, PoolTable, RangeTable, RegistrationTable, ReservationTable,
+    SessionTable, Timer, Timers,
 };
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate};
@@ -48,8 +48,17 @@ impl LeaseWriter<'_> {
         };
         let lease = Arc::new(lease);
         let deadline = end_time(self.cluster, self.pools, self.leases, &lease);
-        let old = self.leases.put(&lease, deadline, self.pools, self.ranges, free_max);
-        record_lease_change(self.sessions, self.pools, self.leases, self.activity, old, &lease);
+        let old = self
+            .leases
+            .put(&lease, deadline, self.pools, self.ranges, free_max);
+        record_lease_change(
+            self.sessions,
+            self.pools,
+            self.leases,
+            self.activity,
+            old,
+            &lease,
+        );
         self.prune_timers();
     }
 
@@ -77,7 +86,10 @@ impl LeaseWriter<'_> {
     /// there was one to free.
     pub(crate) fn force_free(&mut self, prefix: Prefix, out: &mut Applied) -> bool {
         let has_ended = [LeaseState::Free, LeaseState::PendingFree];
-        let lease = self.leases.get(&prefix).filter(|lease| !has_ended.contains(&lease.state));
+        let lease = self
+            .leases
+            .get(&prefix)
+            .filter(|lease| !has_ended.contains(&lease.state));
         let Some(lease) = lease.filter(|lease| self.pools.contains_key(&lease.pool)) else {
             return false;
         };
@@ -86,7 +98,14 @@ impl LeaseWriter<'_> {
     }
 
     pub(crate) fn end_as(&mut self, state: LeaseState, lease: Lease, out: &mut Applied) {
-        self.publish(Lease { state, state_since: self.cluster.time, ..lease }, out);
+        self.publish(
+            Lease {
+                state,
+                state_since: self.cluster.time,
+                ..lease
+            },
+            out,
+        );
     }
 
     /// Stores a record that the store itself has changed, and sends it to its relationship.
@@ -109,9 +128,12 @@ impl LeaseWriter<'_> {
             if self.timers.len() <= 2 * records + SLACK {
                 return;
             }
-            let Some((deadline, timer)) = self.timers.next_to_prune() else { return };
+            let Some((deadline, timer)) = self.timers.next_to_prune() else {
+                return;
+            };
             let Timer::Free(prefix) = timer else { continue };
-            let actual = free_deadline(self.cluster, self.sessions, self.pools, self.leases, prefix);
+            let actual =
+                free_deadline(self.cluster, self.sessions, self.pools, self.leases, prefix);
             if actual > deadline {
                 self.timers.cancel(deadline, timer);
                 self.timers.schedule(actual, timer);
@@ -126,8 +148,25 @@ impl LeaseWriter<'_> {
     }
 
     pub(super) fn registrar(&mut self) -> Registrar<'_> {
-        let Self { cluster, sessions, pools, leases, registrations, timers, activity, .. } = self;
-        Registrar { cluster, sessions, pools, leases, registrations, timers, activity }
+        let Self {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+            ..
+        } = self;
+        Registrar {
+            cluster,
+            sessions,
+            pools,
+            leases,
+            registrations,
+            timers,
+            activity,
+        }
     }
 }
 
@@ -136,16 +175,22 @@ impl LeaseWriter<'_> {
 fn free_max(cluster: &Cluster, link: LinkId) -> u64 {
     let link = cluster.network.as_ref().and_then(|n| n.link(link));
     let max = link.map_or(u32::MAX, |l| l.limits.leases_per_link);
-    if max == u32::MAX || cluster.format < FORMAT_FREE_BOUNDED { u64::MAX } else { u64::from(max) }
+    if max == u32::MAX || cluster.format < FORMAT_FREE_BOUNDED {
+        u64::MAX
+    } else {
+        u64::from(max)
+    }
 }
 
 /// Rebuilds the queues of ended leases and the timers of all others.
 pub(crate) fn schedule_leases(cluster: &Cluster, pools: &PoolTable, leases: &mut LeaseTable) {
     leases.rebuild_queues(pools);
-    let deadlines = leases.range(..).map(|record| match pools.get(&record.pool) {
-        Some(_) => end_time(cluster, pools, leases, &record.without_extra()),
-        None => ClusterTime::NEVER,
-    });
+    let deadlines = leases
+        .range(..)
+        .map(|record| match pools.get(&record.pool) {
+            Some(_) => end_time(cluster, pools, leases, &record.without_extra()),
+            None => ClusterTime::NEVER,
+        });
     let deadlines = deadlines.collect();
     leases.schedule_all(deadlines);
 }
@@ -166,7 +211,8 @@ pub(crate) fn lease_in_pool(pools: &PoolTable, pool: PoolId, lease: &Lease) -> L
     let is_same_server = lease.pool == pool || server_of(lease.pool) == server_of(pool);
     let mut lease = lease.clone();
     lease.pool = pool;
-    if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure()) {
+    if !is_same_server && let Some(extra) = lease.extra.as_ref().filter(|extra| extra.reconfigure())
+    {
         lease.extra = Some(extra.without_key());
     }
     lease

@@ -16,10 +16,17 @@ use std::sync::Arc;
 
 /// Rebuilds the pending cleanup work from the records.
 pub(crate) fn find_unsettled(sessions: &mut SessionTable, pools: &mut PoolTable) {
-    pools.unsettled = pools.iter().filter(|(_, p)| p.is_unsettled()).map(|(id, _)| *id).collect();
+    pools.unsettled = pools
+        .iter()
+        .filter(|(_, p)| p.is_unsettled())
+        .map(|(id, _)| *id)
+        .collect();
     let mut former_partners = BTreeSet::new();
     for (relationship, members) in sessions.relationships.iter() {
-        let departed = members.frontends.iter().filter(|(_, departed)| departed.is_some());
+        let departed = members
+            .frontends
+            .iter()
+            .filter(|(_, departed)| departed.is_some());
         former_partners.extend(departed.map(|(frontend, _)| (*relationship, frontend.clone())));
     }
     sessions.former_partners = former_partners;
@@ -28,17 +35,33 @@ pub(crate) fn find_unsettled(sessions: &mut SessionTable, pools: &mut PoolTable)
 }
 
 /// Releases what retired and truncated pools hold. Returns whether a pool was deleted.
-pub(crate) fn settle_pools(reclaimer: &mut Reclaimer<'_>, budget: &mut usize, out: &mut Applied) -> bool {
+pub(crate) fn settle_pools(
+    reclaimer: &mut Reclaimer<'_>,
+    budget: &mut usize,
+    out: &mut Applied,
+) -> bool {
     for id in reclaimer.leases.take_emptied_pools() {
         reclaimer.pools.dormant.remove(&id);
     }
-    let pools: Vec<PoolId> =
-        reclaimer.pools.unsettled.difference(&reclaimer.pools.dormant).copied().collect();
+    let pools: Vec<PoolId> = reclaimer
+        .pools
+        .unsettled
+        .difference(&reclaimer.pools.dormant)
+        .copied()
+        .collect();
     let before = reclaimer.pools.len();
     // Resharding retires thousands of pools at once, so the loop must not iterate over all pools for each.
-    let sweeps = pools.iter().any(|id| reclaimer.pools.get(id).is_some_and(|pool| pool.sweep_from.is_some()));
-    let active =
-        if sweeps { active_pools(reclaimer.cluster, reclaimer.pools) } else { ActivePools::default() };
+    let sweeps = pools.iter().any(|id| {
+        reclaimer
+            .pools
+            .get(id)
+            .is_some_and(|pool| pool.sweep_from.is_some())
+    });
+    let active = if sweeps {
+        active_pools(reclaimer.cluster, reclaimer.pools)
+    } else {
+        ActivePools::default()
+    };
     for id in pools {
         settle_pool(reclaimer, id, &active, budget, out);
         if *budget == 0 && reclaimer.cluster.format >= FORMAT_GRADUAL_RELEASE {
@@ -64,7 +87,16 @@ fn settle_pool(
         (None, truncated) => (truncated, state.last_offered_index().saturating_add(1)),
     };
     if let Some(since) = since {
-        release_acked_ranges(reclaimer, RangeId { pool: id, index: from }, since, budget, out);
+        release_acked_ranges(
+            reclaimer,
+            RangeId {
+                pool: id,
+                index: from,
+            },
+            since,
+            budget,
+            out,
+        );
     }
     sweep(reclaimer, id, active, budget, out);
     if let Some(state) = reclaimer.pools.get(&id)
@@ -105,7 +137,11 @@ fn release_acked_ranges(
         .map(|(epoch, _)| *epoch)
         .collect();
     for epoch in acked {
-        let ranges: Vec<RangeId> = reclaimer.ranges.owned_from(epoch, Some(from)).take(*budget).collect();
+        let ranges: Vec<RangeId> = reclaimer
+            .ranges
+            .owned_from(epoch, Some(from))
+            .take(*budget)
+            .collect();
         *budget -= ranges.len();
         for range in ranges {
             free_range(reclaimer.pools, reclaimer.ranges, range, true, out);
@@ -122,7 +158,9 @@ fn sweep(
     budget: &mut usize,
     out: &mut Applied,
 ) {
-    let Some(state) = reclaimer.pools.get(&id) else { return };
+    let Some(state) = reclaimer.pools.get(&id) else {
+        return;
+    };
     let Some(from) = state.sweep_from else { return };
     if *budget == 0 {
         return;
@@ -145,13 +183,17 @@ fn sweep(
         }
         if lease.state == LeaseState::Free {
             free.push(lease.prefix);
-        } else if let Some(successor) = successor_of(reclaimer.pools, active, &lease.without_extra()) {
+        } else if let Some(successor) =
+            successor_of(reclaimer.pools, active, &lease.without_extra())
+        {
             inherited.push((lease.prefix, successor));
         }
     }
     *budget -= scanned;
     for prefix in free {
-        reclaimer.leases.drop_free(prefix, reclaimer.pools, reclaimer.ranges);
+        reclaimer
+            .leases
+            .drop_free(prefix, reclaimer.pools, reclaimer.ranges);
     }
     for (prefix, successor) in inherited {
         migrate_lease(&mut reclaimer.lease_writer(), prefix, successor, out);
@@ -161,7 +203,13 @@ fn sweep(
 
 fn drop_range_records(ranges: &mut RangeTable, id: PoolId, budget: &mut usize) {
     let of_pool = ranges.of_pool(id);
-    let indexes: Vec<u64> = of_pool.free.iter().chain(&of_pool.skipped).copied().take(*budget).collect();
+    let indexes: Vec<u64> = of_pool
+        .free
+        .iter()
+        .chain(&of_pool.skipped)
+        .copied()
+        .take(*budget)
+        .collect();
     *budget -= indexes.len();
     for index in indexes {
         ranges.forget(RangeId { pool: id, index });
@@ -170,35 +218,66 @@ fn drop_range_records(ranges: &mut RangeTable, id: PoolId, budget: &mut usize) {
 
 /// Shrinks a pool's stored extent to its new end once nothing remains past it, after dropping the range records
 /// there.
-fn shrink_extent(reclaimer: &mut Reclaimer<'_>, id: PoolId, truncated: LogIndex, budget: &mut usize) {
-    let Some(state) = reclaimer.pools.get(&id) else { return };
+fn shrink_extent(
+    reclaimer: &mut Reclaimer<'_>,
+    id: PoolId,
+    truncated: LogIndex,
+    budget: &mut usize,
+) {
+    let Some(state) = reclaimer.pools.get(&id) else {
+        return;
+    };
     let last = state.last_offered_index();
     let holds = reclaimer.leases.of_pool(id).past_end > 0
-        || reclaimer.ranges.is_owned_between(id, last.saturating_add(1), u64::MAX) && last < u64::MAX;
+        || reclaimer
+            .ranges
+            .is_owned_between(id, last.saturating_add(1), u64::MAX)
+            && last < u64::MAX;
     if holds || state.sweep_from.is_some() {
         return;
     }
     // The owner of the range that straddles the end may assign addresses past it until it has seen the change.
-    let owner = reclaimer.ranges.get(&RangeId { pool: id, index: last }).and_then(|range| range.owner());
+    let owner = reclaimer
+        .ranges
+        .get(&RangeId {
+            pool: id,
+            index: last,
+        })
+        .and_then(|range| range.owner());
     let owner = owner.and_then(|epoch| reclaimer.sessions.get(&epoch));
     let unacked = owner.is_some_and(|s| !s.closed && s.acked_index < truncated);
     if unacked && state.reaches_past_offer(last) {
         return;
     }
-    let skipped = reclaimer.ranges.of_pool(id).skipped.range(last.saturating_add(1)..);
+    let skipped = reclaimer
+        .ranges
+        .of_pool(id)
+        .skipped
+        .range(last.saturating_add(1)..);
     let indexes: Vec<u64> = skipped.rev().copied().take(*budget).collect();
     *budget -= indexes.len();
-    let Some(state) = reclaimer.pools.get_mut(id) else { return };
+    let Some(state) = reclaimer.pools.get_mut(id) else {
+        return;
+    };
     for index in indexes {
         reclaimer.ranges.forget(RangeId { pool: id, index });
         state.next_fresh_index = state.next_fresh_index.min(index);
     }
     let has_drawn = reclaimer.cluster.format >= FORMAT_RANDOM_RANGES
-        && reclaimer.ranges.of_pool(id).skipped.last().is_some_and(|index| *index > last);
+        && reclaimer
+            .ranges
+            .of_pool(id)
+            .skipped
+            .last()
+            .is_some_and(|index| *index > last);
     if state.next_fresh_index > last.saturating_add(1) || has_drawn {
         return;
     }
-    let network = reclaimer.cluster.network.as_ref().and_then(|n| n.pool(id).zip(n.wire_pool(id)));
+    let network = reclaimer
+        .cluster
+        .network
+        .as_ref()
+        .and_then(|n| n.pool(id).zip(n.wire_pool(id)));
     if let Some((pool, wire)) = network {
         state.pool = Arc::new(pool.clone());
         state.wire = wire.clone();

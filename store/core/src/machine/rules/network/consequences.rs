@@ -6,7 +6,9 @@
 //! that move because another restricted pool admits them.
 
 use super::rebalance::expand_valid;
-use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable};
+use crate::machine::tables::{
+    Cluster, LeaseTable, PoolState, PoolTable, ReservationTable, SessionTable,
+};
 use leasehold_model::host::Host;
 use leasehold_model::network::resolved_hosts;
 use leasehold_proto::lease::LeaseState;
@@ -40,27 +42,45 @@ pub(crate) fn preview(
     let concrete = expand_valid(cluster, sessions, pools, written);
     let active = pools.values().filter(|state| state.retired.is_none());
     let offers = new_pools(cluster, &concrete);
-    let (same_classes, reserved) =
-        (same_classes(cluster, &concrete), newly_reserved(leases, reservations, &concrete, renumbered));
-    let (open_before, open) =
-        (open_pools(active.clone().map(|state| &state.wire)), open_pools(&concrete.pools));
+    let (same_classes, reserved) = (
+        same_classes(cluster, &concrete),
+        newly_reserved(leases, reservations, &concrete, renumbered),
+    );
+    let (open_before, open) = (
+        open_pools(active.clone().map(|state| &state.wire)),
+        open_pools(&concrete.pools),
+    );
     let all = active.map(|state| {
         // Clients that no longer match their pool's classes stay in it unless another pool is open to them.
         let link = (state.wire.link.as_str(), state.wire.kind);
         let can_move = open.contains(&link) && !open_before.contains(&link);
-        let same_classes = if can_move { &BTreeSet::new() } else { &same_classes };
-        let offered = offers.get(&shape(&state.wire)).map_or(&[][..], Vec::as_slice);
+        let same_classes = if can_move {
+            &BTreeSet::new()
+        } else {
+            &same_classes
+        };
+        let offered = offers
+            .get(&shape(&state.wire))
+            .map_or(&[][..], Vec::as_slice);
         let reserved = reserved.get(&state.pool.id).copied().unwrap_or(0);
-        v1::PoolChange { reserved, ..pool_change(cluster, pools, leases, state, offered, same_classes) }
+        v1::PoolChange {
+            reserved,
+            ..pool_change(cluster, pools, leases, state, offered, same_classes)
+        }
     });
-    all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0).collect()
+    all.filter(|pool| pool.run_out + pool.other_server + pool.by_class + pool.reserved > 0)
+        .collect()
 }
 
 /// The classes whose tests are unchanged.
 fn same_classes<'w>(cluster: &Cluster, new: &'w v1::Network) -> BTreeSet<&'w str> {
-    let old = cluster.network.iter().flat_map(|network| &network.to_wire().classes);
-    let old: BTreeMap<&str, _> =
-        old.map(|class| (class.name.as_str(), (&class.tests, &class.test))).collect();
+    let old = cluster
+        .network
+        .iter()
+        .flat_map(|network| &network.to_wire().classes);
+    let old: BTreeMap<&str, _> = old
+        .map(|class| (class.name.as_str(), (&class.tests, &class.test)))
+        .collect();
     let mut has_changed = false;
     let same = new.classes.iter().filter(|class| {
         let is_same = old.get(class.name.as_str()) == Some(&(&class.tests, &class.test));
@@ -81,14 +101,28 @@ fn newly_reserved(
 ) -> BTreeMap<PoolId, u64> {
     let mut counts = BTreeMap::new();
     let in_file = resolved_hosts(new);
-    let moved: Vec<v1::Host> = renumbered.iter().map(|[_, after]| after.as_ref().into()).collect();
-    let by_name: BTreeMap<_, _> = in_file.iter().chain(&moved).map(|host| (&host.name, host)).collect();
+    let moved: Vec<v1::Host> = renumbered
+        .iter()
+        .map(|[_, after]| after.as_ref().into())
+        .collect();
+    let by_name: BTreeMap<_, _> = in_file
+        .iter()
+        .chain(&moved)
+        .map(|host| (&host.name, host))
+        .collect();
     for host in by_name.values() {
-        let fixed = host.fixed.iter().chain(&host.resolved).filter_map(|raw| convert::prefix(raw).ok());
+        let fixed = host
+            .fixed
+            .iter()
+            .chain(&host.resolved)
+            .filter_map(|raw| convert::prefix(raw).ok());
         for prefix in fixed.filter(|prefix| reservations.shared(*prefix).is_none()) {
             let around = leases.covering(prefix.bits());
             let from = around.map_or(prefix, |lease| lease.prefix);
-            for lease in leases.range(from..).take_while(|lease| lease.prefix.bits() <= prefix.last_bits()) {
+            for lease in leases
+                .range(from..)
+                .take_while(|lease| lease.prefix.bits() <= prefix.last_bits())
+            {
                 if lease.state == LeaseState::Active
                     && lease.without_extra().binding.duid.as_bytes() != host.duid
                 {
@@ -111,14 +145,19 @@ fn pool_change(
 ) -> v1::PoolChange {
     let (id, geometry) = (state.pool.id, &state.pool.geometry);
     let end = geometry.prefix_at(state.offered_last_slot).last_bits();
-    let before = cluster.network.as_ref().and_then(|n| n.relationship(state.pool.relationship));
+    let before = cluster
+        .network
+        .as_ref()
+        .and_then(|n| n.relationship(state.pool.relationship));
     let before = before.map(|relationship| relationship.server_duid.as_bytes());
     let (mut run_out, mut other_server, mut by_class) = (0, 0, 0);
     // The first address not yet accounted for.
     let mut next = Some(geometry.first_bits());
     let start = offered.partition_point(|successor| successor.last < geometry.first_bits());
     for successor in &offered[start..] {
-        let Some(from) = next.filter(|from| *from <= end) else { break };
+        let Some(from) = next.filter(|from| *from <= end) else {
+            break;
+        };
         if successor.last < from || successor.first > end {
             continue;
         }
@@ -126,14 +165,26 @@ fn pool_change(
             run_out += active_between(pools, leases, id, from, successor.first - 1);
         }
         if before != successor.server {
-            other_server +=
-                active_between(pools, leases, id, successor.first.max(from), successor.last.min(end));
+            other_server += active_between(
+                pools,
+                leases,
+                id,
+                successor.first.max(from),
+                successor.last.min(end),
+            );
         }
-        let stays =
-            |class: &String| successor.classes.contains(class) && same_classes.contains(class.as_str());
+        let stays = |class: &String| {
+            successor.classes.contains(class) && same_classes.contains(class.as_str())
+        };
         let admitted = &state.wire.classes;
         if !successor.classes.is_empty() && (admitted.is_empty() || !admitted.iter().all(stays)) {
-            by_class += active_between(pools, leases, id, successor.first.max(from), successor.last.min(end));
+            by_class += active_between(
+                pools,
+                leases,
+                id,
+                successor.first.max(from),
+                successor.last.min(end),
+            );
         }
         next = successor.last.checked_add(1);
     }
@@ -155,15 +206,27 @@ fn pool_change(
 fn new_pools<'w>(cluster: &'w Cluster, new: &'w v1::Network) -> NewPools<'w> {
     let mut servers = BTreeMap::new();
     for server in &new.relationships {
-        servers.extend(server.pools.iter().map(|pool| (pool.as_str(), duid_of(cluster, server))));
+        servers.extend(
+            server
+                .pools
+                .iter()
+                .map(|pool| (pool.as_str(), duid_of(cluster, server))),
+        );
     }
     let mut offers = NewPools::new();
     for pool in &new.pools {
-        let Ok((first, last)) = convert::pool_bounds(pool) else { continue };
+        let Ok((first, last)) = convert::pool_bounds(pool) else {
+            continue;
+        };
         let unit = 1u128.checked_shl(128u32.saturating_sub(pool.length_bits));
         let last = last | unit.map_or(u128::MAX, |unit| unit - 1);
         let server = servers.get(pool.name.as_str()).copied().flatten();
-        offers.entry(shape(pool)).or_default().push(NewPool { first, last, server, classes: &pool.classes });
+        offers.entry(shape(pool)).or_default().push(NewPool {
+            first,
+            last,
+            server,
+            classes: &pool.classes,
+        });
     }
     for pools in offers.values_mut() {
         pools.sort_unstable_by_key(|pool| pool.first);
@@ -176,12 +239,25 @@ fn duid_of<'w>(cluster: &'w Cluster, server: &'w v1::Relationship) -> Option<&'w
     if !server.server_duid.is_empty() {
         return Some(&server.server_duid);
     }
-    let known = cluster.network.as_ref()?.relationships.iter().find(|r| r.name == server.name)?;
+    let known = cluster
+        .network
+        .as_ref()?
+        .relationships
+        .iter()
+        .find(|r| r.name == server.name)?;
     Some(known.server_duid.as_bytes())
 }
 
-fn active_between(pools: &PoolTable, leases: &LeaseTable, pool: PoolId, first: u128, last: u128) -> u64 {
-    let Some(state) = pools.get(&pool) else { return 0 };
+fn active_between(
+    pools: &PoolTable,
+    leases: &LeaseTable,
+    pool: PoolId,
+    first: u128,
+    last: u128,
+) -> u64 {
+    let Some(state) = pools.get(&pool) else {
+        return 0;
+    };
     let geometry = &state.pool.geometry;
     if first <= geometry.first_bits() && last >= geometry.last_bits() {
         return leases.of_pool(pool).in_state(LeaseState::Active);
@@ -195,7 +271,9 @@ fn active_between(pools: &PoolTable, leases: &LeaseTable, pool: PoolId, first: u
 
 /// The links and kinds of leases that have a pool open to every new client.
 fn open_pools<'w>(pools: impl IntoIterator<Item = &'w v1::Pool>) -> BTreeSet<(&'w str, i32)> {
-    let open = pools.into_iter().filter(|pool| pool.classes.is_empty() && !pool.renew_only);
+    let open = pools
+        .into_iter()
+        .filter(|pool| pool.classes.is_empty() && !pool.renew_only);
     open.map(|pool| (pool.link.as_str(), pool.kind)).collect()
 }
 

@@ -24,7 +24,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// when the old timer fires.
 pub(crate) fn changes_deadlines(pools: &PoolTable, new: &Network) -> bool {
     let quarantine_before = |id| pools.get(&id).map(|state| state.pool.decline_quarantine);
-    new.pools.iter().any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))
+    new.pools
+        .iter()
+        .any(|p| quarantine_before(p.id).is_some_and(|before| before != p.decline_quarantine))
 }
 
 /// Assigns the ids and server DUIDs of the links and relationships of a concrete configuration.
@@ -37,31 +39,50 @@ pub(crate) fn number_links_and_relationships(
     let old = cluster.network.clone();
     let former_links = former_links(cluster, pools);
     for link in &mut wire.links {
-        let kept = old.as_ref().and_then(|n| n.link_named(&link.name)).map(|l| l.id.0);
+        let kept = old
+            .as_ref()
+            .and_then(|n| n.link_named(&link.name))
+            .map(|l| l.id.0);
         link.id = kept
             .or_else(|| former_links.get(link.name.as_str()).copied())
             .unwrap_or_else(|| cluster.new_id());
     }
     let current = |name: &str| {
-        let relationship = old.as_ref()?.relationships.iter().find(|r| r.name == name)?;
+        let relationship = old
+            .as_ref()?
+            .relationships
+            .iter()
+            .find(|r| r.name == name)?;
         Some((relationship.id.0, relationship.server_duid.clone()))
     };
     let duid_of = |r: &v1::Relationship| match current(&r.name) {
         Some((_, duid)) if r.server_duid.is_empty() => duid.as_bytes().to_vec(),
         _ => r.server_duid.clone(),
     };
-    let names: BTreeMap<Vec<u8>, String> =
-        wire.relationships.iter().map(|r| (duid_of(r), r.name.clone())).collect();
+    let names: BTreeMap<Vec<u8>, String> = wire
+        .relationships
+        .iter()
+        .map(|r| (duid_of(r), r.name.clone()))
+        .collect();
     for relationship in &mut wire.relationships {
         // If the relationship was renamed, its DUID now belongs to the new name.
-        let is_available =
-            |duid: &Duid| names.get(duid.as_bytes()).is_none_or(|name| *name == relationship.name);
-        let former =
-            || former_relationship(sessions, &relationship.name).filter(|(_, duid)| is_available(duid));
+        let is_available = |duid: &Duid| {
+            names
+                .get(duid.as_bytes())
+                .is_none_or(|name| *name == relationship.name)
+        };
+        let former = || {
+            former_relationship(sessions, &relationship.name).filter(|(_, duid)| is_available(duid))
+        };
         let kept = current(&relationship.name).or_else(former);
-        relationship.id = kept.as_ref().map(|(id, _)| *id).unwrap_or_else(|| cluster.new_id());
+        relationship.id = kept
+            .as_ref()
+            .map(|(id, _)| *id)
+            .unwrap_or_else(|| cluster.new_id());
         if relationship.server_duid.is_empty() {
-            let duid = kept.map(|(_, duid)| duid).unwrap_or_else(|| new_duid(cluster, relationship.id));
+            let duid = kept
+                .map(|(_, duid)| duid)
+                .unwrap_or_else(|| new_duid(cluster, relationship.id));
             relationship.server_duid = duid.as_bytes().to_vec();
         }
     }
@@ -77,23 +98,34 @@ pub(crate) fn number_pools(
 ) -> Result<Network, NetworkRefusal> {
     let mut by_first: BTreeMap<u128, Vec<&PoolState>> = BTreeMap::new();
     for state in pools.values() {
-        by_first.entry(state.pool.geometry.first_bits()).or_default().push(state);
+        by_first
+            .entry(state.pool.geometry.first_bits())
+            .or_default()
+            .push(state);
     }
     // Since this format, an active pool is identified by its addresses, which no other active pool can share.
     let by_addresses = cluster.format >= FORMAT_LEASES_FOLLOW;
     let existing_id = |checked: &Pool| {
-        let at_first = by_first.get(&checked.geometry.first_bits()).map_or(&[][..], Vec::as_slice);
+        let at_first = by_first
+            .get(&checked.geometry.first_bits())
+            .map_or(&[][..], Vec::as_slice);
         let same = |p: &&&PoolState| {
             let same_name = p.pool.name == checked.name;
             (same_name || by_addresses && p.retired.is_none())
                 && same_generation(cluster, pools, ranges, leases, p, checked)
         };
         // Prefer an active pool to a retired one.
-        at_first.iter().filter(same).min_by_key(|p| p.retired.is_some()).map(|p| p.pool.id.0)
+        at_first
+            .iter()
+            .filter(same)
+            .min_by_key(|p| p.retired.is_some())
+            .map(|p| p.pool.id.0)
     };
     let kept: Vec<Option<u32>> = numbered.pools.iter().map(existing_id).collect();
-    let ids: Vec<PoolId> =
-        kept.into_iter().map(|kept| PoolId(kept.unwrap_or_else(|| cluster.new_id()))).collect();
+    let ids: Vec<PoolId> = kept
+        .into_iter()
+        .map(|kept| PoolId(kept.unwrap_or_else(|| cluster.new_id())))
+        .collect();
     numbered.with_pool_ids(&ids).map_err(invalid)
 }
 
@@ -113,7 +145,9 @@ fn former_links<'p>(cluster: &Cluster, pools: &'p PoolTable) -> BTreeMap<&'p str
 fn former_relationship(sessions: &SessionTable, name: &str) -> Option<(u32, Duid)> {
     let former = sessions.relationships.iter().rev();
     let mut former = former.filter_map(|(id, members)| Some((id.0, members.former.as_ref()?)));
-    former.find(|(_, former)| former.0 == name).map(|(id, former)| (id, former.1.clone()))
+    former
+        .find(|(_, former)| former.0 == name)
+        .map(|(id, former)| (id, former.1.clone()))
 }
 
 /// Derives a server DUID from the cluster's seed. It is deterministic and unique to the relationship.
@@ -121,7 +155,11 @@ fn former_relationship(sessions: &SessionTable, name: &str) -> Option<(u32, Duid
 /// It uses a locally administered Ethernet address, because some clients (NetX Duo, Arm's middleware, game
 /// consoles) parse the supposedly opaque DUID and reject the UUID type.
 fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
-    let mut uuid = cluster.identity.as_ref().map(|c| c.server_duid_seed).unwrap_or_default();
+    let mut uuid = cluster
+        .identity
+        .as_ref()
+        .map(|c| c.server_duid_seed)
+        .unwrap_or_default();
     if cluster.format >= FORMAT_SHORT_DUIDS {
         let [a, b, c, d, e, f, ..] = uuid;
         let [g, h, i, j] = (u32::from_be_bytes([c, d, e, f]) ^ relationship).to_be_bytes();
@@ -138,16 +176,29 @@ fn new_duid(cluster: &Cluster, relationship: u32) -> Duid {
 pub(crate) fn update_members(cluster: &Cluster, sessions: &mut SessionTable, network: &Network) {
     let mut partners: BTreeMap<RelationshipId, BTreeSet<FrontendId>> = BTreeMap::new();
     for r in &network.relationships {
-        partners.insert(r.id, std::iter::once(&r.primary).chain(&r.secondary).cloned().collect());
+        partners.insert(
+            r.id,
+            std::iter::once(&r.primary)
+                .chain(&r.secondary)
+                .cloned()
+                .collect(),
+        );
     }
     let applied = cluster.applied;
-    let ids: BTreeSet<RelationshipId> =
-        sessions.relationships.keys().copied().chain(partners.keys().copied()).collect();
+    let ids: BTreeSet<RelationshipId> = sessions
+        .relationships
+        .keys()
+        .copied()
+        .chain(partners.keys().copied())
+        .collect();
     for id in ids {
         let now = partners.remove(&id).unwrap_or_default();
         let mut members = sessions.relationships.get(&id).cloned().unwrap_or_default();
         if cluster.format >= FORMAT_STABLE_IDS {
-            let old = cluster.network.as_ref().and_then(|old| old.relationship(id));
+            let old = cluster
+                .network
+                .as_ref()
+                .and_then(|old| old.relationship(id));
             members.former = match old {
                 _ if !now.is_empty() => None,
                 Some(old) => Some((old.name.clone(), old.server_duid.clone())),

@@ -21,8 +21,11 @@ pub(crate) fn lower_margins(
     leases: &LeaseTable,
     reservations: &ReservationTable,
 ) -> bool {
-    let Some(configured) = cluster.network.as_ref().map(|network| network.timing) else { return false };
-    if configured == cluster.timing() || cluster.format < FORMAT_BOUNDED_WAITS || cluster.restoring {
+    let Some(configured) = cluster.network.as_ref().map(|network| network.timing) else {
+        return false;
+    };
+    if configured == cluster.timing() || cluster.format < FORMAT_BOUNDED_WAITS || cluster.restoring
+    {
         return false;
     }
     let mut decrease = cluster.margins.decrease.unwrap_or_else(|| PendingDecrease {
@@ -30,17 +33,25 @@ pub(crate) fn lower_margins(
         until: unreported_promises_expiry(cluster, sessions, pools, leases, reservations)
             .max(reported_promises_expiry(cluster, leases, reservations)),
     });
-    if decrease.unacked.is_some_and(|index| sessions.all_acked(index)) {
+    if decrease
+        .unacked
+        .is_some_and(|index| sessions.all_acked(index))
+    {
         decrease = PendingDecrease {
             unacked: None,
-            until: decrease.until.min(reported_promises_expiry(cluster, leases, reservations)),
+            until: decrease
+                .until
+                .min(reported_promises_expiry(cluster, leases, reservations)),
         };
     }
     if cluster.time < decrease.until.max(cluster.old_promises_until) {
         cluster.margins.decrease = Some(decrease);
         false
     } else {
-        cluster.margins = Margins { largest: Some(configured), decrease: None };
+        cluster.margins = Margins {
+            largest: Some(configured),
+            decrease: None,
+        };
         true
     }
 }
@@ -53,13 +64,26 @@ fn unreported_promises_expiry(
     leases: &LeaseTable,
     reservations: &ReservationTable,
 ) -> ClusterTime {
-    let extended_at = sessions.values().map(|s| s.extended_at).min().unwrap_or(cluster.time);
+    let extended_at = sessions
+        .values()
+        .map(|s| s.extended_at)
+        .min()
+        .unwrap_or(cluster.time);
     let acked_until = leases.acked_until_max();
     let expiries = pools.values().map(|pool| {
         let limits = pool.worst_case_limits();
-        full_expiry(extended_at, cluster.time + limits.autonomy, acked_until, limits.mclt, &cluster.timing())
+        full_expiry(
+            extended_at,
+            cluster.time + limits.autonomy,
+            acked_until,
+            limits.mclt,
+            &cluster.timing(),
+        )
     });
-    expiries.max().unwrap_or(cluster.time).max(max_fixed_expiry_from_now(cluster, reservations))
+    expiries
+        .max()
+        .unwrap_or(cluster.time)
+        .max(max_fixed_expiry_from_now(cluster, reservations))
 }
 
 /// When the last recorded lease expires. Infinite leases need no margin and are ignored.
@@ -68,9 +92,15 @@ fn reported_promises_expiry(
     leases: &LeaseTable,
     reservations: &ReservationTable,
 ) -> ClusterTime {
-    let fixed = reservations.above(None).filter_map(|reservation| reservation.lease.as_ref());
+    let fixed = reservations
+        .above(None)
+        .filter_map(|reservation| reservation.lease.as_ref());
     let expiry = |lease: &Lease| expires_at(lease.valid_until, lease.valid, &cluster.timing());
-    let ends =
-        leases.range(..).map(|lease| expiry(&lease.without_extra())).chain(fixed.map(|lease| expiry(lease)));
-    ends.filter(|end| *end < ClusterTime::NEVER).max().unwrap_or(cluster.time)
+    let ends = leases
+        .range(..)
+        .map(|lease| expiry(&lease.without_extra()))
+        .chain(fixed.map(|lease| expiry(lease)));
+    ends.filter(|end| *end < ClusterTime::NEVER)
+        .max()
+        .unwrap_or(cluster.time)
 }

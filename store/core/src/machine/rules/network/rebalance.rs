@@ -43,7 +43,11 @@ pub(crate) fn expand_valid(
     }
     let before = cluster.network.as_ref().map(|n| n.to_wire());
     let is_even = cluster.format >= FORMAT_LEASES_FOLLOW;
-    let division = if is_even { auto::Division::Even } else { auto::Division::PowersOfTwo };
+    let division = if is_even {
+        auto::Division::Even
+    } else {
+        auto::Division::PowersOfTwo
+    };
     with_candidates(cluster, sessions, pools, wire, |candidates| {
         auto::expand(wire, before, candidates, division)
     })
@@ -74,7 +78,10 @@ fn with_candidates<R>(
         FrontendId::new(frontend)
             .is_ok_and(|frontend| is_ready_partner(cluster, sessions, pools, server, &frontend))
     };
-    f(&auto::Candidates { usable: &usable, up: &up })
+    f(&auto::Candidates {
+        usable: &usable,
+        up: &up,
+    })
 }
 
 /// Whether a frontend's session may assign leases and has loaded all of a relationship's leases. It acknowledges
@@ -86,10 +93,17 @@ fn is_ready_partner(
     relationship: &str,
     frontend: &FrontendId,
 ) -> bool {
-    let session = sessions.current(frontend).and_then(|epoch| sessions.get(&epoch));
-    let id = cluster.network.as_ref().and_then(|n| n.relationships.iter().find(|r| r.name == relationship));
-    let joined = id.and_then(|r| sessions.relationships.get(&r.id)).and_then(|m| m.joined.get(frontend));
-    session
-        .zip(joined)
-        .is_some_and(|(s, joined)| may_extend(cluster, sessions, pools, s) && s.acked_index >= *joined)
+    let session = sessions
+        .current(frontend)
+        .and_then(|epoch| sessions.get(&epoch));
+    let id = cluster
+        .network
+        .as_ref()
+        .and_then(|n| n.relationships.iter().find(|r| r.name == relationship));
+    let joined = id
+        .and_then(|r| sessions.relationships.get(&r.id))
+        .and_then(|m| m.joined.get(frontend));
+    session.zip(joined).is_some_and(|(s, joined)| {
+        may_extend(cluster, sessions, pools, s) && s.acked_index >= *joined
+    })
 }

@@ -18,7 +18,8 @@ use crate::machine::outcome::Applied;
 use crate::machine::rules::ranges::granted_before::{record_former_grants, was_granted_before};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
-    Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, SessionTable, max_lifetime,
+    Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, RangeTable, SessionTable,
+    max_lifetime,
 };
 use leasehold_model::pool::{Geometry, Pool};
 use leasehold_proto::time::Lifetime;
@@ -40,8 +41,8 @@ pub(super) fn same_generation(
     old: &PoolState,
     new: &Pool,
 ) -> bool {
-    let is_compatible =
-        (old.pool.kind, old.pool.link, old.pool.relationship) == (new.kind, new.link, new.relationship);
+    let is_compatible = (old.pool.kind, old.pool.link, old.pool.relationship)
+        == (new.kind, new.link, new.relationship);
     if old.retired.is_some() {
         // A new generation inherits the leases (`successors`). Frontends must relearn what others have done with
         // them.
@@ -56,14 +57,18 @@ pub(super) fn same_generation(
         && old.pool.geometry.eq_ignoring_end(&new.geometry)
         && [old.offered_last_slot, old.pool.geometry.last_slot()]
             .into_iter()
-            .all(|end| clipped_range_can_grow(cluster, pools, ranges, leases, old, end, &new.geometry))
+            .all(|end| {
+                clipped_range_can_grow(cluster, pools, ranges, leases, old, end, &new.geometry)
+            })
         && regrown_part_is_clear(pools, ranges, leases, old, &new.geometry)
 }
 
 /// Revives a retired pool. Other pools may hold its addresses by now, so each range is rechecked before it is
 /// granted, and previously granted ranges allow no adoption (R7).
 fn revive(pools: &mut PoolTable, ranges: &mut RangeTable, leases: &mut LeaseTable, id: PoolId) {
-    let Some(state) = pools.get_mut(id).filter(|state| state.retired.is_some()) else { return };
+    let Some(state) = pools.get_mut(id).filter(|state| state.retired.is_some()) else {
+        return;
+    };
     state.retired = None;
     state.sweep_from = None;
     leases.count_past_end(state);
@@ -88,12 +93,21 @@ fn clipped_range_can_grow(
     };
     let index = grown.range_index_of(end);
     let skipped = &ranges.of_pool(old.pool.id).skipped;
-    let is_recorded = ranges.contains_key(&RangeId { pool: old.pool.id, index });
+    let is_recorded = ranges.contains_key(&RangeId {
+        pool: old.pool.id,
+        index,
+    });
     let checked_on_grant = !is_recorded || skipped.contains(&index);
-    let Some((_, to)) = grown.slots_of(index).filter(|(_, to)| *to >= from && !checked_on_grant) else {
+    let Some((_, to)) = grown
+        .slots_of(index)
+        .filter(|(_, to)| *to >= from && !checked_on_grant)
+    else {
         return true;
     };
-    let (first, last) = (grown.prefix_at(from).bits(), grown.prefix_at(to).last_bits());
+    let (first, last) = (
+        grown.prefix_at(from).bits(),
+        grown.prefix_at(to).last_bits(),
+    );
     if cluster.format >= FORMAT_POOL_WAITS && cluster.old_promises_may_hold_in((first, last)) {
         return false;
     }
@@ -111,10 +125,14 @@ fn regrown_part_is_clear(
     grown: &Geometry,
 ) -> bool {
     let id = old.pool.id;
-    let (from, to) =
-        (old.offered_last_slot.saturating_add(1), old.pool.geometry.last_slot().min(grown.last_slot()));
+    let (from, to) = (
+        old.offered_last_slot.saturating_add(1),
+        old.pool.geometry.last_slot().min(grown.last_slot()),
+    );
     let next_index = old.last_offered_index().saturating_add(1);
-    if from > to || !ranges.is_owned_between(id, next_index, grown.range_index_of(to).max(next_index)) {
+    if from > to
+        || !ranges.is_owned_between(id, next_index, grown.range_index_of(to).max(next_index))
+    {
         return true;
     }
     let mut budget = GROWTH_SCAN_MAX;
@@ -178,7 +196,11 @@ pub(super) fn reshape(
         stored.geometry = extent;
         let last = extent.prefix_at(extent.last_slot()).bits();
         stored_wire.last = last.to_be_bytes().to_vec();
-        state.truncated = if now < before { Some(at) } else { state.truncated };
+        state.truncated = if now < before {
+            Some(at)
+        } else {
+            state.truncated
+        };
     } else {
         state.truncated = None;
     }
@@ -193,7 +215,11 @@ pub(super) fn reshape(
     state.wire = stored_wire;
     // Older row formats do not store this value, so it is derived from the configuration.
     let is_kept = cluster.format >= FORMAT_TIMES_BOUNDED;
-    state.valid_max = max_lifetime(pool).max(if is_kept { state.valid_max } else { Lifetime::ZERO });
+    state.valid_max = max_lifetime(pool).max(if is_kept {
+        state.valid_max
+    } else {
+        Lifetime::ZERO
+    });
     if now != before {
         state.sweep_from = state.truncated.map(|_| extent.prefix_at(now + 1).bits());
         leases.count_past_end(state);
@@ -208,10 +234,21 @@ pub(super) fn reshape(
 }
 
 /// Forbids adoption (R7) in clipped ranges that have grown over addresses that were granted before.
-fn distrust_grown_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId, offered: u64, stored: u64) {
-    let Some(geometry) = pools.get(&id).map(|state| state.pool.geometry) else { return };
+fn distrust_grown_ranges(
+    pools: &PoolTable,
+    ranges: &mut RangeTable,
+    id: PoolId,
+    offered: u64,
+    stored: u64,
+) {
+    let Some(geometry) = pools.get(&id).map(|state| state.pool.geometry) else {
+        return;
+    };
     for end in [offered, stored] {
-        let range = RangeId { pool: id, index: geometry.range_index_of(end) };
+        let range = RangeId {
+            pool: id,
+            index: geometry.range_index_of(end),
+        };
         if was_granted_before(pools, ranges, range) {
             ranges.mark_unclean(range);
         }
@@ -222,8 +259,14 @@ fn distrust_grown_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId,
 /// being granted.
 fn skip_truncated_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId) {
     let Some(state) = pools.get(&id) else { return };
-    let free = ranges.of_pool(id).free.range(state.last_offered_index()..).copied();
-    let truncated: Vec<u64> = free.filter(|index| state.reaches_past_offer(*index)).collect();
+    let free = ranges
+        .of_pool(id)
+        .free
+        .range(state.last_offered_index()..)
+        .copied();
+    let truncated: Vec<u64> = free
+        .filter(|index| state.reaches_past_offer(*index))
+        .collect();
     for index in truncated {
         ranges.skip(RangeId { pool: id, index });
     }
@@ -231,15 +274,20 @@ fn skip_truncated_ranges(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId)
 
 /// Whether every session has acknowledged the last change of a pool's limits.
 fn all_acked_limits(sessions: &SessionTable, pools: &PoolTable, id: PoolId) -> bool {
-    let Some(unacked) = pools.get(&id).and_then(|state| state.unacked) else { return false };
+    let Some(unacked) = pools.get(&id).and_then(|state| state.unacked) else {
+        return false;
+    };
     sessions.all_acked(unacked.since)
 }
 
 /// Runs on upgrade to a format that tracks which limits each session has seen. Older formats apply a pool's
 /// largest values so far to all sessions.
 pub(crate) fn init_unacked_limits(cluster: &Cluster, pools: &mut PoolTable) {
-    let unknown: Vec<PoolId> =
-        pools.iter().filter(|(_, state)| state.unacked.is_none()).map(|(id, _)| *id).collect();
+    let unknown: Vec<PoolId> = pools
+        .iter()
+        .filter(|(_, state)| state.unacked.is_none())
+        .map(|(id, _)| *id)
+        .collect();
     let at = cluster.applied;
     for id in unknown {
         if let Some(state) = pools.get_mut(id) {

@@ -26,18 +26,30 @@ pub(super) fn active_pools(cluster: &Cluster, pools: &PoolTable) -> ActivePools 
         return ActivePools::default();
     }
     let active = pools.values().filter(|state| state.retired.is_none());
-    ActivePools(active.map(|state| (state.pool.geometry.first_bits(), state.pool.id)).collect())
+    ActivePools(
+        active
+            .map(|state| (state.pool.geometry.first_bits(), state.pool.id))
+            .collect(),
+    )
 }
 
 /// The pool that a lease migrates to, or `None` if no other pool offers its address.
-pub(super) fn successor_of(pools: &PoolTable, active: &ActivePools, lease: &Lease) -> Option<PoolId> {
+pub(super) fn successor_of(
+    pools: &PoolTable,
+    active: &ActivePools,
+    lease: &Lease,
+) -> Option<PoolId> {
     let (_, successor) = active.0.range(..=lease.prefix.bits()).next_back()?;
     let is_successor = |successor: &&PoolState| {
         successor.pool.id != lease.pool
-            && (successor.pool.kind, successor.pool.link) == (lease.binding.kind, lease.binding.link)
+            && (successor.pool.kind, successor.pool.link)
+                == (lease.binding.kind, lease.binding.link)
             && successor.offers(lease.prefix)
     };
-    pools.get(successor).filter(is_successor).map(|successor| successor.pool.id)
+    pools
+        .get(successor)
+        .filter(is_successor)
+        .map(|successor| successor.pool.id)
 }
 
 /// The pools that now offer addresses that `source` has lost.
@@ -58,31 +70,49 @@ fn successor_pools(pools: &PoolTable, active: &ActivePools, source: &PoolState) 
             && (successor.kind, successor.link) == (old.kind, old.link)
             && successor.geometry.length_bits() == geometry.length_bits()
     };
-    before_end.take_while(overlaps).filter(is_compatible).map(|successor| successor.pool.id).collect()
+    before_end
+        .take_while(overlaps)
+        .filter(is_compatible)
+        .map(|successor| successor.pool.id)
+        .collect()
 }
 
 /// Prepares successor pools to receive leases. Runs after a configuration is applied.
-pub(crate) fn prepare_successors(cluster: &Cluster, sessions: &mut SessionTable, pools: &mut PoolTable) {
+pub(crate) fn prepare_successors(
+    cluster: &Cluster,
+    sessions: &mut SessionTable,
+    pools: &mut PoolTable,
+) {
     pools.dormant.clear();
     let active = active_pools(cluster, pools);
     let losing: Vec<PoolId> = pools.unsettled.iter().copied().collect();
     for id in losing {
-        let Some(state) = pools.get(&id) else { continue };
+        let Some(state) = pools.get(&id) else {
+            continue;
+        };
         let successors = successor_pools(pools, &active, state);
         if successors.is_empty() {
             continue;
         }
         let (mclt, autonomy, valid) = (state.mclt_max, state.autonomy_max, state.valid_max);
-        let Some(lost_at) = state.retired.or(state.truncated) else { continue };
+        let Some(lost_at) = state.retired.or(state.truncated) else {
+            continue;
+        };
         let limits = state.worst_case_limits();
         let relationship = state.pool.relationship;
-        let next = if state.retired.is_some() { Some(0) } else { state.offered_last_slot.checked_add(1) };
+        let next = if state.retired.is_some() {
+            Some(0)
+        } else {
+            state.offered_last_slot.checked_add(1)
+        };
         let sweep_from = next.map(|slot| state.pool.geometry.prefix_at(slot).bits());
         if let Some(state) = pools.get_mut(id) {
             state.sweep_from = sweep_from;
         }
         for successor in successors {
-            let Some(state) = pools.get_mut(successor) else { continue };
+            let Some(state) = pools.get_mut(successor) else {
+                continue;
+            };
             state.mclt_max = state.mclt_max.max(mclt);
             state.autonomy_max = state.autonomy_max.max(autonomy);
             state.valid_max = state.valid_max.max(valid);
@@ -102,8 +132,10 @@ fn wait_for_former_partners(
     new: RelationshipId,
     lost_at: LogIndex,
 ) {
-    let (Some(former), Some(before)) = (sessions.relationships.get(&old), sessions.relationships.get(&new))
-    else {
+    let (Some(former), Some(before)) = (
+        sessions.relationships.get(&old),
+        sessions.relationships.get(&new),
+    ) else {
         return;
     };
     if old == new {
@@ -116,7 +148,9 @@ fn wait_for_former_partners(
             None => false,
         };
         if !already_covered {
-            members.frontends.insert(frontend.clone(), Some(left.unwrap_or(cluster.applied)));
+            members
+                .frontends
+                .insert(frontend.clone(), Some(left.unwrap_or(cluster.applied)));
             members.settled.remove(frontend);
             sessions.former_partners.insert((new, frontend.clone()));
         }
@@ -142,12 +176,18 @@ pub(super) fn migrate_lease(
     let lease = lease_in_pool(writer.pools, successor, &lease);
     let shared = Arc::new(lease.clone());
     if let Some(relationship) = now {
-        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(Arc::clone(&shared)));
+        out.emit(
+            Audience::Relationship(relationship),
+            StoreEvent::Lease(Arc::clone(&shared)),
+        );
     }
     if before != now
         && let Some(relationship) = before
     {
-        out.emit(Audience::Relationship(relationship), StoreEvent::Lease(shared));
+        out.emit(
+            Audience::Relationship(relationship),
+            StoreEvent::Lease(shared),
+        );
     }
     writer.put(lease);
 }

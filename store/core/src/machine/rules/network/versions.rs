@@ -25,7 +25,10 @@ const ALL_SOURCES_BYTES_MAX: usize = 16 << 20;
 
 /// Stores the configuration as written, if its pools or relationships differ from the active one's.
 pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
-    let active_pools = cluster.network.as_ref().map_or(0, |network| network.pools.len());
+    let active_pools = cluster
+        .network
+        .as_ref()
+        .map_or(0, |network| network.pools.len());
     let written = (wire.auto.is_some() || wire.pools.len() != active_pools).then(|| {
         let mut written = wire.clone();
         clear_ids(&mut written);
@@ -40,26 +43,46 @@ pub(crate) fn save_written(cluster: &mut Cluster, wire: &v1::Network) {
 
 /// The parts of a configuration as written that the expansion of `[auto]` replaces.
 pub(crate) fn unexpanded(written: &v1::Network) -> Option<v1::Unexpanded> {
-    let pools = written.pools.iter().map(|pool| v1::Pool { id: 0, ..pool.clone() });
-    written.auto.is_some().then(|| v1::Unexpanded { auto: written.auto.clone(), pools: pools.collect() })
+    let pools = written.pools.iter().map(|pool| v1::Pool {
+        id: 0,
+        ..pool.clone()
+    });
+    written.auto.is_some().then(|| v1::Unexpanded {
+        auto: written.auto.clone(),
+        pools: pools.collect(),
+    })
 }
 
 /// The configuration as written, with the ids and server DUIDs that the store assigned.
 pub(crate) fn written_network(cluster: &Cluster) -> Option<v1::Network> {
     let concrete = cluster.network.as_ref()?.to_wire();
-    let Some(written) = &cluster.written else { return Some(concrete.clone()) };
+    let Some(written) = &cluster.written else {
+        return Some(concrete.clone());
+    };
     let mut out = v1::Network::clone(written);
     out.version = concrete.version;
-    let links: BTreeMap<&str, u32> = concrete.links.iter().map(|l| (l.name.as_str(), l.id)).collect();
+    let links: BTreeMap<&str, u32> = concrete
+        .links
+        .iter()
+        .map(|l| (l.name.as_str(), l.id))
+        .collect();
     for link in &mut out.links {
         link.id = links.get(link.name.as_str()).copied().unwrap_or(0);
     }
-    let pools: BTreeMap<&str, u32> = concrete.pools.iter().map(|p| (p.name.as_str(), p.id)).collect();
+    let pools: BTreeMap<&str, u32> = concrete
+        .pools
+        .iter()
+        .map(|p| (p.name.as_str(), p.id))
+        .collect();
     for pool in &mut out.pools {
         pool.id = pools.get(pool.name.as_str()).copied().unwrap_or(0);
     }
     for relationship in &mut out.relationships {
-        if let Some(numbered) = concrete.relationships.iter().find(|r| r.name == relationship.name) {
+        if let Some(numbered) = concrete
+            .relationships
+            .iter()
+            .find(|r| r.name == relationship.name)
+        {
             relationship.id = numbered.id;
             relationship.server_duid.clone_from(&numbered.server_duid);
         }
@@ -84,14 +107,22 @@ pub(crate) fn save_version(cluster: &mut Cluster, about: v1::VersionNote) {
     if cluster.format < FORMAT_VERSIONS_KEPT {
         return;
     }
-    let Some(mut network) = written_network(cluster) else { return };
+    let Some(mut network) = written_network(cluster) else {
+        return;
+    };
     clear_ids(&mut network);
-    let row = v1::VersionRow { about: Some(about), network: network.encode_to_vec(), source: None };
+    let row = v1::VersionRow {
+        about: Some(about),
+        network: network.encode_to_vec(),
+        source: None,
+    };
     cluster.versions.insert(network.version, row);
     let len = |row: &v1::VersionRow| row.encoded_len() - source_len(row);
     let mut bytes: usize = cluster.versions.values().map(len).sum();
     while cluster.versions.len() > VERSIONS_MAX || bytes > BYTES_MAX && cluster.versions.len() > 1 {
-        let Some(oldest) = cluster.versions.keys().next().copied() else { break };
+        let Some(oldest) = cluster.versions.keys().next().copied() else {
+            break;
+        };
         bytes -= cluster.versions.remove(&oldest).map_or(0, |row| len(&row));
     }
 }
@@ -105,7 +136,11 @@ pub(crate) fn save_source(cluster: &mut Cluster, source: &v1::NetworkSource) -> 
     if let Some(row) = cluster.versions.get_mut(&source.version) {
         row.source = Some(source.clone());
     }
-    let sizes: Vec<_> = cluster.versions.iter().map(|(number, row)| (*number, source_len(row))).collect();
+    let sizes: Vec<_> = cluster
+        .versions
+        .iter()
+        .map(|(number, row)| (*number, source_len(row)))
+        .collect();
     let mut bytes = 0;
     for (number, len) in sizes.into_iter().rev().filter(|(_, len)| *len > 0) {
         bytes += len;
@@ -153,7 +188,12 @@ pub(crate) fn save_initial_version(cluster: &mut Cluster) {
 /// Checks whether a change that is based on version `expected` may be applied. 0 accepts any version.
 pub(crate) fn check_expected(cluster: &Cluster, expected: u64) -> Result<(), NetworkRefusal> {
     let current = cluster.network.as_ref().map_or(0, |n| n.version);
-    let applied = cluster.versions.keys().next_back().copied().unwrap_or(current);
+    let applied = cluster
+        .versions
+        .keys()
+        .next_back()
+        .copied()
+        .unwrap_or(current);
     if expected == 0 || (applied..=current).contains(&expected) {
         return Ok(());
     }

@@ -23,7 +23,10 @@ pub(crate) fn prepare_ahead(pools: &mut PoolTable, seed: Option<NonZeroU64>) {
             state.retired.is_none() && !pools.values().any(|other| pools_overlap(state, other));
         is_exclusive.then_some(used + AHEAD_BY + offset)
     };
-    let all: Vec<(PoolId, u64)> = pools.iter().map(|(id, state)| (*id, start(state).unwrap_or(0))).collect();
+    let all: Vec<(PoolId, u64)> = pools
+        .iter()
+        .map(|(id, state)| (*id, start(state).unwrap_or(0)))
+        .collect();
     for (id, next) in all {
         pools.set_ahead(id, next);
     }
@@ -35,7 +38,9 @@ pub(super) fn pick_ahead(
     budget: &mut usize,
 ) -> RangeSearch {
     while *budget > 0 {
-        let Some(state) = allocator.pools.get(&pool) else { break };
+        let Some(state) = allocator.pools.get(&pool) else {
+            break;
+        };
         let index = state.ahead_next;
         if index == 0 || index > state.last_offered_index() {
             break;

@@ -10,17 +10,40 @@ use crate::machine::tables::{PoolState, PoolTable, RangeTable};
 use leasehold_proto::types::{PoolId, RangeId};
 
 /// Records the addresses that a pool has granted from `from_slot` on, which it no longer offers.
-pub(crate) fn record_former_grants(pools: &PoolTable, ranges: &mut RangeTable, id: PoolId, from_slot: u64) {
+pub(crate) fn record_former_grants(
+    pools: &PoolTable,
+    ranges: &mut RangeTable,
+    id: PoolId,
+    from_slot: u64,
+) {
     let Some(state) = pools.get(&id) else { return };
     let geometry = &state.pool.geometry;
-    let drawn = RangeId { pool: id, index: state.next_fresh_index }..=RangeId { pool: id, index: u64::MAX };
-    let drawn: Vec<_> = ranges.range(drawn).filter_map(|(range, _)| geometry.slots_of(range.index)).collect();
-    let last_index = state.next_fresh_index.max(state.unclean_below).checked_sub(1);
+    let drawn = RangeId {
+        pool: id,
+        index: state.next_fresh_index,
+    }..=RangeId {
+        pool: id,
+        index: u64::MAX,
+    };
+    let drawn: Vec<_> = ranges
+        .range(drawn)
+        .filter_map(|(range, _)| geometry.slots_of(range.index))
+        .collect();
+    let last_index = state
+        .next_fresh_index
+        .max(state.unclean_below)
+        .checked_sub(1);
     let ascending = last_index.and_then(|s| geometry.slots_of(s.min(geometry.last_range_index())));
-    for (first, last) in ascending.map(|(_, last)| (0, last)).into_iter().chain(drawn) {
+    for (first, last) in ascending
+        .map(|(_, last)| (0, last))
+        .into_iter()
+        .chain(drawn)
+    {
         if from_slot <= last {
             let first = geometry.prefix_at(first.max(from_slot)).bits();
-            ranges.granted_before.add(first, geometry.prefix_at(last).last_bits());
+            ranges
+                .granted_before
+                .add(first, geometry.prefix_at(last).last_bits());
         }
     }
 }

@@ -15,7 +15,9 @@ use super::selection::{GRANT_MAX, RangeAllocator, RangeSearch, has_grantable_ran
 use crate::machine::format::{FORMAT_JOURNAL, FORMAT_RANGES_CHOSEN, FORMAT_RECOVERY};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::sessions::may_extend;
-use crate::machine::tables::{Cluster, PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable};
+use crate::machine::tables::{
+    Cluster, PoolState, PoolTable, RangeState, RangeTable, RangeUse, SessionTable,
+};
 use leasehold_model::session::{RangeRecord, RangeRequest, StoreEvent};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, RangeId};
@@ -40,7 +42,12 @@ pub(crate) fn grant_requested(
     // R6: a session that cannot be extended gets no more ranges.
     if requests.is_empty()
         || !allocator.sessions.get(&epoch).is_some_and(|session| {
-            may_extend(allocator.cluster, allocator.sessions, allocator.pools, session)
+            may_extend(
+                allocator.cluster,
+                allocator.sessions,
+                allocator.pools,
+                session,
+            )
         })
     {
         return;
@@ -61,11 +68,22 @@ pub(crate) fn grant_requested(
 
 /// Frees a pool's ranges that were left to later entries, if it would otherwise seem exhausted.
 fn release_if_needed(allocator: &mut RangeAllocator<'_>, pool: PoolId, out: &mut Applied) {
-    if allocator.pools.get(&pool).is_none_or(|state| has_grantable_ranges(allocator.ranges, state)) {
+    if allocator
+        .pools
+        .get(&pool)
+        .is_none_or(|state| has_grantable_ranges(allocator.ranges, state))
+    {
         return;
     }
     for (epoch, session) in allocator.sessions.iter() {
-        release_ranges_of(allocator.pools, allocator.ranges, (*epoch, session), Some(pool), usize::MAX, out);
+        release_ranges_of(
+            allocator.pools,
+            allocator.ranges,
+            (*epoch, session),
+            Some(pool),
+            usize::MAX,
+            out,
+        );
     }
 }
 
@@ -83,7 +101,9 @@ fn grant(
     let frontend = session.frontend.clone();
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
     let is_spare = request.is_spare && is_new_format;
-    let Some(pool) = allocator.pools.get(&request.pool) else { return };
+    let Some(pool) = allocator.pools.get(&request.pool) else {
+        return;
+    };
     let refused = pool.retired.is_some()
         || allocator.cluster.draining.contains(&frontend)
         || allocator.cluster.data_loss.holds_pool(&pool.pool);
@@ -111,19 +131,33 @@ fn grant(
     // The store must check this too: frontends do not see closed ranges of former pools.
     if is_spare {
         let closed = closed_in(allocator.cluster, allocator.pools, allocator.ranges, pool);
-        if limits_grants(allocator.cluster, pool, closed.fold(0, |all, (_, count)| count.saturating_add(all)))
-        {
+        if limits_grants(
+            allocator.cluster,
+            pool,
+            closed.fold(0, |all, (_, count)| count.saturating_add(all)),
+        ) {
             return;
         }
     }
     let remaining_share = remaining_share(allocator, request.pool, epoch, &frontend);
     if is_new_format && let Some(index) = request.index {
-        let requested = RangeId { pool: request.pool, index };
+        let requested = RangeId {
+            pool: request.pool,
+            index,
+        };
         if remaining_share > 0
             && !has_random_ranges(allocator.cluster, pool)
             && let Some(is_untouched) = allocator.pick_specific(requested, budget)
         {
-            grant_range(allocator.pools, allocator.ranges, requested, epoch, &frontend, is_untouched, out);
+            grant_range(
+                allocator.pools,
+                allocator.ranges,
+                requested,
+                epoch,
+                &frontend,
+                is_untouched,
+                out,
+            );
         }
         return;
     }
@@ -135,7 +169,10 @@ fn grant(
                 grant_range(
                     allocator.pools,
                     allocator.ranges,
-                    RangeId { pool: request.pool, index },
+                    RangeId {
+                        pool: request.pool,
+                        index,
+                    },
                     epoch,
                     &frontend,
                     fresh,
@@ -150,12 +187,20 @@ fn grant(
         }
     }
     if granted > 0
-        && let Some(pool) =
-            allocator.pools.get(&request.pool).filter(|pool| pool.return_requested_for == epoch)
+        && let Some(pool) = allocator
+            .pools
+            .get(&request.pool)
+            .filter(|pool| pool.return_requested_for == epoch)
     {
         // The partner returned ranges and may have more, so reset the backoff.
-        let requested_at = if is_new_format { ClusterTime::ZERO } else { pool.return_requested_at };
-        allocator.pools.clear_return_request(request.pool, requested_at);
+        let requested_at = if is_new_format {
+            ClusterTime::ZERO
+        } else {
+            pool.return_requested_at
+        };
+        allocator
+            .pools
+            .clear_return_request(request.pool, requested_at);
     }
 }
 
@@ -163,18 +208,35 @@ fn grant(
 /// assigning from the old range, so to avoid exhaustion, replacements are drawn at random or come from the lower
 /// half of a large pool.
 pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, out: &mut Applied) {
-    let (Some(state), Some(pool)) = (allocator.ranges.get(&range).copied(), allocator.pools.get(&range.pool))
+    let (Some(state), Some(pool)) = (
+        allocator.ranges.get(&range).copied(),
+        allocator.pools.get(&range.pool),
+    ) else {
+        return;
+    };
+    let RangeState {
+        used: RangeUse::Granted(owner),
+        replaced: false,
+        ..
+    } = state
     else {
         return;
     };
-    let RangeState { used: RangeUse::Granted(owner), replaced: false, .. } = state else { return };
-    let Some(session) = allocator.sessions.get(&owner) else { return };
+    let Some(session) = allocator.sessions.get(&owner) else {
+        return;
+    };
     let (frontend, half) = (session.frontend.clone(), pool.last_offered_index() / 2);
-    let has_plenty = pool.pool.is_large() && pool.retired.is_none() && pool.next_fresh_index <= half;
+    let has_plenty =
+        pool.pool.is_large() && pool.retired.is_none() && pool.next_fresh_index <= half;
     let is_serving = || {
         is_partner(allocator.sessions, pool, &frontend)
             && !allocator.cluster.draining.contains(&frontend)
-            && may_extend(allocator.cluster, allocator.sessions, allocator.pools, session)
+            && may_extend(
+                allocator.cluster,
+                allocator.sessions,
+                allocator.pools,
+                session,
+            )
     };
     if !has_plenty || held_until(allocator.cluster, pool).is_some() || !is_serving() {
         return;
@@ -185,21 +247,39 @@ pub(crate) fn replace_range(allocator: &mut RangeAllocator<'_>, range: RangeId, 
     } else {
         allocator.pick_fresh(range.pool, half, &mut budget)
     };
-    let RangeSearch::Found(index, fresh) = search else { return };
+    let RangeSearch::Found(index, fresh) = search else {
+        return;
+    };
     grant_range(
         allocator.pools,
         allocator.ranges,
-        RangeId { pool: range.pool, index },
+        RangeId {
+            pool: range.pool,
+            index,
+        },
         owner,
         &frontend,
         fresh,
         out,
     );
-    allocator.ranges.set(range, RangeState { replaced: true, ..state });
+    allocator.ranges.set(
+        range,
+        RangeState {
+            replaced: true,
+            ..state
+        },
+    );
     let frontend = Some(frontend);
     emit_range(
         allocator.pools,
-        RangeRecord { range, owner, frontend, closed: false, fresh: false, replaced: true },
+        RangeRecord {
+            range,
+            owner,
+            frontend,
+            closed: false,
+            fresh: false,
+            replaced: true,
+        },
         out,
     );
 }
@@ -213,7 +293,11 @@ fn is_partner(sessions: &SessionTable, pool: &PoolState, frontend: &FrontendId) 
 
 /// R6: whether this many closed ranges limit further grants. The working set that a power cut closes does not.
 fn limits_grants(cluster: &Cluster, pool: &PoolState, closed: u64) -> bool {
-    if cluster.format >= FORMAT_JOURNAL { pool.pool.geometry.is_largely_closed(closed) } else { closed > 0 }
+    if cluster.format >= FORMAT_JOURNAL {
+        pool.pool.geometry.is_largely_closed(closed)
+    } else {
+        closed > 0
+    }
 }
 
 /// R6: how many more ranges a crash-looping frontend may be granted.
@@ -222,28 +306,63 @@ fn limits_grants(cluster: &Cluster, pool: &PoolState, closed: u64) -> bool {
 /// closed more than that, it still gets a quarter of the remainder so that it can serve new clients. Reaching the
 /// limit is not reported as exhaustion, because the partner serves those clients. A frontend without a partner
 /// has no limit.
-fn remaining_share(allocator: &RangeAllocator<'_>, pool: PoolId, epoch: Epoch, frontend: &FrontendId) -> u64 {
-    let Some(state) = allocator.pools.get(&pool) else { return 0 };
-    let (closed, largest_crash) =
-        closed_by(allocator.cluster, allocator.sessions, allocator.pools, allocator.ranges, state, frontend);
+fn remaining_share(
+    allocator: &RangeAllocator<'_>,
+    pool: PoolId,
+    epoch: Epoch,
+    frontend: &FrontendId,
+) -> u64 {
+    let Some(state) = allocator.pools.get(&pool) else {
+        return 0;
+    };
+    let (closed, largest_crash) = closed_by(
+        allocator.cluster,
+        allocator.sessions,
+        allocator.pools,
+        allocator.ranges,
+        state,
+        frontend,
+    );
     if !limits_grants(allocator.cluster, state, closed)
         || partner_of(allocator.cluster, state, frontend).is_none()
     {
         return u64::MAX;
     }
     let half = state.last_offered_index().div_ceil(2);
-    let rest = state.last_offered_index().saturating_add(1).saturating_sub(largest_crash);
+    let rest = state
+        .last_offered_index()
+        .saturating_add(1)
+        .saturating_sub(largest_crash);
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
-    let limit = if is_new_format { half.max(largest_crash.saturating_add(rest / 4)) } else { half };
+    let limit = if is_new_format {
+        half.max(largest_crash.saturating_add(rest / 4))
+    } else {
+        half
+    };
     let left = limit.saturating_sub(closed);
-    left.saturating_sub(count_open_ranges(allocator.pools, allocator.ranges, pool, epoch, left))
+    left.saturating_sub(count_open_ranges(
+        allocator.pools,
+        allocator.ranges,
+        pool,
+        epoch,
+        left,
+    ))
 }
 
 /// Counts a session's open ranges, stopping at `up_to`.
-fn count_open_ranges(pools: &PoolTable, ranges: &RangeTable, pool: PoolId, epoch: Epoch, up_to: u64) -> u64 {
+fn count_open_ranges(
+    pools: &PoolTable,
+    ranges: &RangeTable,
+    pool: PoolId,
+    epoch: Epoch,
+    up_to: u64,
+) -> u64 {
     let last = pools.get(&pool).map_or(0, PoolState::last_offered_index);
-    let is_open =
-        |range: &RangeId| ranges.get(range).is_some_and(|state| matches!(state.used, RangeUse::Granted(_)));
+    let is_open = |range: &RangeId| {
+        ranges
+            .get(range)
+            .is_some_and(|state| matches!(state.used, RangeUse::Granted(_)))
+    };
     let open = ranges
         .owned_from(epoch, Some(RangeId { pool, index: 0 }))
         .take_while(|range| range.index <= last)
@@ -252,15 +371,27 @@ fn count_open_ranges(pools: &PoolTable, ranges: &RangeTable, pool: PoolId, epoch
     u64::try_from(open.count()).unwrap_or(u64::MAX)
 }
 
-fn partner_of<'a>(cluster: &'a Cluster, pool: &PoolState, frontend: &FrontendId) -> Option<&'a FrontendId> {
-    cluster.network.as_ref()?.relationship(pool.pool.relationship)?.partner_of(frontend)
+fn partner_of<'a>(
+    cluster: &'a Cluster,
+    pool: &PoolState,
+    frontend: &FrontendId,
+) -> Option<&'a FrontendId> {
+    cluster
+        .network
+        .as_ref()?
+        .relationship(pool.pool.relationship)?
+        .partner_of(frontend)
 }
 
 /// Whether returned ranges are being kept for another session that requested them first. Stops a session from
 /// regaining what it just returned.
 fn is_kept_for_another(allocator: &RangeAllocator<'_>, pool: &PoolState, epoch: Epoch) -> bool {
     pool.return_requested_for != epoch
-        && allocator.cluster.time.saturating_since(pool.return_requested_at) < RETURN_BACKOFF
+        && allocator
+            .cluster
+            .time
+            .saturating_since(pool.return_requested_at)
+            < RETURN_BACKOFF
         && allocator
             .sessions
             .get(&pool.return_requested_for)
@@ -276,21 +407,34 @@ fn request_return(
     out: &mut Applied,
 ) {
     // A pool on hold is not full, and may open at any moment.
-    let is_held = allocator.pools.get(&request.pool).and_then(|p| held_until(allocator.cluster, p)).is_some();
+    let is_held = allocator
+        .pools
+        .get(&request.pool)
+        .and_then(|p| held_until(allocator.cluster, p))
+        .is_some();
     let report_exhausted = |out: &mut Applied| {
         if !is_held {
             out.emit(
                 Audience::Session(epoch),
-                StoreEvent::PoolExhausted { pool: request.pool, exhausted: true },
+                StoreEvent::PoolExhausted {
+                    pool: request.pool,
+                    exhausted: true,
+                },
             );
         }
     };
-    let Some((partner, partner_ranges)) = partner_with_ranges(allocator, request.pool, frontend) else {
+    let Some((partner, partner_ranges)) = partner_with_ranges(allocator, request.pool, frontend)
+    else {
         return report_exhausted(out);
     };
-    let Some(pool) = allocator.pools.get(&request.pool) else { return };
+    let Some(pool) = allocator.pools.get(&request.pool) else {
+        return;
+    };
     let is_new_format = allocator.cluster.format >= FORMAT_RANGES_CHOSEN;
-    let elapsed = allocator.cluster.time.saturating_since(pool.return_requested_at);
+    let elapsed = allocator
+        .cluster
+        .time
+        .saturating_since(pool.return_requested_at);
     let was_requested = pool.return_requested_at != ClusterTime::ZERO;
     if was_requested && (RETURN_TIMEOUT..RETURN_BACKOFF).contains(&elapsed) {
         return report_exhausted(out);
@@ -301,13 +445,35 @@ fn request_return(
     if is_pending && !is_target {
         return;
     }
-    let requested_at = if is_pending { pool.return_requested_at } else { allocator.cluster.time };
-    let own = count_open_ranges(allocator.pools, allocator.ranges, request.pool, epoch, partner_ranges);
+    let requested_at = if is_pending {
+        pool.return_requested_at
+    } else {
+        allocator.cluster.time
+    };
+    let own = count_open_ranges(
+        allocator.pools,
+        allocator.ranges,
+        request.pool,
+        epoch,
+        partner_ranges,
+    );
     let even = u32::try_from((partner_ranges - own).div_ceil(2).max(1)).unwrap_or(u32::MAX);
     // The partner knows how many it can spare. Its reserve may be all that is free.
-    let ranges = if is_new_format { request.ranges.max(1) } else { request.ranges.min(even) };
-    out.emit(Audience::Session(partner), StoreEvent::ReturnRanges { pool: request.pool, ranges });
-    allocator.pools.record_return_request(request.pool, epoch, requested_at);
+    let ranges = if is_new_format {
+        request.ranges.max(1)
+    } else {
+        request.ranges.min(even)
+    };
+    out.emit(
+        Audience::Session(partner),
+        StoreEvent::ReturnRanges {
+            pool: request.pool,
+            ranges,
+        },
+    );
+    allocator
+        .pools
+        .record_return_request(request.pool, epoch, requested_at);
 }
 
 /// The partner's session and its number of open ranges (capped), or `None` if it cannot be asked or has none.
@@ -322,6 +488,12 @@ fn partner_with_ranges(
         .sessions
         .get(&epoch)
         .filter(|s| may_extend(allocator.cluster, allocator.sessions, allocator.pools, s))?;
-    let ranges = count_open_ranges(allocator.pools, allocator.ranges, id, epoch, 2 * u64::from(GRANT_MAX));
+    let ranges = count_open_ranges(
+        allocator.pools,
+        allocator.ranges,
+        id,
+        epoch,
+        2 * u64::from(GRANT_MAX),
+    );
     (ranges > 0).then_some((epoch, ranges))
 }

@@ -21,30 +21,52 @@ pub(crate) fn held_until(cluster: &Cluster, state: &PoolState) -> Option<Cluster
     }
     let is_random = has_random_ranges(cluster, state);
     let counts = |hold: Hold| !is_random || hold.has_prefixes && !is_off(Mechanism::FormerPrefixes);
-    let until = cluster.holds.until(state.offered_span(), counts).min(cluster.old_promises_until);
+    let until = cluster
+        .holds
+        .until(state.offered_span(), counts)
+        .min(cluster.old_promises_until);
     (cluster.time < until).then_some(until)
 }
 
 /// Frees the ranges in which a frontend has handed over every lease.
 pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
     let cluster = allocator.cluster;
-    let Some(network) = &cluster.network else { return };
+    let Some(network) = &cluster.network else {
+        return;
+    };
     if !cluster.old_promises_may_hold() {
         return;
     }
     for &(first, last) in owned {
-        let Some(pool) = network.pools_at(Prefix::address(first)).next() else { continue };
-        let Some((from, to)) = pool.geometry.slots_between(first, last) else { continue };
-        let range = RangeId { pool: pool.id, index: pool.geometry.range_index_of(from) };
-        let is_same_range = allocator.pools.get(&pool.id).and_then(|state| state.offered_bounds(range.index))
+        let Some(pool) = network.pools_at(Prefix::address(first)).next() else {
+            continue;
+        };
+        let Some((from, to)) = pool.geometry.slots_between(first, last) else {
+            continue;
+        };
+        let range = RangeId {
+            pool: pool.id,
+            index: pool.geometry.range_index_of(from),
+        };
+        let is_same_range = allocator
+            .pools
+            .get(&pool.id)
+            .and_then(|state| state.offered_bounds(range.index))
             == Some((first, last));
         // A clipped range could grow over addresses that nobody has vouched for.
         let is_full_size = u128::from(to - from) + 1 == 1 << pool.geometry.range_bits();
         let mut budget = usize::MAX;
         if is_same_range
             && is_full_size
-            && allocator.ranges.get(&range).is_none_or(|known| known.used == RangeUse::Skipped)
-            && !cluster.old_frontends.succession.unrecorded.intersects(first, last)
+            && allocator
+                .ranges
+                .get(&range)
+                .is_none_or(|known| known.used == RangeUse::Skipped)
+            && !cluster
+                .old_frontends
+                .succession
+                .unrecorded
+                .intersects(first, last)
             && !held_by_others(
                 allocator.pools,
                 allocator.ranges,
@@ -55,7 +77,13 @@ pub(crate) fn open_proven(allocator: &mut RangeAllocator<'_>, owned: &[Span]) {
                 &mut budget,
             )
         {
-            allocator.ranges.set(range, RangeState { used: RangeUse::Free, ..RangeState::UNKNOWN });
+            allocator.ranges.set(
+                range,
+                RangeState {
+                    used: RangeUse::Free,
+                    ..RangeState::UNKNOWN
+                },
+            );
         }
     }
 }
@@ -80,13 +108,17 @@ pub(super) fn grant_during_wait(
         return true;
     }
     for granted in 0..request.ranges.min(GRANT_MAX) {
-        let RangeSearch::Found(index, fresh) = pick_during_wait(allocator, request.pool, budget) else {
+        let RangeSearch::Found(index, fresh) = pick_during_wait(allocator, request.pool, budget)
+        else {
             return granted > 0;
         };
         grant_range(
             allocator.pools,
             allocator.ranges,
-            RangeId { pool: request.pool, index },
+            RangeId {
+                pool: request.pool,
+                index,
+            },
             epoch,
             frontend,
             fresh,
@@ -96,11 +128,18 @@ pub(super) fn grant_during_wait(
     true
 }
 
-fn pick_during_wait(allocator: &mut RangeAllocator<'_>, pool: PoolId, budget: &mut usize) -> RangeSearch {
+fn pick_during_wait(
+    allocator: &mut RangeAllocator<'_>,
+    pool: PoolId,
+    budget: &mut usize,
+) -> RangeSearch {
     // The old cluster's ranges are not freed until its promises run out, so a free range was proven, or
     // granted ahead and returned.
     let may_use_free = allocator.cluster.format >= FORMAT_RECOVERY
-        || allocator.pools.get(&pool).is_some_and(|state| state.ahead_next > 0);
+        || allocator
+            .pools
+            .get(&pool)
+            .is_some_and(|state| state.ahead_next > 0);
     if may_use_free && let Some(index) = allocator.ranges.of_pool(pool).free.first() {
         return RangeSearch::Found(*index, false);
     }

@@ -12,7 +12,10 @@ pub(crate) fn emit_range(pools: &PoolTable, record: RangeRecord, out: &mut Appli
         out.record_violation("a changed range has no pool");
         return;
     };
-    out.emit(Audience::Relationship(pool.pool.relationship), StoreEvent::Range(record));
+    out.emit(
+        Audience::Relationship(pool.pool.relationship),
+        StoreEvent::Range(record),
+    );
 }
 
 /// R1: grants a range to `owner`, which must be its frontend's current session.
@@ -29,12 +32,27 @@ pub(super) fn grant_range(
     // An earlier generation of the pool, or this one before a truncation, may have made unrecorded promises there
     // (R7).
     let is_new = |p: &PoolState| before.is_none() && range.index < p.unclean_below;
-    let suspect = pools.get(&range.pool).is_some_and(is_new) || was_granted_before(pools, ranges, range);
-    let unclean = suspect || before.is_some_and(|r| r.unclean || r.used == RangeUse::Skipped && !r.reopened);
-    ranges
-        .set(range, RangeState { used: RangeUse::Granted(owner), unclean, replaced: false, reopened: false });
-    let record =
-        RangeRecord { range, owner, frontend: Some(frontend.clone()), closed: false, fresh, replaced: false };
+    let suspect =
+        pools.get(&range.pool).is_some_and(is_new) || was_granted_before(pools, ranges, range);
+    let unclean =
+        suspect || before.is_some_and(|r| r.unclean || r.used == RangeUse::Skipped && !r.reopened);
+    ranges.set(
+        range,
+        RangeState {
+            used: RangeUse::Granted(owner),
+            unclean,
+            replaced: false,
+            reopened: false,
+        },
+    );
+    let record = RangeRecord {
+        range,
+        owner,
+        frontend: Some(frontend.clone()),
+        closed: false,
+        fresh,
+        replaced: false,
+    };
     emit_range(pools, record, out);
 }
 
@@ -47,7 +65,10 @@ pub(crate) fn free_returned(
     out: &mut Applied,
 ) {
     for range in returned {
-        if ranges.get(range).is_some_and(|r| r.used == RangeUse::Granted(epoch)) {
+        if ranges
+            .get(range)
+            .is_some_and(|r| r.used == RangeUse::Granted(epoch))
+        {
             free_range(pools, ranges, *range, true, out);
         }
     }
@@ -64,13 +85,19 @@ pub(crate) fn release_ranges_of(
     out: &mut Applied,
 ) -> usize {
     let in_use = match &session.working_set {
-        _ if session.closed || is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some() => None,
+        _ if session.closed
+            || is_off(Mechanism::ClosedRanges) && session.superseded_by.is_some() =>
+        {
+            None
+        }
         Some(set) => Some(set),
         None => return 0,
     };
     let owned = ranges.owned_from(epoch, pool.map(|pool| RangeId { pool, index: 0 }));
-    let unused: Vec<RangeId> =
-        owned.filter(|range| in_use.is_none_or(|set| !set.contains(range))).take(limit).collect();
+    let unused: Vec<RangeId> = owned
+        .filter(|range| in_use.is_none_or(|set| !set.contains(range)))
+        .take(limit)
+        .collect();
     for range in &unused {
         free_range(pools, ranges, *range, true, out);
         if in_use.is_some() {
@@ -94,9 +121,20 @@ pub(crate) fn free_range(
     };
     let is_withdrawn = pool.retired.is_some() || pool.reaches_past_offer(range.index);
     // Skipped ranges are granted last.
-    let used = if is_withdrawn || state.replaced { RangeUse::Skipped } else { RangeUse::Free };
-    ranges
-        .set(range, RangeState { used, unclean: state.unclean || !clean, replaced: false, reopened: false });
+    let used = if is_withdrawn || state.replaced {
+        RangeUse::Skipped
+    } else {
+        RangeUse::Free
+    };
+    ranges.set(
+        range,
+        RangeState {
+            used,
+            unclean: state.unclean || !clean,
+            replaced: false,
+            reopened: false,
+        },
+    );
     let record = RangeRecord {
         range,
         owner: Epoch::NONE,
@@ -121,8 +159,23 @@ pub(crate) fn set_closed(
         out.record_violation("the range to close or reopen is missing");
         return;
     };
-    let used = if closed { RangeUse::Closed(owner) } else { RangeUse::Granted(owner) };
+    let used = if closed {
+        RangeUse::Closed(owner)
+    } else {
+        RangeUse::Granted(owner)
+    };
     ranges.set(range, RangeState { used, ..state });
     let (frontend, replaced) = (Some(session.frontend.clone()), state.replaced);
-    emit_range(pools, RangeRecord { range, owner, frontend, closed, fresh: false, replaced }, out);
+    emit_range(
+        pools,
+        RangeRecord {
+            range,
+            owner,
+            frontend,
+            closed,
+            fresh: false,
+            replaced,
+        },
+        out,
+    );
 }

@@ -22,7 +22,10 @@ const DRAWS_MAX: u64 = 16;
 
 /// Whether a pool has the addresses of a /68, or is a full shard of such a pool.
 pub(super) fn is_very_large(cluster: &Cluster, state: &PoolState) -> bool {
-    let auto = cluster.written.as_ref().and_then(|written| written.auto.as_ref());
+    let auto = cluster
+        .written
+        .as_ref()
+        .and_then(|written| written.auto.as_ref());
     let is_shard = configured_name(&state.pool.name) != state.pool.name;
     let shards = match auto {
         Some(auto) if is_shard => auto.shards.max(1),
@@ -43,16 +46,32 @@ pub(crate) fn first_random_index(state: &PoolState) -> u64 {
 }
 
 /// Draws a range that has never been granted.
-pub(super) fn draw(allocator: &RangeAllocator<'_>, state: &PoolState, budget: &mut usize) -> RangeSearch {
-    let Some(entropy) = allocator.cluster.entropy else { return RangeSearch::NotFound };
-    let hasher = SipHasher24::new_with_key(if is_off(Mechanism::FreshEntropy) { &[0; 16] } else { &entropy });
+pub(super) fn draw(
+    allocator: &RangeAllocator<'_>,
+    state: &PoolState,
+    budget: &mut usize,
+) -> RangeSearch {
+    let Some(entropy) = allocator.cluster.entropy else {
+        return RangeSearch::NotFound;
+    };
+    let hasher = SipHasher24::new_with_key(if is_off(Mechanism::FreshEntropy) {
+        &[0; 16]
+    } else {
+        &entropy
+    });
     let (pool, first) = (state.pool.id, first_random_index(state));
     // Every grant adds a record, so the draws of one entry differ.
     let records = allocator.ranges.of_pool(pool).all();
     for attempt in 0..DRAWS_MAX {
-        let hash = hasher.hash([pool.0.into(), records, attempt].map(u64::to_be_bytes).as_flattened());
+        let hash = hasher.hash(
+            [pool.0.into(), records, attempt]
+                .map(u64::to_be_bytes)
+                .as_flattened(),
+        );
         let index = first + hash % (state.last_offered_index() - first + 1);
-        let Some(bounds) = state.offered_bounds(index) else { continue };
+        let Some(bounds) = state.offered_bounds(index) else {
+            continue;
+        };
         if *budget == 0 {
             return RangeSearch::OutOfBudget;
         }

@@ -37,7 +37,9 @@ pub(crate) struct RangeAllocator<'a> {
 impl RangeAllocator<'_> {
     /// Picks the next range to grant. `budget` bounds the ranges and records scanned.
     pub(super) fn pick_range(&mut self, pool: PoolId, budget: &mut usize) -> RangeSearch {
-        let Some(state) = self.pools.get(&pool) else { return RangeSearch::NotFound };
+        let Some(state) = self.pools.get(&pool) else {
+            return RangeSearch::NotFound;
+        };
         let (last, free) = (state.last_offered_index(), &self.ranges.of_pool(pool).free);
         if has_random_ranges(self.cluster, state) {
             if let Some(index) = free.range(first_random_index(state)..=last).next() {
@@ -45,14 +47,18 @@ impl RangeAllocator<'_> {
             }
             // The lowest ranges come last, and only if the old cluster cannot have leases in them.
             let search = random::draw(self, state, budget);
-            if search != RangeSearch::NotFound || self.cluster.old_promises_may_hold_in(state.offered_span())
+            if search != RangeSearch::NotFound
+                || self.cluster.old_promises_may_hold_in(state.offered_span())
             {
                 return search;
             }
         }
         // A pool that was changed to `in-order` leaves its random ranges behind.
-        let last_free =
-            if is_very_large(self.cluster, state) { state.next_fresh_index.min(last) } else { last };
+        let last_free = if is_very_large(self.cluster, state) {
+            state.next_fresh_index.min(last)
+        } else {
+            last
+        };
         if let Some(index) = free.range(..=last_free).next() {
             return RangeSearch::Found(*index, false);
         }
@@ -66,9 +72,16 @@ impl RangeAllocator<'_> {
     /// Fresh ranges below it get records as if granted and returned. Returns `None` if they exceed `budget`.
     pub(super) fn pick_specific(&mut self, range: RangeId, budget: &mut usize) -> Option<bool> {
         let RangeId { pool, index } = range;
-        let state = self.pools.get(&pool).filter(|state| index <= state.last_offered_index())?;
+        let state = self
+            .pools
+            .get(&pool)
+            .filter(|state| index <= state.last_offered_index())?;
         let is_untouched = state.next_fresh_index <= index && !self.has_records(pool, index);
-        while let Some(state) = self.pools.get(&pool).filter(|state| state.next_fresh_index <= index) {
+        while let Some(state) = self
+            .pools
+            .get(&pool)
+            .filter(|state| state.next_fresh_index <= index)
+        {
             if *budget == 0 || index - state.next_fresh_index >= *budget as u64 {
                 return None;
             }
@@ -79,11 +92,20 @@ impl RangeAllocator<'_> {
                 continue;
             }
             let is_held = self.is_range_held(pool, next, budget);
-            let used = if is_held { RangeUse::Skipped } else { RangeUse::Free };
+            let used = if is_held {
+                RangeUse::Skipped
+            } else {
+                RangeUse::Free
+            };
             let unclean = is_held || next < unclean_below;
             self.ranges.set(
                 RangeId { pool, index: next },
-                RangeState { used, unclean, replaced: false, reopened: false },
+                RangeState {
+                    used,
+                    unclean,
+                    replaced: false,
+                    reopened: false,
+                },
             );
         }
         match self.ranges.get(&range)?.used {
@@ -93,7 +115,12 @@ impl RangeAllocator<'_> {
         }
     }
 
-    pub(super) fn pick_fresh(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> RangeSearch {
+    pub(super) fn pick_fresh(
+        &mut self,
+        pool: PoolId,
+        last: u64,
+        budget: &mut usize,
+    ) -> RangeSearch {
         while let Some(index) = self.pools.get(&pool).map(|state| state.next_fresh_index) {
             if index > last {
                 return RangeSearch::NotFound;
@@ -109,17 +136,26 @@ impl RangeAllocator<'_> {
             if !self.is_range_held(pool, index, budget) {
                 return RangeSearch::Found(index, !self.has_records(pool, index));
             }
-            self.ranges.set(RangeId { pool, index }, RangeState::UNKNOWN);
+            self.ranges
+                .set(RangeId { pool, index }, RangeState::UNKNOWN);
         }
         RangeSearch::NotFound
     }
 
     fn pick_skipped(&mut self, pool: PoolId, last: u64, budget: &mut usize) -> RangeSearch {
-        let Some(state) = self.pools.get(&pool) else { return RangeSearch::NotFound };
+        let Some(state) = self.pools.get(&pool) else {
+            return RangeSearch::NotFound;
+        };
         let from = state.recheck_from;
         let skipped = &self.ranges.of_pool(pool).skipped;
-        let after = skipped.range(from..).copied().take_while(|index| *index <= last);
-        let before = skipped.range(..from).copied().take_while(|index| *index <= last);
+        let after = skipped
+            .range(from..)
+            .copied()
+            .take_while(|index| *index <= last);
+        let before = skipped
+            .range(..from)
+            .copied()
+            .take_while(|index| *index <= last);
         let candidates: Vec<u64> = after.chain(before).take(*budget + 1).collect();
         for index in candidates {
             if *budget == 0 {
@@ -136,12 +172,22 @@ impl RangeAllocator<'_> {
 
     pub(super) fn is_range_held(&self, pool: PoolId, index: u64, budget: &mut usize) -> bool {
         let bounds = self.pools.get(&pool).and_then(|p| p.offered_bounds(index));
-        let Some((first, last)) = bounds else { return true };
+        let Some((first, last)) = bounds else {
+            return true;
+        };
         if self.cluster.is_closed_by_old_cluster(first, last) {
             *budget = budget.saturating_sub(1);
             return true;
         }
-        held_by_others(self.pools, self.ranges, self.leases, pool, first, last, budget)
+        held_by_others(
+            self.pools,
+            self.ranges,
+            self.leases,
+            pool,
+            first,
+            last,
+            budget,
+        )
     }
 
     /// Whether a range contains a lease or reservation. Even a never-granted range may have leases from former pools
@@ -184,7 +230,11 @@ pub(crate) fn held_by_others(
         any = true;
         let (from, to) = slots_between(p, first, last);
         let geometry = &p.pool.geometry;
-        ranges.is_owned_between(p.pool.id, geometry.range_index_of(from), geometry.range_index_of(to))
+        ranges.is_owned_between(
+            p.pool.id,
+            geometry.range_index_of(from),
+            geometry.range_index_of(to),
+        )
     });
     if owned || !any {
         return owned;
@@ -205,5 +255,7 @@ pub(crate) fn held_by_others(
 /// The first and last slot that intersect `first..=last`, which must overlap the pool.
 pub(super) fn slots_between(pool: &PoolState, first: u128, last: u128) -> (u64, u64) {
     let geometry = &pool.pool.geometry;
-    geometry.slots_between(first, last).unwrap_or((0, geometry.last_slot()))
+    geometry
+        .slots_between(first, last)
+        .unwrap_or((0, geometry.last_slot()))
 }

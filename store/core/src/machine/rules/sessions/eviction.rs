@@ -22,7 +22,8 @@ pub(super) fn eviction_time(
     pools: &PoolTable,
     session: &Session,
 ) -> ClusterTime {
-    let may_read = session.superseded_by.is_some() && !session.closed && session.knows_until.is_none();
+    let may_read =
+        session.superseded_by.is_some() && !session.closed && session.knows_until.is_none();
     if !may_read || cluster.format < FORMAT_BOUNDED_WAITS {
         return ClusterTime::NEVER;
     }
@@ -39,8 +40,9 @@ pub(super) fn evict_if_due(
     leases: &LeaseTable,
     epoch: Epoch,
 ) -> bool {
-    let is_due =
-        sessions.get(&epoch).is_some_and(|s| cluster.time >= eviction_time(cluster, sessions, pools, s));
+    let is_due = sessions
+        .get(&epoch)
+        .is_some_and(|s| cluster.time >= eviction_time(cluster, sessions, pools, s));
     if is_due && let Some(session) = sessions.get_mut(epoch) {
         session.knows_until = Some(leases.acked_until_max());
     }

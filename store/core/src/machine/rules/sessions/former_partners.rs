@@ -20,14 +20,19 @@ fn forget_partner(
         return true;
     }
     let applied = writer.cluster.applied;
-    let Some(members) = writer.sessions.relationships.get(&relationship) else { return true };
+    let Some(members) = writer.sessions.relationships.get(&relationship) else {
+        return true;
+    };
     let Some(settled) = members.settled.get(frontend).copied() else {
         if let Some(members) = writer.sessions.relationships.get_mut(&relationship) {
             members.settled.insert(frontend.clone(), applied);
         }
         return false;
     };
-    let mut sessions = writer.sessions.values().filter(|session| session.frontend == *frontend);
+    let mut sessions = writer
+        .sessions
+        .values()
+        .filter(|session| session.frontend == *frontend);
     let may_read = |s: &Session| {
         !s.closed
             && s.acked_index < settled
@@ -47,13 +52,20 @@ fn forget_partner(
 }
 
 /// Reclaims the ranges of frontends that have acknowledged leaving a relationship, then removes their membership.
-pub(crate) fn settle_former_partners(writer: &mut SessionWriter<'_>, budget: &mut usize, out: &mut Applied) {
+pub(crate) fn settle_former_partners(
+    writer: &mut SessionWriter<'_>,
+    budget: &mut usize,
+    out: &mut Applied,
+) {
     let former_partners: Vec<_> = writer.sessions.former_partners.iter().cloned().collect();
     for (relationship, frontend) in former_partners {
         let members = writer.sessions.relationships.get(&relationship);
         let since = members.and_then(|m| m.frontends.get(&frontend).copied().flatten());
         let Some(since) = since else {
-            writer.sessions.former_partners.remove(&(relationship, frontend));
+            writer
+                .sessions
+                .former_partners
+                .remove(&(relationship, frontend));
             continue;
         };
         let sessions: Vec<(Epoch, bool)> = writer
@@ -66,23 +78,45 @@ pub(crate) fn settle_former_partners(writer: &mut SessionWriter<'_>, budget: &mu
         for (epoch, has_acked) in sessions {
             all_acked &= has_acked
                 || writer.sessions.get(&epoch).is_some_and(|s| {
-                    is_fully_expired_in(writer.cluster, writer.pools, writer.leases, relationship, s)
+                    is_fully_expired_in(
+                        writer.cluster,
+                        writer.pools,
+                        writer.leases,
+                        relationship,
+                        s,
+                    )
                 });
             let mut pools = writer.ranges.pools_owned_in(epoch);
-            pools.retain(|id| writer.pools.get(id).is_some_and(|p| p.pool.relationship == relationship));
+            pools.retain(|id| {
+                writer
+                    .pools
+                    .get(id)
+                    .is_some_and(|p| p.pool.relationship == relationship)
+            });
             for pool in pools {
                 let first = RangeId { pool, index: 0 };
                 let limit = if has_acked { *budget } else { 0 };
-                let ranges: Vec<RangeId> = writer.ranges.owned_from(epoch, Some(first)).take(limit).collect();
+                let ranges: Vec<RangeId> = writer
+                    .ranges
+                    .owned_from(epoch, Some(first))
+                    .take(limit)
+                    .collect();
                 *budget -= ranges.len();
                 for range in ranges {
                     free_range(writer.pools, writer.ranges, range, true, out);
                 }
-                owns |= writer.ranges.owned_from(epoch, Some(first)).next().is_some();
+                owns |= writer
+                    .ranges
+                    .owned_from(epoch, Some(first))
+                    .next()
+                    .is_some();
             }
         }
         if !owns && all_acked && forget_partner(writer, relationship, &frontend) {
-            writer.sessions.former_partners.remove(&(relationship, frontend));
+            writer
+                .sessions
+                .former_partners
+                .remove(&(relationship, frontend));
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::machine::rules::deadlines::sessions::{deadline_of, full_expiry, may_e
 use crate::machine::rules::leases::reclaim::defer_lease;
 use crate::machine::rules::membership::pools_of;
 use crate::machine::tables::{
-    Activity, Cluster, LeaseTable, PoolTable, RangeTable, ReservationTable, Session, SessionTable, Timer,
-    Timers,
+    Activity, Cluster, LeaseTable, PoolTable, RangeTable, ReservationTable, Session, SessionTable,
+    Timer, Timers,
 };
 use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
@@ -31,7 +31,9 @@ pub(crate) struct SessionWriter<'a> {
 
 impl SessionWriter<'_> {
     pub(crate) fn extend(&mut self, epoch: Epoch) -> bool {
-        let Some(session) = self.sessions.get(&epoch) else { return false };
+        let Some(session) = self.sessions.get(&epoch) else {
+            return false;
+        };
         let extends = may_extend(self.cluster, self.sessions, self.pools, session);
         let time = self.cluster.time;
         if extends && let Some(session) = self.sessions.get_mut(epoch) {
@@ -44,7 +46,9 @@ impl SessionWriter<'_> {
     /// capped at the last applied one.
     pub(crate) fn acknowledge_events(&mut self, epoch: Epoch, batch: &SessionBatch) {
         let bound = self.cluster.applied;
-        let Some(session) = self.sessions.get_mut(epoch) else { return };
+        let Some(session) = self.sessions.get_mut(epoch) else {
+            return;
+        };
         let before = session.acked_index;
         let acked = before.max(batch.acked_index.min(bound));
         let unblocks = session.is_terminated() && acked > before;
@@ -111,10 +115,9 @@ impl SessionWriter<'_> {
         for relationship in self.leases.queues.relationships() {
             let watermark = active_watermark(self.cluster, self.sessions, relationship);
             for prefix in self.leases.queues.scan(relationship, watermark) {
-                let held = self
-                    .leases
-                    .get(&prefix)
-                    .filter(|l| blocked_until(self.cluster, self.sessions, self.pools, l).is_some());
+                let held = self.leases.get(&prefix).filter(|l| {
+                    blocked_until(self.cluster, self.sessions, self.pools, l).is_some()
+                });
                 if let Some(lease) = held {
                     defer_lease(
                         self.cluster,
@@ -133,8 +136,11 @@ impl SessionWriter<'_> {
     /// Schedules a rescan of the ended leases in a session's relationships, after it has terminated or come to block
     /// fewer leases.
     pub(crate) fn rescan_for_session(&mut self, epoch: Epoch) {
-        let Some(frontend) = self.sessions.get(&epoch).map(|s| s.frontend.clone()) else { return };
-        let relationships: Vec<RelationshipId> = self.sessions.relationships_of(&frontend).collect();
+        let Some(frontend) = self.sessions.get(&epoch).map(|s| s.frontend.clone()) else {
+            return;
+        };
+        let relationships: Vec<RelationshipId> =
+            self.sessions.relationships_of(&frontend).collect();
         for relationship in relationships {
             self.leases.rescan_relationship(relationship);
         }
@@ -142,7 +148,9 @@ impl SessionWriter<'_> {
 
     /// When the first of a terminated session's ranges reopens.
     fn next_reopening(&self, epoch: Epoch) -> ClusterTime {
-        let Some(session) = self.sessions.get(&epoch) else { return ClusterTime::NEVER };
+        let Some(session) = self.sessions.get(&epoch) else {
+            return ClusterTime::NEVER;
+        };
         self.ranges
             .pools_owned_in(epoch)
             .into_iter()
@@ -155,7 +163,9 @@ impl SessionWriter<'_> {
     /// Whether a session was superseded or removed and all its promises have run out. Other frontends' latest
     /// sessions are kept for display.
     fn can_delete_session(&self, epoch: Epoch) -> bool {
-        let Some(session) = self.sessions.get(&epoch) else { return false };
+        let Some(session) = self.sessions.get(&epoch) else {
+            return false;
+        };
         is_obsolete(session) && self.cluster.time >= self.final_expiry(session)
     }
 
@@ -167,19 +177,28 @@ impl SessionWriter<'_> {
         let acked = self.leases.acked_until_max();
         pools_of(self.sessions, self.pools, &session.frontend)
             .map(|p| full_expiry(self.cluster, session, p, acked))
-            .fold(max_fixed_expiry(self.cluster, self.reservations, session), ClusterTime::max)
+            .fold(
+                max_fixed_expiry(self.cluster, self.reservations, session),
+                ClusterTime::max,
+            )
     }
 
     /// When `session_due` next has work to do.
     pub(crate) fn next_session_timer(&self, epoch: Epoch) -> ClusterTime {
-        let Some(session) = self.sessions.get(&epoch) else { return ClusterTime::NEVER };
+        let Some(session) = self.sessions.get(&epoch) else {
+            return ClusterTime::NEVER;
+        };
         if !session.closed && !session.is_terminated() {
             return deadline_of(self.sessions, self.pools, session);
         }
         if session.closed && self.ranges.owned_from(epoch, None).next().is_some() {
             return ClusterTime::NEVER;
         }
-        let deletion = if is_obsolete(session) { self.final_expiry(session) } else { ClusterTime::NEVER };
+        let deletion = if is_obsolete(session) {
+            self.final_expiry(session)
+        } else {
+            ClusterTime::NEVER
+        };
         self.next_reopening(epoch).min(deletion).min(eviction_time(
             self.cluster,
             self.sessions,
@@ -190,7 +209,8 @@ impl SessionWriter<'_> {
 
     /// Schedules a timer for a session's next transition.
     pub(super) fn schedule_session(&mut self, epoch: Epoch) {
-        self.timers.schedule(self.next_session_timer(epoch), Timer::Session(epoch));
+        self.timers
+            .schedule(self.next_session_timer(epoch), Timer::Session(epoch));
     }
 
     pub(crate) fn schedule_sessions(&mut self) {

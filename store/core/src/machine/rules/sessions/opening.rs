@@ -18,7 +18,9 @@ pub(crate) fn open(
     working_set: Option<&WorkingSet>,
     out: &mut Applied,
 ) -> Outcome {
-    let Some(cluster) = &writer.cluster.identity else { return Outcome::NotBootstrapped };
+    let Some(cluster) = &writer.cluster.identity else {
+        return Outcome::NotBootstrapped;
+    };
     let epoch = loop {
         writer.sessions.epoch_counter += 1;
         let epoch = Epoch::new(cluster.incarnation, writer.sessions.epoch_counter);
@@ -56,7 +58,12 @@ fn supersede(writer: &mut SessionWriter<'_>, old: Epoch, by: Epoch, out: &mut Ap
 }
 
 /// R6: marks the frontend's earlier sessions as terminated if they used the lock that `by` now holds.
-fn apply_host_proof(writer: &mut SessionWriter<'_>, frontend: &FrontendId, by: Epoch, host: &HostProof) {
+fn apply_host_proof(
+    writer: &mut SessionWriter<'_>,
+    frontend: &FrontendId,
+    by: Epoch,
+    host: &HostProof,
+) {
     for epoch in writer.sessions.of_frontend(frontend) {
         let held = writer.sessions.get(&epoch).and_then(|session| session.host);
         if epoch < by && held.is_some_and(|held| host.proves_termination_of(&held)) {
@@ -67,7 +74,11 @@ fn apply_host_proof(writer: &mut SessionWriter<'_>, frontend: &FrontendId, by: E
 
 /// Ends the autonomy of a session whose process is proven to have terminated.
 fn mark_terminated(writer: &mut SessionWriter<'_>, epoch: Epoch) {
-    if writer.sessions.get(&epoch).is_none_or(|session| session.proven_terminated.is_some()) {
+    if writer
+        .sessions
+        .get(&epoch)
+        .is_none_or(|session| session.proven_terminated.is_some())
+    {
         return;
     }
     let cluster = writer.cluster;

@@ -18,8 +18,9 @@ fn session_of<'a>(
     author: &FileAuthor,
 ) -> Option<&'a Session> {
     let session = sessions.get(&author.epoch)?;
-    let is_author =
-        author.cluster == cluster.id() && session.frontend == *frontend && session.host == Some(author.host);
+    let is_author = author.cluster == cluster.id()
+        && session.frontend == *frontend
+        && session.host == Some(author.host);
     (is_author && !session.closed && cluster.format >= FORMAT_JOURNAL).then_some(session)
 }
 
@@ -27,7 +28,11 @@ fn session_of<'a>(
 pub(crate) fn next_journal_batch(
     cluster: &Cluster,
     sessions: &SessionTable,
-    JournalOffer { frontend, host, journal }: &JournalOffer,
+    JournalOffer {
+        frontend,
+        host,
+        journal,
+    }: &JournalOffer,
 ) -> Option<UpdateSeq> {
     let session = session_of(cluster, sessions, frontend, &journal.author)?;
     let continues = session.journal_accepted
@@ -48,7 +53,9 @@ pub(super) fn apply_working_set(
     let Some(session) = session_of(writer.cluster, writer.sessions, frontend, &set.author) else {
         return false;
     };
-    let is_current = session.working_set_version.is_some_and(|lowest| lowest <= set.version)
+    let is_current = session
+        .working_set_version
+        .is_some_and(|lowest| lowest <= set.version)
         || is_off(Mechanism::WorkingSetVersion);
     let has_rebooted = host.boot_id != set.author.host.boot_id;
     if !is_current || !(has_rebooted || host.proves_termination_of(&set.author.host)) {

@@ -25,12 +25,21 @@ pub(crate) fn has_ranges_to_withdraw(ranges: &RangeTable, epoch: Epoch, session:
 impl SessionWriter<'_> {
     /// How many ranges one step handles.
     pub(super) fn range_step(&self) -> usize {
-        if self.cluster.format >= FORMAT_GRADUAL_RELEASE { STEP_MAX } else { usize::MAX }
+        if self.cluster.format >= FORMAT_GRADUAL_RELEASE {
+            STEP_MAX
+        } else {
+            usize::MAX
+        }
     }
 
     /// Frees the ranges in which a session has reported every lease, and closes the others. The session must have
     /// stopped or terminated. Handles at most `limit` ranges, and returns how many.
-    pub(super) fn withdraw_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
+    pub(super) fn withdraw_ranges(
+        &mut self,
+        epoch: Epoch,
+        limit: usize,
+        out: &mut Applied,
+    ) -> usize {
         let Some(session) = self.sessions.get(&epoch) else {
             out.record_violation("the session whose ranges are withdrawn is missing");
             return 0;
@@ -57,7 +66,9 @@ impl SessionWriter<'_> {
             return;
         }
         for epoch in Vec::from_iter(self.sessions.keys().copied()) {
-            let Some(session) = self.sessions.get(&epoch) else { continue };
+            let Some(session) = self.sessions.get(&epoch) else {
+                continue;
+            };
             let is_closed = session.closed;
             if has_ranges_to_withdraw(self.ranges, epoch, session) {
                 *budget -= self.withdraw_ranges(epoch, *budget, out);
@@ -70,7 +81,12 @@ impl SessionWriter<'_> {
     }
 
     /// R4: frees up to `limit` of a session's ranges in pools for which it has fully expired, and returns how many.
-    pub(crate) fn reopen_expired_ranges(&mut self, epoch: Epoch, limit: usize, out: &mut Applied) -> usize {
+    pub(crate) fn reopen_expired_ranges(
+        &mut self,
+        epoch: Epoch,
+        limit: usize,
+        out: &mut Applied,
+    ) -> usize {
         let Some(session) = self.sessions.get(&epoch) else {
             out.record_violation("the session whose ranges are reopened is missing");
             return 0;
@@ -78,8 +94,12 @@ impl SessionWriter<'_> {
         let mut expired = Vec::new();
         for pool in self.ranges.pools_owned_in(epoch) {
             let state = self.pools.get(&pool);
-            if state.is_some_and(|state| is_fully_expired(self.cluster, session, state, ClusterTime::ZERO)) {
-                let owned = self.ranges.owned_from(epoch, Some(RangeId { pool, index: 0 }));
+            if state.is_some_and(|state| {
+                is_fully_expired(self.cluster, session, state, ClusterTime::ZERO)
+            }) {
+                let owned = self
+                    .ranges
+                    .owned_from(epoch, Some(RangeId { pool, index: 0 }));
                 expired.extend(owned.take(limit - expired.len()));
             }
             if expired.len() == limit {

@@ -28,7 +28,12 @@ pub(crate) fn declare_down(
     }
     let remaining: Vec<Epoch> = all
         .into_iter()
-        .filter(|e| writer.sessions.get(e).is_some_and(|s| !s.closed && s.declared_down.is_none()))
+        .filter(|e| {
+            writer
+                .sessions
+                .get(e)
+                .is_some_and(|s| !s.closed && s.declared_down.is_none())
+        })
         .filter(|e| !is_superseded_and_expired(writer, *e))
         .collect();
     if remaining.is_empty() {
@@ -81,7 +86,12 @@ pub(crate) fn withdraw_down(
     out: &mut Applied,
 ) -> Outcome {
     let mut declared = writer.sessions.of_frontend(frontend);
-    declared.retain(|e| writer.sessions.get(e).is_some_and(|s| s.declared_down.is_some()));
+    declared.retain(|e| {
+        writer
+            .sessions
+            .get(e)
+            .is_some_and(|s| s.declared_down.is_some())
+    });
     if declared.is_empty() {
         return Outcome::DeclareRefused(DeclareRefusal::NotDeclared);
     }
@@ -120,14 +130,20 @@ fn is_superseded_and_expired(writer: &SessionWriter<'_>, epoch: Epoch) -> bool {
 /// Whether a session's ranges may already have been reassigned. That is possible once it has fully expired for
 /// unrecorded addresses, which is the earliest case.
 fn is_expired_in_any_pool(writer: &SessionWriter<'_>, epoch: Epoch) -> bool {
-    let Some(session) = writer.sessions.get(&epoch) else { return true };
+    let Some(session) = writer.sessions.get(&epoch) else {
+        return true;
+    };
     pools_of(writer.sessions, writer.pools, &session.frontend)
         .any(|p| is_fully_expired(writer.cluster, session, p, ClusterTime::ZERO))
 }
 
 /// Returns a session's closed ranges to it, if it is still current and within its deadline.
 fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Applied) {
-    let Some(session) = writer.sessions.get(&epoch).filter(|session| !session.is_terminated()) else {
+    let Some(session) = writer
+        .sessions
+        .get(&epoch)
+        .filter(|session| !session.is_terminated())
+    else {
         return;
     };
     for range in writer.ranges.owned_by(epoch, None) {
@@ -136,6 +152,13 @@ fn reopen_for_owner(writer: &mut SessionWriter<'_>, epoch: Epoch, out: &mut Appl
             .pools
             .get(&range.pool)
             .is_some_and(|state| writer.cluster.data_loss.holds_pool(&state.pool));
-        set_closed(writer.pools, writer.ranges, (epoch, session), range, is_held, out);
+        set_closed(
+            writer.pools,
+            writer.ranges,
+            (epoch, session),
+            range,
+            is_held,
+            out,
+        );
     }
 }

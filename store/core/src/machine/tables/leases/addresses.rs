@@ -18,7 +18,11 @@ type Key = (u64, u64, u8);
 
 #[expect(clippy::cast_possible_truncation, reason = "both halves are kept")]
 fn key_of(prefix: Prefix) -> Key {
-    ((prefix.bits() >> 64) as u64, prefix.bits() as u64, prefix.len_bits())
+    (
+        (prefix.bits() >> 64) as u64,
+        prefix.bits() as u64,
+        prefix.len_bits(),
+    )
 }
 
 #[derive(Debug, Default)]
@@ -33,19 +37,31 @@ impl Leaf {
     /// Never decreases with the address, so `base` and `shift` affect only the speed of a search.
     #[inline]
     fn abbreviate(&self, prefix: Prefix) -> u32 {
-        (prefix.bits().saturating_sub(self.base) >> self.shift).try_into().unwrap_or(u32::MAX)
+        (prefix.bits().saturating_sub(self.base) >> self.shift)
+            .try_into()
+            .unwrap_or(u32::MAX)
     }
 
     #[inline]
     fn search(&self, prefix: Prefix, records: &Slab) -> Result<usize, usize> {
         let key = self.abbreviate(prefix);
         // Unlike those of a binary search, these reads do not wait for each other's cache misses.
-        let lines = self.entries.chunks_exact(LINE_LEN).filter(|line| line[LINE_LEN - 1].0 < key).count();
-        let lower = self.entries[lines * LINE_LEN..].iter().take_while(|(other, _)| *other < key).count();
+        let lines = self
+            .entries
+            .chunks_exact(LINE_LEN)
+            .filter(|line| line[LINE_LEN - 1].0 < key)
+            .count();
+        let lower = self.entries[lines * LINE_LEN..]
+            .iter()
+            .take_while(|(other, _)| *other < key)
+            .count();
         let from = lines * LINE_LEN + lower;
-        let equal = self.entries[from..].iter().take_while(|(other, _)| *other == key).count();
-        let found =
-            self.entries[from..from + equal].binary_search_by_key(&prefix, |(_, id)| records[*id].prefix);
+        let equal = self.entries[from..]
+            .iter()
+            .take_while(|(other, _)| *other == key)
+            .count();
+        let found = self.entries[from..from + equal]
+            .binary_search_by_key(&prefix, |(_, id)| records[*id].prefix);
         found.map(|at| from + at).map_err(|at| from + at)
     }
 
@@ -54,7 +70,9 @@ impl Leaf {
         if self.entries.is_sorted_by(|(one, _), (next, _)| one < next) {
             return;
         }
-        let [(_, first), .., (_, last)] = self.entries[..] else { return };
+        let [(_, first), .., (_, last)] = self.entries[..] else {
+            return;
+        };
         let first = records[first].prefix.bits();
         let span = records[last].prefix.bits() - first;
         self.shift = (u128::BITS - span.leading_zeros()).saturating_sub(24);
@@ -78,12 +96,17 @@ impl AddressIndex {
 
     pub(super) fn get(&self, prefix: Prefix, records: &Slab) -> Option<RecordId> {
         let (_, leaf) = self.leaf_of(prefix)?;
-        leaf.search(prefix, records).ok().map(|at| leaf.entries[at].1)
+        leaf.search(prefix, records)
+            .ok()
+            .map(|at| leaf.entries[at].1)
     }
 
     /// Whether an address comes after all leases, as it does while rows are loaded.
     pub(super) fn is_past_end(&self, prefix: Prefix, records: &Slab) -> bool {
-        let last = self.leaves.last_key_value().and_then(|(_, leaf)| leaf.entries.last());
+        let last = self
+            .leaves
+            .last_key_value()
+            .and_then(|(_, leaf)| leaf.entries.last());
         last.is_some_and(|(_, id)| records[*id].prefix < prefix)
     }
 
@@ -100,23 +123,39 @@ impl AddressIndex {
             Some((_, leaf)) => leaf,
             None => self.leaves.entry(Key::default()).or_default(),
         };
-        let (Ok(at) | Err(at)) = if is_last { Err(leaf.entries.len()) } else { leaf.search(prefix, records) };
+        let (Ok(at) | Err(at)) = if is_last {
+            Err(leaf.entries.len())
+        } else {
+            leaf.search(prefix, records)
+        };
         leaf.entries.insert(at, (leaf.abbreviate(prefix), id));
         if leaf.entries.len() == LEAF_LEN {
             // Loading would otherwise leave every leaf half empty.
-            let kept = if is_last { LEAF_LEN * 7 / 8 } else { LEAF_LEN / 2 };
-            let mut next = Leaf { entries: Vec::with_capacity(LEAF_LEN), ..*leaf };
+            let kept = if is_last {
+                LEAF_LEN * 7 / 8
+            } else {
+                LEAF_LEN / 2
+            };
+            let mut next = Leaf {
+                entries: Vec::with_capacity(LEAF_LEN),
+                ..*leaf
+            };
             next.entries.extend(leaf.entries.drain(kept..));
             leaf.rescale(records);
             next.rescale(records);
-            self.leaves.insert(key_of(records[next.entries[0].1].prefix), next);
+            self.leaves
+                .insert(key_of(records[next.entries[0].1].prefix), next);
         }
     }
 
     /// Must be called while the record still exists.
     pub(super) fn remove(&mut self, prefix: Prefix, records: &Slab) {
-        let Some((&key, leaf)) = self.leaves.range_mut(..=key_of(prefix)).next_back() else { return };
-        let Ok(at) = leaf.search(prefix, records) else { return };
+        let Some((&key, leaf)) = self.leaves.range_mut(..=key_of(prefix)).next_back() else {
+            return;
+        };
+        let Ok(at) = leaf.search(prefix, records) else {
+            return;
+        };
         leaf.entries.remove(at);
         if leaf.entries.is_empty() {
             self.leaves.remove(&key);
@@ -132,13 +171,19 @@ impl AddressIndex {
     ) -> impl DoubleEndedIterator<Item = RecordId> {
         let (start, end) = (bounds.start_bound().cloned(), bounds.end_bound().cloned());
         let first = match start {
-            Bound::Included(prefix) | Bound::Excluded(prefix) => self.leaf_of(prefix).map(|(key, _)| *key),
+            Bound::Included(prefix) | Bound::Excluded(prefix) => {
+                self.leaf_of(prefix).map(|(key, _)| *key)
+            }
             Bound::Unbounded => None,
         };
-        self.leaves.range((Bound::Included(first.unwrap_or_default()), end.map(key_of))).flat_map(
-            move |(_, leaf)| {
+        self.leaves
+            .range((Bound::Included(first.unwrap_or_default()), end.map(key_of)))
+            .flat_map(move |(_, leaf)| {
                 let before = |prefix| leaf.search(prefix, records).unwrap_or_else(|at| at);
-                let after = |prefix| leaf.search(prefix, records).map_or_else(|at| at, |at| at + 1);
+                let after = |prefix| {
+                    leaf.search(prefix, records)
+                        .map_or_else(|at| at, |at| at + 1)
+                };
                 let from = match start {
                     Bound::Included(prefix) => before(prefix),
                     Bound::Excluded(prefix) => after(prefix),
@@ -150,7 +195,6 @@ impl AddressIndex {
                     Bound::Unbounded => leaf.entries.len(),
                 };
                 leaf.entries[from..to].iter().map(|(_, id)| *id)
-            },
-        )
+            })
     }
 }

@@ -87,24 +87,36 @@ impl BindingIndex {
         if self.in_table(tag).count() >= IN_TABLE_MAX {
             self.overflow.insert((hash, id));
         } else {
-            self.table.insert_unique(table_hash(tag), (tag, id), |(tag, _)| table_hash(*tag));
+            self.table
+                .insert_unique(table_hash(tag), (tag, id), |(tag, _)| table_hash(*tag));
         }
     }
 
     pub(super) fn remove(&mut self, binding: &BindingKey, id: RecordId) {
         self.finish_loading();
         let hash = hash(binding);
-        if self.table.remove(table_hash(self.tag(hash)), |(_, other)| *other == id).is_none() {
+        if self
+            .table
+            .remove(table_hash(self.tag(hash)), |(_, other)| *other == id)
+            .is_none()
+        {
             self.overflow.remove(&(hash, id));
         }
     }
 
-    pub(super) fn binding_candidates(&self, binding: &BindingKey) -> impl Iterator<Item = RecordId> {
+    pub(super) fn binding_candidates(
+        &self,
+        binding: &BindingKey,
+    ) -> impl Iterator<Item = RecordId> {
         let hash = hash(binding);
         self.between(hash, hash)
     }
 
-    pub(super) fn client_candidates(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = RecordId> {
+    pub(super) fn client_candidates(
+        &self,
+        link: LinkId,
+        duid: &Duid,
+    ) -> impl Iterator<Item = RecordId> {
         let first = client_hash(link, duid);
         self.between(first, first | IA_BITS)
     }
@@ -112,10 +124,14 @@ impl BindingIndex {
     /// `first` and `last` are hashes of one client.
     fn between(&self, first: u64, last: u64) -> impl Iterator<Item = RecordId> {
         let overflow = self.overflow.range((first, 0)..=(last, RecordId::MAX));
-        self.in_table(self.tag(first)).chain(overflow.map(|(_, id)| *id))
+        self.in_table(self.tag(first))
+            .chain(overflow.map(|(_, id)| *id))
     }
 
     fn in_table(&self, tag: u32) -> impl Iterator<Item = RecordId> {
-        self.table.candidates(table_hash(tag)).filter(move |(other, _)| *other == tag).map(|(_, id)| *id)
+        self.table
+            .candidates(table_hash(tag))
+            .filter(move |(other, _)| *other == tag)
+            .map(|(_, id)| *id)
     }
 }

@@ -41,15 +41,24 @@ pub struct Conflict {
 impl Conflict {
     pub(crate) fn to_row(&self, number: u64) -> v1::ConflictRow {
         let (kind, other_prefix, lost, valid_until) = match &self.kind {
-            ConflictKind::TwoClients { lost, valid_until } => {
-                (v1::ConflictKind::TwoClients, None, Some(lost.into()), *valid_until)
-            }
-            ConflictKind::Disputed { claimant } => {
-                (v1::ConflictKind::Disputed, None, Some(claimant.into()), ClusterTime::ZERO)
-            }
-            ConflictKind::TwoAddresses { earlier } => {
-                (v1::ConflictKind::TwoAddresses, Some((*earlier).into()), None, ClusterTime::ZERO)
-            }
+            ConflictKind::TwoClients { lost, valid_until } => (
+                v1::ConflictKind::TwoClients,
+                None,
+                Some(lost.into()),
+                *valid_until,
+            ),
+            ConflictKind::Disputed { claimant } => (
+                v1::ConflictKind::Disputed,
+                None,
+                Some(claimant.into()),
+                ClusterTime::ZERO,
+            ),
+            ConflictKind::TwoAddresses { earlier } => (
+                v1::ConflictKind::TwoAddresses,
+                Some((*earlier).into()),
+                None,
+                ClusterTime::ZERO,
+            ),
         };
         v1::ConflictRow {
             number,
@@ -73,7 +82,9 @@ impl Conflict {
                 valid_until: ClusterTime::from_millis(row.valid_until_ms),
             },
             Ok(v1::ConflictKind::TwoAddresses) => ConflictKind::TwoAddresses {
-                earlier: convert::prefix(row.other_prefix.as_ref().ok_or(missing("other_prefix"))?)?,
+                earlier: convert::prefix(
+                    row.other_prefix.as_ref().ok_or(missing("other_prefix"))?,
+                )?,
             },
             Ok(v1::ConflictKind::Disputed) => ConflictKind::Disputed {
                 claimant: BindingKey::try_from(row.lost.as_ref().ok_or(missing("lost"))?)?,

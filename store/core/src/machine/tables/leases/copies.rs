@@ -35,10 +35,17 @@ impl LeaseCopies {
 
     #[must_use]
     pub fn get(&self, prefix: Prefix) -> Option<SharedLease> {
-        self.by_address.get(prefix, &self.records).map(|id| self.records.share(id))
+        self.by_address
+            .get(prefix, &self.records)
+            .map(|id| self.records.share(id))
     }
 
-    pub fn range(&self, bounds: impl RangeBounds<Prefix>) -> impl DoubleEndedIterator<Item = SharedLease> {
-        self.by_address.range(bounds, &self.records).map(|id| self.records.share(id))
+    pub fn range(
+        &self,
+        bounds: impl RangeBounds<Prefix>,
+    ) -> impl DoubleEndedIterator<Item = SharedLease> {
+        self.by_address
+            .range(bounds, &self.records)
+            .map(|id| self.records.share(id))
     }
 }

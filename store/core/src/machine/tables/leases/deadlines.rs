@@ -30,11 +30,18 @@ impl Deadlines {
     pub(super) fn set(&mut self, id: RecordId, prefix: Prefix, deadline: ClusterTime) {
         let number = id / GROUP_LEN;
         while self.groups.len() <= number as usize {
-            self.groups.push(Group { deadlines: [ClusterTime::NEVER; GROUP_LEN as usize], queued: None });
+            self.groups.push(Group {
+                deadlines: [ClusterTime::NEVER; GROUP_LEN as usize],
+                queued: None,
+            });
         }
         let group = &mut self.groups[number as usize];
         let old = std::mem::replace(&mut group.deadlines[(id % GROUP_LEN) as usize], deadline);
-        if deadline < old && group.queued.is_none_or(|queued| (deadline, prefix) < queued) {
+        if deadline < old
+            && group
+                .queued
+                .is_none_or(|queued| (deadline, prefix) < queued)
+        {
             self.requeue(number, Some((deadline, prefix)));
         }
     }
@@ -54,11 +61,22 @@ impl Deadlines {
     /// The lease with the earliest deadline, if that has come.
     pub(super) fn first_due(&mut self, now: ClusterTime, records: &Slab) -> Option<Due> {
         loop {
-            let &(queued, number) = self.queue.first().filter(|((deadline, _), _)| *deadline <= now)?;
+            let &(queued, number) = self
+                .queue
+                .first()
+                .filter(|((deadline, _), _)| *deadline <= now)?;
             let deadlines = &self.groups[number as usize].deadlines;
-            let earliest = deadlines.iter().min().filter(|deadline| **deadline != ClusterTime::NEVER);
-            let tied = deadlines.iter().zip(number * GROUP_LEN..).filter(|(at, _)| Some(*at) == earliest);
-            let actual = tied.map(|(deadline, id)| (*deadline, records[id].prefix)).min();
+            let earliest = deadlines
+                .iter()
+                .min()
+                .filter(|deadline| **deadline != ClusterTime::NEVER);
+            let tied = deadlines
+                .iter()
+                .zip(number * GROUP_LEN..)
+                .filter(|(at, _)| Some(*at) == earliest);
+            let actual = tied
+                .map(|(deadline, id)| (*deadline, records[id].prefix))
+                .min();
             if actual == Some(queued) {
                 return actual;
             }

@@ -35,7 +35,9 @@ impl LeaseMap {
     }
 
     pub(crate) fn packed(&self, prefix: Prefix) -> Option<&PackedLease> {
-        self.by_address.get(prefix, &self.records).map(|id| &self.records[id])
+        self.by_address
+            .get(prefix, &self.records)
+            .map(|id| &self.records[id])
     }
 
     /// The records in a range of addresses, in order.
@@ -43,13 +45,17 @@ impl LeaseMap {
         &self,
         bounds: impl RangeBounds<Prefix>,
     ) -> impl DoubleEndedIterator<Item = &PackedLease> {
-        self.by_address.range(bounds, &self.records).map(|id| &self.records[id])
+        self.by_address
+            .range(bounds, &self.records)
+            .map(|id| &self.records[id])
     }
 
     /// Records do not overlap each other, so those that overlap a prefix are the last ones before its end.
     pub(crate) fn overlapping(&self, prefix: Prefix) -> impl Iterator<Item = Arc<Lease>> {
         let before_end = self.range(..=Prefix::address(prefix.last_bits())).rev();
-        before_end.take_while(move |other| other.prefix.overlaps(prefix)).map(PackedLease::unpack)
+        before_end
+            .take_while(move |other| other.prefix.overlaps(prefix))
+            .map(PackedLease::unpack)
     }
 
     pub(crate) fn covering(&self, address: u128) -> Option<Arc<Lease>> {
@@ -63,11 +69,15 @@ impl LeaseMap {
         selects: impl Fn(&PackedLease) -> bool,
     ) -> impl Iterator<Item = SharedLease> {
         let ids = self.by_address.range(bounds, &self.records);
-        ids.filter(move |id| selects(&self.records[*id])).map(|id| self.records.share(id))
+        ids.filter(move |id| selects(&self.records[*id]))
+            .map(|id| self.records.share(id))
     }
 
     /// The active leases of one binding, in address order.
-    pub(crate) fn active_of_binding(&self, binding: &BindingKey) -> impl Iterator<Item = Arc<Lease>> {
+    pub(crate) fn active_of_binding(
+        &self,
+        binding: &BindingKey,
+    ) -> impl Iterator<Item = Arc<Lease>> {
         let candidates = self.by_binding.binding_candidates(binding);
         let active = candidates.filter(|id| self.records[*id].state == LeaseState::Active);
         self.sorted(active, |other| other == binding).into_iter()
@@ -76,7 +86,10 @@ impl LeaseMap {
     /// Every lease of one client on one link, in the order of bindings and addresses.
     pub(crate) fn of_client(&self, link: LinkId, duid: &Duid) -> impl Iterator<Item = Arc<Lease>> {
         let candidates = self.by_binding.client_candidates(link, duid);
-        self.sorted(candidates, |binding| binding.link == link && binding.duid == *duid).into_iter()
+        self.sorted(candidates, |binding| {
+            binding.link == link && binding.duid == *duid
+        })
+        .into_iter()
     }
 
     fn sorted(
@@ -84,8 +97,10 @@ impl LeaseMap {
         ids: impl Iterator<Item = RecordId>,
         matches: impl Fn(&BindingKey) -> bool,
     ) -> Vec<Arc<Lease>> {
-        let mut leases: Vec<_> =
-            ids.map(|id| self.records[id].unpack()).filter(|l| matches(&l.binding)).collect();
+        let mut leases: Vec<_> = ids
+            .map(|id| self.records[id].unpack())
+            .filter(|l| matches(&l.binding))
+            .collect();
         leases.sort_unstable_by_key(|lease| (lease.binding.kind, lease.binding.iaid, lease.prefix));
         leases.dedup_by_key(|lease| lease.prefix);
         leases
@@ -103,7 +118,10 @@ impl LeaseMap {
     fn find(&mut self, prefix: Prefix) -> Option<Found> {
         match self.selected.take() {
             Some((selected, found)) if selected == prefix => found,
-            _ => self.by_address.get(prefix, &self.records).map(|id| (id, self.records[id].unpack())),
+            _ => self
+                .by_address
+                .get(prefix, &self.records)
+                .map(|id| (id, self.records[id].unpack())),
         }
     }
 
@@ -113,7 +131,11 @@ impl LeaseMap {
         let mut pack_extra = || lease.extra.as_ref().map(|extra| self.packer.pack(extra));
         let id = if let Some((id, old)) = found {
             let record = self.records.get_mut(id);
-            let extra = if old.extra == lease.extra { record.extra.take() } else { pack_extra() };
+            let extra = if old.extra == lease.extra {
+                record.extra.take()
+            } else {
+                pack_extra()
+            };
             *record = PackedLease::new(lease, extra);
             if old.binding != lease.binding {
                 self.by_binding.remove(&old.binding, id);
@@ -198,9 +220,15 @@ impl LeaseMap {
     pub(super) fn is_consistent(&self) -> bool {
         let is_indexed = |id: &RecordId| {
             let binding = self.records[*id].without_extra().binding;
-            self.by_binding.binding_candidates(&binding).any(|found| found == *id)
+            self.by_binding
+                .binding_candidates(&binding)
+                .any(|found| found == *id)
         };
-        self.by_address.range(.., &self.records).filter(is_indexed).count() == self.len()
+        self.by_address
+            .range(.., &self.records)
+            .filter(is_indexed)
+            .count()
+            == self.len()
             && self.by_binding.len() == self.len()
     }
 }

@@ -130,8 +130,8 @@ impl LeaseTable {
         self.acked_until_max = self.acked_until_max.max(lease.acked_until);
         let old = self.records.get_for_update(prefix);
         let counted_as = |lease: &Lease| (lease.state, lease.pool, lease.confirmation);
-        let is_renewal =
-            lease.state == LeaseState::Active && old.as_deref().map(counted_as) == Some(counted_as(lease));
+        let is_renewal = lease.state == LeaseState::Active
+            && old.as_deref().map(counted_as) == Some(counted_as(lease));
         if !is_renewal && let Some(old) = &old {
             self.counts.count(old, pools, false);
             if old.state.awaits_freeing()
@@ -156,7 +156,11 @@ impl LeaseTable {
             self.counts.count(lease, pools, true);
         }
         self.records.put(lease, deadline);
-        self.changed.push(LeaseChange { prefix, old: old.clone(), new: Some(Arc::clone(lease)) });
+        self.changed.push(LeaseChange {
+            prefix,
+            old: old.clone(),
+            new: Some(Arc::clone(lease)),
+        });
         old
     }
 
@@ -177,12 +181,18 @@ impl LeaseTable {
     }
 
     fn remove(&mut self, prefix: Prefix, pools: &PoolTable, ranges: &mut RangeTable) {
-        let Some(lease) = self.records.remove(prefix) else { return };
+        let Some(lease) = self.records.remove(prefix) else {
+            return;
+        };
         // R7 adopts only addresses that never had a record, so mark the range.
         if let Some(range) = pools.get(&lease.pool).and_then(|p| p.pool.range_of(prefix)) {
             ranges.mark_unclean(range);
         }
-        self.changed.push(LeaseChange { prefix, old: Some(lease), new: None });
+        self.changed.push(LeaseChange {
+            prefix,
+            old: Some(lease),
+            new: None,
+        });
     }
 
     /// Recounts the records past a pool's offered end after it is resized.
@@ -194,7 +204,8 @@ impl LeaseTable {
             let span = geometry.prefix_at(slot)..=Prefix::address(geometry.last_bits());
             self.records.range(span).filter(|l| l.pool == id).count()
         });
-        self.counts.by_pool.entry(id).or_default().past_end = u64::try_from(counted).unwrap_or(u64::MAX);
+        self.counts.by_pool.entry(id).or_default().past_end =
+            u64::try_from(counted).unwrap_or(u64::MAX);
     }
 
     pub(crate) fn of_pool(&self, pool: PoolId) -> PoolLeases {
@@ -203,8 +214,14 @@ impl LeaseTable {
 
     /// The lease of a pool that has been free for the longest time.
     pub(crate) fn oldest_free(&self, pool: PoolId) -> Option<Arc<Lease>> {
-        let mut from_pool = self.counts.free_by_age.range((pool, ClusterTime::ZERO, Prefix::address(0))..);
-        from_pool.next().filter(|(of, ..)| *of == pool).and_then(|(.., prefix)| self.records.get(prefix))
+        let mut from_pool = self
+            .counts
+            .free_by_age
+            .range((pool, ClusterTime::ZERO, Prefix::address(0))..);
+        from_pool
+            .next()
+            .filter(|(of, ..)| *of == pool)
+            .and_then(|(.., prefix)| self.records.get(prefix))
     }
 
     pub(crate) fn take_emptied_pools(&mut self) -> BTreeSet<PoolId> {
@@ -226,7 +243,9 @@ impl LeaseTable {
 
     /// Clears the old cluster's sessions and log indexes from a loaded record. The caller must rewrite its row.
     pub(crate) fn detach(&mut self, prefix: Prefix, applied: LogIndex) {
-        let Some(old) = self.records.get_for_update(prefix) else { return };
+        let Some(old) = self.records.get_for_update(prefix) else {
+            return;
+        };
         let (others_version, created) = (LogIndex(0), LogIndex(0));
         self.load(&Lease {
             epoch: Epoch::NONE,
@@ -251,7 +270,13 @@ impl LeaseTable {
         self.records.finish_loading();
         self.counts = LeaseCounts::default();
         for record in self.records.range(..) {
-            let &PackedLease { prefix, pool, state, confirmation, .. } = record;
+            let &PackedLease {
+                prefix,
+                pool,
+                state,
+                confirmation,
+                ..
+            } = record;
             // Most records need not be unpacked.
             if state == LeaseState::Active && confirmation.is_confirmed() {
                 self.counts.count_in_pool(prefix, pool, state, pools, true);
@@ -263,11 +288,15 @@ impl LeaseTable {
 
     pub(crate) fn rebuild_queues(&mut self, pools: &PoolTable) {
         self.queues = FreeingQueues::default();
-        for lease in
-            self.records.range(..).filter(|l| l.state.awaits_freeing()).map(PackedLease::without_extra)
+        for lease in self
+            .records
+            .range(..)
+            .filter(|l| l.state.awaits_freeing())
+            .map(PackedLease::without_extra)
         {
             if let Some(relationship) = relationship_of(&lease, pools) {
-                self.queues.insert(relationship, (lease.version, lease.prefix));
+                self.queues
+                    .insert(relationship, (lease.version, lease.prefix));
             }
         }
     }
@@ -303,24 +332,37 @@ impl LeaseTable {
                 ended += 1;
                 let relationship = relationship_of(lease, pools);
                 if !relationship.is_some_and(|r| self.queues.contains(r, (lease.version, prefix))) {
-                    return Err(IndexError::NotQueued { prefix, state: lease.state.name() });
+                    return Err(IndexError::NotQueued {
+                        prefix,
+                        state: lease.state.name(),
+                    });
                 }
             }
         }
         if !self.records.is_consistent() {
             return Err(IndexError::AddressesOrBindings);
         }
-        if self.counts.free_by_age != counts.free_by_age || self.counts.unconfirmed != counts.unconfirmed {
+        if self.counts.free_by_age != counts.free_by_age
+            || self.counts.unconfirmed != counts.unconfirmed
+        {
             return Err(IndexError::FreeOrUnconfirmed);
         }
         if self.queues.len() != ended {
-            return Err(IndexError::QueueLength { queued: self.queues.len(), ended });
+            return Err(IndexError::QueueLength {
+                queued: self.queues.len(),
+                ended,
+            });
         }
-        let counted = |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
-        match pools.keys().find(|id| counted(&counts, id) != counted(&self.counts, id)) {
-            Some(id) => {
-                Err(IndexError::PoolCounts { pool: *id, counts: format!("{:?}", counted(&self.counts, id)) })
-            }
+        let counted =
+            |counts: &LeaseCounts, id: &PoolId| counts.by_pool.get(id).copied().unwrap_or_default();
+        match pools
+            .keys()
+            .find(|id| counted(&counts, id) != counted(&self.counts, id))
+        {
+            Some(id) => Err(IndexError::PoolCounts {
+                pool: *id,
+                counts: format!("{:?}", counted(&self.counts, id)),
+            }),
             None => Ok(()),
         }
     }
@@ -373,7 +415,10 @@ impl LeaseCounts {
         if let Some(count) = pool_counts.by_state.get_mut(state as usize) {
             adjust(count, added);
         }
-        if pools.get(&pool).is_some_and(|p| p.retired.is_none() && !p.offers(prefix)) {
+        if pools
+            .get(&pool)
+            .is_some_and(|p| p.retired.is_none() && !p.offers(prefix))
+        {
             adjust(&mut pool_counts.past_end, added);
         }
         if !added && pool_counts.all() == 0 {
@@ -383,5 +428,9 @@ impl LeaseCounts {
 }
 
 fn adjust(count: &mut u64, added: bool) {
-    *count = if added { *count + 1 } else { count.saturating_sub(1) };
+    *count = if added {
+        *count + 1
+    } else {
+        count.saturating_sub(1)
+    };
 }

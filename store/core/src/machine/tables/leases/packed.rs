@@ -53,12 +53,29 @@ impl PackedLease {
             Some(inline) if len <= INLINE_LEN => Body::Inline(*inline),
             _ => Body::Heap(bytes[..len].into()),
         };
-        let &Lease { prefix, pool, state, confirmation, .. } = lease;
-        Self { prefix, pool, state, confirmation, kind: lease.binding.kind, body, extra }
+        let &Lease {
+            prefix,
+            pool,
+            state,
+            confirmation,
+            ..
+        } = lease;
+        Self {
+            prefix,
+            pool,
+            state,
+            confirmation,
+            kind: lease.binding.kind,
+            body,
+            extra,
+        }
     }
 
     pub(crate) fn unpack(&self) -> Arc<Lease> {
-        Arc::new(Lease { extra: self.extra.as_ref().map(StoredExtra::unpack), ..self.without_extra() })
+        Arc::new(Lease {
+            extra: self.extra.as_ref().map(StoredExtra::unpack),
+            ..self.without_extra()
+        })
     }
 
     /// For scans, because it needs no allocation. The result must not be stored.
@@ -68,7 +85,8 @@ impl PackedLease {
             Body::Inline(bytes) => bytes,
             Body::Heap(bytes) => bytes,
         };
-        let word = |at: usize| u64::from_le_bytes(*bytes[at..].first_chunk().expect("the body is padded"));
+        let word =
+            |at: usize| u64::from_le_bytes(*bytes[at..].first_chunk().expect("the body is padded"));
         let (mut lengths, mut at) = (word(0), DUID_LEN_AT + 1);
         let mut numbers = [0; Lease::NUMBERS];
         for number in &mut numbers {
@@ -76,8 +94,26 @@ impl PackedLease {
             *number = word(at) & !u64::MAX.unbounded_shl(8 * len);
             (lengths, at) = (lengths >> 4, at + len as usize);
         }
-        let duid = Duid::new(&bytes[at..][..bytes[DUID_LEN_AT].into()]).expect("it was packed from a DUID");
-        let &Self { prefix, pool, kind, state, confirmation, .. } = self;
-        Lease::from_numbers(LeaseHeader { prefix, pool, kind, state, confirmation }, duid, numbers)
+        let duid = Duid::new(&bytes[at..][..bytes[DUID_LEN_AT].into()])
+            .expect("it was packed from a DUID");
+        let &Self {
+            prefix,
+            pool,
+            kind,
+            state,
+            confirmation,
+            ..
+        } = self;
+        Lease::from_numbers(
+            LeaseHeader {
+                prefix,
+                pool,
+                kind,
+                state,
+                confirmation,
+            },
+            duid,
+            numbers,
+        )
     }
 }

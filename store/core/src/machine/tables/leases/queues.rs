@@ -52,21 +52,34 @@ impl FreeingQueues {
     }
 
     /// The first lease to become free, if its end is acknowledged up to this log index.
-    pub(crate) fn next(&self, relationship: RelationshipId, acknowledged: LogIndex) -> Option<Prefix> {
+    pub(crate) fn next(
+        &self,
+        relationship: RelationshipId,
+        acknowledged: LogIndex,
+    ) -> Option<Prefix> {
         let &(index, prefix) = self.awaiting.get(&relationship)?.first()?;
         (index <= acknowledged).then_some(prefix)
     }
 
     /// Returns the unscanned leases that ended at or before `acknowledged`, and marks them as scanned.
-    pub(crate) fn scan(&mut self, relationship: RelationshipId, acknowledged: LogIndex) -> Vec<Prefix> {
+    pub(crate) fn scan(
+        &mut self,
+        relationship: RelationshipId,
+        acknowledged: LogIndex,
+    ) -> Vec<Prefix> {
         let scanned = self.scanned.get(&relationship).copied().unwrap_or_default();
         if acknowledged <= scanned {
             return Vec::new();
         }
-        let Some(queue) = self.awaiting.get(&relationship) else { return Vec::new() };
+        let Some(queue) = self.awaiting.get(&relationship) else {
+            return Vec::new();
+        };
         let after = (LogIndex(scanned.0.saturating_add(1)), Prefix::address(0));
-        let passed: Vec<QueueKey> =
-            queue.range(after..).take_while(|(index, _)| *index <= acknowledged).copied().collect();
+        let passed: Vec<QueueKey> = queue
+            .range(after..)
+            .take_while(|(index, _)| *index <= acknowledged)
+            .copied()
+            .collect();
         if let Some((last, _)) = passed.last() {
             self.scanned.insert(relationship, *last);
         }
@@ -77,7 +90,10 @@ impl FreeingQueues {
     pub(crate) fn rescan(&mut self, relationship: RelationshipId) {
         self.scanned.remove(&relationship);
         if let Some(blocked) = self.blocked.remove(&relationship) {
-            self.awaiting.entry(relationship).or_default().extend(blocked);
+            self.awaiting
+                .entry(relationship)
+                .or_default()
+                .extend(blocked);
         }
     }
 
@@ -85,24 +101,39 @@ impl FreeingQueues {
     pub(crate) fn rescan_all(&mut self) {
         self.scanned.clear();
         for (relationship, blocked) in std::mem::take(&mut self.blocked) {
-            self.awaiting.entry(relationship).or_default().extend(blocked);
+            self.awaiting
+                .entry(relationship)
+                .or_default()
+                .extend(blocked);
         }
     }
 
     pub(crate) fn drop_if_empty(&mut self, relationship: RelationshipId) {
-        if self.awaiting.get(&relationship).is_some_and(BTreeSet::is_empty) {
+        if self
+            .awaiting
+            .get(&relationship)
+            .is_some_and(BTreeSet::is_empty)
+        {
             self.awaiting.remove(&relationship);
         }
     }
 
     /// The number of leases in all queues.
     pub(super) fn len(&self) -> usize {
-        self.awaiting.values().chain(self.blocked.values()).map(BTreeSet::len).sum()
+        self.awaiting
+            .values()
+            .chain(self.blocked.values())
+            .map(BTreeSet::len)
+            .sum()
     }
 
     /// Whether a lease is in exactly one queue.
     pub(super) fn contains(&self, relationship: RelationshipId, key: QueueKey) -> bool {
-        let queues = self.awaiting.get(&relationship).into_iter().chain(self.blocked.get(&relationship));
+        let queues = self
+            .awaiting
+            .get(&relationship)
+            .into_iter()
+            .chain(self.blocked.get(&relationship));
         queues.filter(|queue| queue.contains(&key)).count() == 1
     }
 }

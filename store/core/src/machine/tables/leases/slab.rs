@@ -29,9 +29,11 @@ impl Slab {
 
     pub(super) fn insert(&mut self, record: PackedLease) -> RecordId {
         if self.vacant.is_empty() {
-            let id =
-                |page| RecordId::try_from(page * PAGE_LEN).expect("fewer than 2^32 leases fit in memory");
-            self.vacant.extend((id(self.pages.len())..id(self.pages.len() + 1)).rev());
+            let id = |page| {
+                RecordId::try_from(page * PAGE_LEN).expect("fewer than 2^32 leases fit in memory")
+            };
+            self.vacant
+                .extend((id(self.pages.len())..id(self.pages.len() + 1)).rev());
             self.pages.push(Arc::default());
         }
         let id = self.vacant.pop().expect("a page was just added");
@@ -45,7 +47,9 @@ impl Slab {
     }
 
     pub(super) fn get_mut(&mut self, id: RecordId) -> &mut PackedLease {
-        self.entry(id).as_mut().expect("indexes refer to existing records")
+        self.entry(id)
+            .as_mut()
+            .expect("indexes refer to existing records")
     }
 
     fn entry(&mut self, id: RecordId) -> &mut Option<PackedLease> {
@@ -53,13 +57,18 @@ impl Slab {
     }
 
     pub(super) fn share(&self, id: RecordId) -> SharedLease {
-        SharedLease(Shared::Packed(Arc::clone(&self.pages[id as usize / PAGE_LEN]), id))
+        SharedLease(Shared::Packed(
+            Arc::clone(&self.pages[id as usize / PAGE_LEN]),
+            id,
+        ))
     }
 }
 
 #[inline]
 fn record_in(page: &Page, id: RecordId) -> &PackedLease {
-    page[id as usize % PAGE_LEN].as_ref().expect("indexes refer to existing records")
+    page[id as usize % PAGE_LEN]
+        .as_ref()
+        .expect("indexes refer to existing records")
 }
 
 impl Index<RecordId> for Slab {

@@ -4,7 +4,9 @@ use super::copies::LeaseCopies;
 use super::map::LeaseMap;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState};
 use leasehold_proto::time::{ClusterTime, Lifetime};
-use leasehold_proto::types::{BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix};
+use leasehold_proto::types::{
+    BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix,
+};
 use siphasher::sip::SipHasher13;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -30,13 +32,23 @@ impl Random {
 
     /// Dense and sparse clusters, so that abbreviated addresses tie and saturate.
     fn prefix(&mut self) -> Prefix {
-        let (base, shift) = self.pick(&[(0, 0), (1 << 100, 0), (1 << 100, 72), (u128::MAX, 0), (0, 122)]);
+        let (base, shift) = self.pick(&[
+            (0, 0),
+            (1 << 100, 0),
+            (1 << 100, 72),
+            (u128::MAX, 0),
+            (0, 122),
+        ]);
         let bits = base ^ u128::from(self.next() % 48) << shift;
         Prefix::containing(bits, self.pick(&[128, 128, 128, 56])).unwrap()
     }
 
     fn bound(&mut self, prefix: Prefix) -> Bound<Prefix> {
-        self.pick(&[Bound::Included(prefix), Bound::Excluded(prefix), Bound::Unbounded])
+        self.pick(&[
+            Bound::Included(prefix),
+            Bound::Excluded(prefix),
+            Bound::Unbounded,
+        ])
     }
 
     fn lease(&mut self) -> Lease {
@@ -45,7 +57,8 @@ impl Random {
             pool: PoolId(self.pick(&[1, u32::MAX])),
             binding: BindingKey {
                 link: LinkId(self.pick(&[1, u32::MAX])),
-                duid: Duid::new(&[0xd7; Duid::LEN_MAX][..self.pick(&[3, 7, 10, 14, 18, 23, 130])]).unwrap(),
+                duid: Duid::new(&[0xd7; Duid::LEN_MAX][..self.pick(&[3, 7, 10, 14, 18, 23, 130])])
+                    .unwrap(),
                 kind: self.pick(&[IaKind::Na, IaKind::Pd]),
                 iaid: Iaid(self.pick(&[0, u32::MAX])),
             },
@@ -83,37 +96,72 @@ fn agrees_with_a_plain_map() {
         let now = ClusterTime::from_millis(random.next() % 40);
         let deadline = random.pick(&[now, now, ClusterTime::NEVER]);
         let selected = random.pick(&[prefix, other]);
-        assert_eq!(map.get_for_update(selected).as_ref(), model.get(&selected).map(|(lease, _)| lease));
+        assert_eq!(
+            map.get_for_update(selected).as_ref(),
+            model.get(&selected).map(|(lease, _)| lease)
+        );
         // The map fills and empties in turn.
         if random.next() % 16 < [2, 15][step / 800 % 2] {
             assert_eq!(copies.remove(prefix), map.get(&prefix));
-            assert_eq!(map.remove(prefix), model.remove(&prefix).map(|(lease, _)| lease));
+            assert_eq!(
+                map.remove(prefix),
+                model.remove(&prefix).map(|(lease, _)| lease)
+            );
         } else {
             copies.insert(&lease);
             map.put(&lease, deadline);
             model.insert(prefix, (Arc::clone(&lease), deadline));
-            shared.push((map.share(prefix..=prefix, |_| true).next().unwrap(), Arc::clone(&lease)));
+            shared.push((
+                map.share(prefix..=prefix, |_| true).next().unwrap(),
+                Arc::clone(&lease),
+            ));
         }
-        assert_eq!(map.get_for_update(prefix).as_ref(), model.get(&prefix).map(|(lease, _)| lease));
-        assert_eq!(copies.get(other).map(|lease| lease.unpack()), map.get(&other));
+        assert_eq!(
+            map.get_for_update(prefix).as_ref(),
+            model.get(&prefix).map(|(lease, _)| lease)
+        );
+        assert_eq!(
+            copies.get(other).map(|lease| lease.unpack()),
+            map.get(&other)
+        );
         assert_eq!(map.len(), model.len());
         assert!(step % 100 != 0 || map.is_consistent());
 
         if prefix != other {
-            let bounds = (random.bound(prefix.min(other)), random.bound(prefix.max(other)));
+            let bounds = (
+                random.bound(prefix.min(other)),
+                random.bound(prefix.max(other)),
+            );
             assert!(
-                map.range(bounds).rev().map(|l| l.prefix).eq(model.range(bounds).rev().map(|(at, _)| *at))
+                map.range(bounds)
+                    .rev()
+                    .map(|l| l.prefix)
+                    .eq(model.range(bounds).rev().map(|(at, _)| *at))
             );
         }
 
-        let is_own = |l: &&Arc<Lease>| (l.binding.link, &l.binding.duid) == (binding.link, &binding.duid);
-        let mut own: Vec<_> = model.values().map(|(lease, _)| lease).filter(is_own).cloned().collect();
+        let is_own =
+            |l: &&Arc<Lease>| (l.binding.link, &l.binding.duid) == (binding.link, &binding.duid);
+        let mut own: Vec<_> = model
+            .values()
+            .map(|(lease, _)| lease)
+            .filter(is_own)
+            .cloned()
+            .collect();
         own.sort_by(|one, other| one.binding.cmp(&other.binding));
-        assert_eq!(map.of_client(binding.link, &binding.duid).collect::<Vec<_>>(), own);
+        assert_eq!(
+            map.of_client(binding.link, &binding.duid)
+                .collect::<Vec<_>>(),
+            own
+        );
         own.retain(|l| l.binding == *binding && l.state == LeaseState::Active);
         assert_eq!(map.active_of_binding(binding).collect::<Vec<_>>(), own);
 
-        let due = model.iter().map(|(prefix, (_, at))| (*at, *prefix)).min().filter(|(at, _)| *at <= now);
+        let due = model
+            .iter()
+            .map(|(prefix, (_, at))| (*at, *prefix))
+            .min()
+            .filter(|(at, _)| *at <= now);
         assert!(due.is_none_or(|(at, _)| map.earliest_timer().unwrap() <= at));
         assert_eq!(map.first_due(now), due);
         if let Some((_, prefix)) = due
@@ -124,6 +172,8 @@ fn agrees_with_a_plain_map() {
         }
     }
     assert!(
-        shared.iter().all(|(shared, lease)| shared.unpack() == *lease && shared.prefix() == lease.prefix)
+        shared
+            .iter()
+            .all(|(shared, lease)| shared.unpack() == *lease && shared.prefix() == lease.prefix)
     );
 }

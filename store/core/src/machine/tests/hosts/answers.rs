@@ -5,12 +5,21 @@ use crate::machine::{Command, Outcome};
 use leasehold_proto::v1::{self, HostChange};
 
 fn answer(name: &str, client: u8, at: u16) -> v1::Host {
-    v1::Host { answer: Some(Box::default()), ..host(name, client, at) }
+    v1::Host {
+        answer: Some(Box::default()),
+        ..host(name, client, at)
+    }
 }
 
 fn change(fx: &mut Fixture, remove: &[&str], put: Vec<v1::Host>) -> Vec<HostChange> {
     let remove = remove.iter().map(|name| (*name).to_owned()).collect();
-    match &fx.apply(vec![Command::ChangeAnswers(v1::ChangeAnswers { remove, put })]).outcomes[..] {
+    match &fx
+        .apply(vec![Command::ChangeAnswers(v1::ChangeAnswers {
+            remove,
+            put,
+        })])
+        .outcomes[..]
+    {
         [Outcome::Answers(results)] => results.iter().map(v1::HostResult::change).collect(),
         other => panic!("{other:?}"),
     }
@@ -27,14 +36,29 @@ fn an_answer_takes_nothing_from_another_host_or_answer() {
         answer("c", 5, OUTSIDE + 4),
     ];
     let (added, refused) = (HostChange::Added, HostChange::Refused);
-    assert_eq!(change(&mut fx, &["local"], answers), [refused, refused, added, refused]);
-    assert_eq!(*fx.machine.host_named("local").unwrap().fixed, [address(OUTSIDE)]);
+    assert_eq!(
+        change(&mut fx, &["local"], answers),
+        [refused, refused, added, refused]
+    );
+    assert_eq!(
+        *fx.machine.host_named("local").unwrap().fixed,
+        [address(OUTSIDE)]
+    );
 }
 
 #[test]
 fn a_host_evicts_the_answers_with_its_key_or_address() {
     let mut fx = Fixture::new();
-    change(&mut fx, &[], (1..=3).map(|n| answer(&format!("a{n}"), n, OUTSIDE + u16::from(n))).collect());
+    change(
+        &mut fx,
+        &[],
+        (1..=3)
+            .map(|n| answer(&format!("a{n}"), n, OUTSIDE + u16::from(n)))
+            .collect(),
+    );
     assert_eq!(fx.put(host("local", 1, OUTSIDE + 2)), Ok(HostChange::Added));
-    assert_eq!(["a1", "a2", "a3"].map(|name| fx.machine.host_named(name).is_some()), [false, false, true]);
+    assert_eq!(
+        ["a1", "a2", "a3"].map(|name| fx.machine.host_named(name).is_some()),
+        [false, false, true]
+    );
 }

@@ -20,14 +20,24 @@ fn with_owner() -> (Fixture, Epoch) {
 #[test]
 fn r10_a_reservation_waits_only_for_the_owner_of_its_range() {
     let (mut fx, a) = with_owner();
-    for (name, client, at) in [("owned", 1, INSIDE), ("unowned", 2, 0x1f), ("outside", 3, OUTSIDE)] {
+    for (name, client, at) in [
+        ("owned", 1, INSIDE),
+        ("unowned", 2, 0x1f),
+        ("outside", 3, OUTSIDE),
+    ] {
         fx.put(host(name, client, at)).unwrap();
     }
-    assert_eq!([INSIDE, 0x1f, OUTSIDE].map(|at| fx.access(at)), [Nobody, Open, Open].map(Some));
+    assert_eq!(
+        [INSIDE, 0x1f, OUTSIDE].map(|at| fx.access(at)),
+        [Nobody, Open, Open].map(Some)
+    );
     fx.acknowledge(a);
     assert_eq!(fx.access(INSIDE), Some(Open));
     assert_eq!(fx.reserved(INSIDE).bounds.to_wire(), (300_000, 600));
-    assert_eq!(fx.promise(a, address(INSIDE), 4).err(), Some(UpdateRefusal::NotGranted));
+    assert_eq!(
+        fx.promise(a, address(INSIDE), 4).err(),
+        Some(UpdateRefusal::NotGranted)
+    );
 }
 
 #[test]
@@ -49,7 +59,10 @@ fn r10_late_reported_lease_blocks_reservation_until_freed() {
     fx.acknowledge(a);
     assert_eq!(fx.obstacles(address(INSIDE)), ["lease 67060"]);
     fx.advance(67);
-    assert_eq!((fx.state(address(INSIDE)), fx.access(INSIDE)), (LeaseState::Expired, Some(Only(duid(2)))));
+    assert_eq!(
+        (fx.state(address(INSIDE)), fx.access(INSIDE)),
+        (LeaseState::Expired, Some(Only(duid(2))))
+    );
     fx.acknowledge(a);
     assert_eq!(fx.access(INSIDE), Some(Open));
 }
@@ -62,8 +75,15 @@ fn r10_a_client_does_not_wait_for_itself() {
     assert_eq!(fx.access(INSIDE), Some(Only(duid(1))));
     fx.report_now(a, Promise, INSIDE, 1);
     fx.advance_with(a, 120);
-    assert_eq!((fx.access(INSIDE), fx.fixed_state(INSIDE)), (Some(Open), LeaseState::Active));
-    fx.put(v1::Host { interface_id: "p".into(), ..host("printer", 1, INSIDE) }).unwrap();
+    assert_eq!(
+        (fx.access(INSIDE), fx.fixed_state(INSIDE)),
+        (Some(Open), LeaseState::Active)
+    );
+    fx.put(v1::Host {
+        interface_id: "p".into(),
+        ..host("printer", 1, INSIDE)
+    })
+    .unwrap();
     assert_eq!(fx.access(INSIDE), Some(Only(duid(1))));
     fx.report_now(a, Promise, INSIDE, 1);
     fx.acknowledge(a);
@@ -82,7 +102,11 @@ fn r10_another_host_waits_for_the_longest_promise() {
     assert_eq!(fx.obstacles(address(OUTSIDE)), ["lease 617600"]);
     assert_eq!(fx.changes_at(OUTSIDE, 617_600), Some(Open));
     fx.report_fixed(b, early);
-    assert_eq!(fx.reserved(OUTSIDE).lease, None, "a promise from before the wait changes nothing");
+    assert_eq!(
+        fx.reserved(OUTSIDE).lease,
+        None,
+        "a promise from before the wait changes nothing"
+    );
 }
 
 #[test]
@@ -110,9 +134,12 @@ fn r10_session_superseded_before_reservation_does_not_block_it() {
 
 #[test]
 fn r10_a_prefix_waits_for_an_overlapping_one_that_ends() {
-    let [wide, narrow] = ["2001:db9::/56", "2001:db9:0:10::/60"].map(|text| text.parse::<Prefix>().unwrap());
-    let router =
-        |client, prefix: Prefix| v1::Host { fixed: vec![prefix.into()], ..host("router", client, 0) };
+    let [wide, narrow] =
+        ["2001:db9::/56", "2001:db9:0:10::/60"].map(|text| text.parse::<Prefix>().unwrap());
+    let router = |client, prefix: Prefix| v1::Host {
+        fixed: vec![prefix.into()],
+        ..host("router", client, 0)
+    };
     for (old, new) in [(wide, narrow), (narrow, wide)] {
         let (mut fx, a, b) = serving(router(1, old));
         fx.put(router(2, new)).unwrap();
@@ -120,7 +147,11 @@ fn r10_a_prefix_waits_for_an_overlapping_one_that_ends() {
         assert_eq!(fx.obstacles(new), [format!("{old} 187394200")]);
         fx.acknowledge_all([a, b]);
         fx.advance(0);
-        let left: Vec<_> = fx.machine.reservations_above(None).map(|r| (r.prefix, &r.access)).collect();
+        let left: Vec<_> = fx
+            .machine
+            .reservations_above(None)
+            .map(|r| (r.prefix, &r.access))
+            .collect();
         assert_eq!(left, [(new, &Open)]);
     }
 }
@@ -131,7 +162,12 @@ fn r10_a_release_counts_only_for_its_client_and_if_no_partner_has_promised_since
     let (promise, release) = (fx.fixed(Promise, OUTSIDE, 1), fx.fixed(Release, OUTSIDE, 1));
     fx.report_now(b, Promise, OUTSIDE, 1);
     let renewed = fx.report_fixed(a, promise.clone());
-    assert!(!renewed.events.iter().any(|e| matches!(e.event, StoreEvent::Host(_))));
+    assert!(
+        !renewed
+            .events
+            .iter()
+            .any(|e| matches!(e.event, StoreEvent::Host(_)))
+    );
     fx.report_fixed(a, release);
     fx.report_now(a, Release, OUTSIDE, 2);
     assert_eq!(fx.fixed_state(OUTSIDE), LeaseState::Active);
@@ -153,7 +189,10 @@ fn r10_override_skips_lease_and_terminated_sessions_but_not_active_ones() {
     fx.report_now(b, Promise, OUTSIDE, 1);
     fx.open("b");
     fx.remove_host("printer").unwrap();
-    assert_eq!(fx.obstacles(address(OUTSIDE)), ["lease 607600", "a 907900", "b 907900"]);
+    assert_eq!(
+        fx.obstacles(address(OUTSIDE)),
+        ["lease 607600", "a 907900", "b 907900"]
+    );
     fx.apply(vec![Command::FreeLease(address(OUTSIDE))]);
     assert_eq!(fx.obstacles(address(OUTSIDE)), ["a 907900"]);
     fx.acknowledge(a);
@@ -172,8 +211,15 @@ fn r10_a_former_fixed_lease_is_not_adopted() {
         fx.acknowledge_all([a, b]);
         (0..ranges_after).for_each(|_| drop(fx.grant(a, 1)));
         assert_eq!(fx.access(INSIDE), None);
-        assert_eq!(fx.report(b, fx.update(Adopt, address(INSIDE), 1)).err(), Some(UpdateRefusal::NotAdopted));
-        assert_eq!(fx.report(b, fx.update(Adopt, address(INSIDE + 4), 2)).err(), None, "another range");
+        assert_eq!(
+            fx.report(b, fx.update(Adopt, address(INSIDE), 1)).err(),
+            Some(UpdateRefusal::NotAdopted)
+        );
+        assert_eq!(
+            fx.report(b, fx.update(Adopt, address(INSIDE + 4), 2)).err(),
+            None,
+            "another range"
+        );
     }
 }
 
@@ -183,7 +229,8 @@ fn r10_cancelled_reservation_waits_only_for_replaced_lease() {
     fx.promise(a, address(INSIDE), 2).unwrap();
     for (next_client, access) in [(3, None), (2, Some(Nobody))] {
         fx.put(host("printer", 1, INSIDE)).unwrap();
-        fx.promise(a, address(INSIDE + u16::from(next_client)), next_client).unwrap();
+        fx.promise(a, address(INSIDE + u16::from(next_client)), next_client)
+            .unwrap();
         fx.remove_host("printer").unwrap();
         fx.acknowledge(a);
         assert_eq!(fx.access(INSIDE), access);

@@ -28,11 +28,20 @@ fn duid(client: u8) -> Duid {
 
 fn host(name: &str, client: u8, at: u16) -> v1::Host {
     let (duid, fixed) = (duid(client).as_bytes().to_vec(), vec![address(at).into()]);
-    v1::Host { name: name.into(), duid, fixed, ..Default::default() }
+    v1::Host {
+        name: name.into(),
+        duid,
+        fixed,
+        ..Default::default()
+    }
 }
 
 fn port(name: &str, at: u16) -> v1::Host {
-    v1::Host { duid: Vec::new(), interface_id: name.into(), ..host(name, 0, at) }
+    v1::Host {
+        duid: Vec::new(),
+        interface_id: name.into(),
+        ..host(name, 0, at)
+    }
 }
 
 /// Two sessions that have acknowledged this host.
@@ -54,7 +63,10 @@ impl Fixture {
     }
 
     fn put(&mut self, host: v1::Host) -> Result<HostChange, String> {
-        self.edit(Command::PutHosts { hosts: vec![host], replace: true })
+        self.edit(Command::PutHosts {
+            hosts: vec![host],
+            replace: true,
+        })
     }
 
     fn remove_host(&mut self, name: &str) -> Result<HostChange, String> {
@@ -72,7 +84,9 @@ impl Fixture {
     }
 
     fn access(&self, at: u16) -> Option<Access> {
-        self.machine.reservation(address(at)).map(|reservation| reservation.access.clone())
+        self.machine
+            .reservation(address(at))
+            .map(|reservation| reservation.access.clone())
     }
 
     fn fixed_state(&self, at: u16) -> LeaseState {
@@ -96,7 +110,11 @@ impl Fixture {
     /// A fixed lease update from a fully caught-up session.
     fn fixed(&self, kind: UpdateKind, at: u16, client: u8) -> LeaseUpdate {
         let is_end = matches!(kind, UpdateKind::Release | UpdateKind::Decline);
-        let base_version = if is_end { self.index() } else { self.reserved(at).since };
+        let base_version = if is_end {
+            self.index()
+        } else {
+            self.reserved(at).since
+        };
         let valid = Lifetime::from_wire(VALID_SECS);
         let valid_until = self.now().after_lifetime(valid);
         LeaseUpdate {
@@ -125,7 +143,10 @@ impl Fixture {
         (0..remaining_ms % 1000).for_each(|_| self.tick());
         self.advance(remaining_ms / 1000);
         self.tick();
-        assert_eq!((self.access(at), self.machine.next_due()), (before, Some(self.now())));
+        assert_eq!(
+            (self.access(at), self.machine.next_due()),
+            (before, Some(self.now()))
+        );
         self.advance(0);
         self.access(at)
     }

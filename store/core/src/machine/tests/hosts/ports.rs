@@ -15,7 +15,11 @@ pub(super) fn claimed_by_another() -> (Fixture, Epoch, LeaseUpdate) {
     fx.report_now(a, Adopt, OUTSIDE, 1);
     fx.report_now(a, Promise, OUTSIDE, 1);
     fx.report_now(b, Adopt, OUTSIDE, 2);
-    assert_eq!(fx.access(OUTSIDE), Some(Only(duid(1))), "its lease is still valid");
+    assert_eq!(
+        fx.access(OUTSIDE),
+        Some(Only(duid(1))),
+        "its lease is still valid"
+    );
     fx.report_now(a, Release, OUTSIDE, 1);
     let unreported = fx.fixed(Promise, OUTSIDE, 1);
     fx.report_now(a, Adopt, OUTSIDE, 2);
@@ -29,7 +33,10 @@ fn r10_a_port_goes_to_the_next_client_when_all_have_acknowledged() {
     let (mut fx, b, _) = claimed_by_another();
     fx.report_now(b, Adopt, OUTSIDE, 3);
     fx.acknowledge(b);
-    assert_eq!((fx.access(OUTSIDE), &fx.reserved(OUTSIDE).lease), (Some(Only(duid(2))), &None));
+    assert_eq!(
+        (fx.access(OUTSIDE), &fx.reserved(OUTSIDE).lease),
+        (Some(Only(duid(2))), &None)
+    );
 }
 
 #[test]
@@ -65,7 +72,10 @@ fn r10_a_replacement_router_waits_visibly_and_one_override_suffices_after_a_cras
         fx.report_now(a, Adopt, OUTSIDE, 2);
         assert_eq!(fx.obstacles(address(OUTSIDE)), ["lease 607600"]);
     }
-    assert_eq!(fx.restarted().machine.contender_for(address(OUTSIDE)), Some(&duid(2)));
+    assert_eq!(
+        fx.restarted().machine.contender_for(address(OUTSIDE)),
+        Some(&duid(2))
+    );
     let b = fx.open("b");
     fx.apply(vec![Command::FreeLease(address(OUTSIDE))]);
     fx.acknowledge_all([a, b]);
@@ -82,7 +92,10 @@ fn r10_another_interfaces_claim_removes_only_an_expired_lease() {
         fx.advance(100);
         fx.acknowledge(a);
     });
-    assert!(!fx.machine.is_reservation_waiting(address(OUTSIDE)) && fx.reserved(OUTSIDE).lease.is_some());
+    assert!(
+        !fx.machine.is_reservation_waiting(address(OUTSIDE))
+            && fx.reserved(OUTSIDE).lease.is_some()
+    );
     fx.report_now(a, Adopt, OUTSIDE, 2);
     assert_eq!(fx.reserved(OUTSIDE).lease, None);
 }
@@ -92,10 +105,21 @@ fn format_3_records_neither_interfaces_nor_contenders() {
     for format in [3, 4] {
         let (mut fx, a, _) = serving(host("laptop", 1, OUTSIDE));
         let (mut batch, extra) = (fx.batch(a), LeaseExtra::with_interface(None, 7));
-        batch.fixed =
-            vec![LeaseUpdate { extra, ..fx.fixed(Promise, OUTSIDE, 1) }, fx.fixed(Adopt, OUTSIDE, 2)];
+        batch.fixed = vec![
+            LeaseUpdate {
+                extra,
+                ..fx.fixed(Promise, OUTSIDE, 1)
+            },
+            fx.fixed(Adopt, OUTSIDE, 2),
+        ];
         fx.apply_as(format, vec![Command::Session(batch.into())]);
         let has_interface = fx.reserved(OUTSIDE).lease.as_ref().unwrap().extra.is_some();
-        assert_eq!([has_interface, fx.machine.is_reservation_waiting(address(OUTSIDE))], [format == 4; 2]);
+        assert_eq!(
+            [
+                has_interface,
+                fx.machine.is_reservation_waiting(address(OUTSIDE))
+            ],
+            [format == 4; 2]
+        );
     }
 }

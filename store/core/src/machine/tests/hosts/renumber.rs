@@ -14,7 +14,11 @@ fn prefix(text: &str) -> Prefix {
 }
 
 fn by_suffix(name: &str, client: u8, suffix: &str) -> v1::Host {
-    v1::Host { fixed: Vec::new(), suffixes: vec![prefix(suffix).into()], ..host(name, client, 0) }
+    v1::Host {
+        fixed: Vec::new(),
+        suffixes: vec![prefix(suffix).into()],
+        ..host(name, client, 0)
+    }
 }
 
 /// A link with these prefixes, and one pool of /56 prefixes.
@@ -30,7 +34,14 @@ fn site(on_link: &[&str], block: &str) -> v1::Network {
 }
 
 fn reserved(fx: &Fixture, name: &str) -> Vec<String> {
-    fx.restarted().machine.host_named(name).unwrap().fixed.iter().map(ToString::to_string).collect()
+    fx.restarted()
+        .machine
+        .host_named(name)
+        .unwrap()
+        .fixed
+        .iter()
+        .map(ToString::to_string)
+        .collect()
 }
 
 #[test]
@@ -38,10 +49,16 @@ fn r10_suffixes_follow_the_link_and_old_addresses_wait_for_their_leases() {
     let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
     fx.report_now(a, Promise, OUTSIDE, 1);
     let hosts = vec![by_suffix("dns", 2, "::53")];
-    let new = v1::Network { hosts, ..site(&["2001:db8:2::/64", "fd00::/64"], "2001:db9::/48") };
+    let new = v1::Network {
+        hosts,
+        ..site(&["2001:db8:2::/64", "fd00::/64"], "2001:db9::/48")
+    };
     assert!(format!("{:?}", fx.machine.check_network(&new)).contains("the suffix ::100,"));
     fx.put(by_suffix("printer", 1, "::100")).unwrap();
-    assert_eq!((fx.access(OUTSIDE), fx.machine.check_network(&new)), (Some(Open), Ok(())));
+    assert_eq!(
+        (fx.access(OUTSIDE), fx.machine.check_network(&new)),
+        (Some(Open), Ok(()))
+    );
     assert_eq!(fx.machine.renumbered_hosts(&new).len(), 1);
     let mut fx = fx.restarted();
     fx.configure(&new);
@@ -59,29 +76,67 @@ fn r10_a_subnet_follows_its_pool_unless_it_would_not_fit_or_overlap() {
     let (mut fx, site) = (Fixture::new(), |block| site(&["2001:db8:1::/64"], block));
     fx.configure(&site("2001:db9::/48"));
     fx.put(by_suffix("router", 1, "0:0:0:f700::/56")).unwrap();
-    fx.put(v1::Host { fixed: vec![prefix("2001:dba:0:f710::/60").into()], ..host("other", 2, 0) }).unwrap();
-    for (block, reason) in [("2001:dba::/48", "for both host"), ("2001:db9::/52", "does not fit")] {
+    fx.put(v1::Host {
+        fixed: vec![prefix("2001:dba:0:f710::/60").into()],
+        ..host("other", 2, 0)
+    })
+    .unwrap();
+    for (block, reason) in [
+        ("2001:dba::/48", "for both host"),
+        ("2001:db9::/52", "does not fit"),
+    ] {
         let outcomes = fx.configure(&site(block)).outcomes;
-        assert!(matches!(&outcomes[0], Outcome::NetworkRefused(why) if format!("{why:?}").contains(reason)));
+        assert!(
+            matches!(&outcomes[0], Outcome::NetworkRefused(why) if format!("{why:?}").contains(reason))
+        );
     }
-    let auto = Some(v1::Auto { frontends: vec!["a".into(), "b".into()], ..Default::default() });
-    fx.configure(&v1::Network { auto, relationships: Vec::new(), ..site("2001:dbb::/48") });
+    let auto = Some(v1::Auto {
+        frontends: vec!["a".into(), "b".into()],
+        ..Default::default()
+    });
+    fx.configure(&v1::Network {
+        auto,
+        relationships: Vec::new(),
+        ..site("2001:dbb::/48")
+    });
     assert_eq!(reserved(&fx, "router"), ["2001:dbb:0:f700::/56"]);
 }
 
 #[test]
 fn an_inserted_pool_reports_the_hosts_that_it_moves_and_a_class_pool_moves_none() {
     let (mut fx, site) = (Fixture::new(), |block| site(&["2001:db8:1::/64"], block));
-    let mut wire =
-        v1::Network { hosts: vec![by_suffix("file", 2, "0:0:0:800::/56")], ..site("2001:db9::/48") };
+    let mut wire = v1::Network {
+        hosts: vec![by_suffix("file", 2, "0:0:0:800::/56")],
+        ..site("2001:db9::/48")
+    };
     fx.configure(&wire);
     fx.put(by_suffix("stored", 1, "0:0:0:700::/56")).unwrap();
-    wire.pools.insert(0, v1::Pool { name: "new".into(), ..site("2001:dba::/48").pools.remove(0) });
+    wire.pools.insert(
+        0,
+        v1::Pool {
+            name: "new".into(),
+            ..site("2001:dba::/48").pools.remove(0)
+        },
+    );
     wire.relationships[0].pools.push("new".into());
-    let moved: Vec<_> = fx.machine.renumbered_hosts(&wire).iter().map(|[_, after]| after.fixed[0]).collect();
-    assert_eq!(moved, ["2001:dba:0:700::/56", "2001:dba:0:800::/56"].map(prefix));
+    let moved: Vec<_> = fx
+        .machine
+        .renumbered_hosts(&wire)
+        .iter()
+        .map(|[_, after]| after.fixed[0])
+        .collect();
+    assert_eq!(
+        moved,
+        ["2001:dba:0:700::/56", "2001:dba:0:800::/56"].map(prefix)
+    );
     wire.classes.push(Default::default());
     wire.classes[0].name = "gold".into();
     wire.pools[0].classes.push("gold".into());
-    assert_eq!((fx.machine.check_network(&wire), fx.machine.renumbered_hosts(&wire).len()), (Ok(()), 0));
+    assert_eq!(
+        (
+            fx.machine.check_network(&wire),
+            fx.machine.renumbered_hosts(&wire).len()
+        ),
+        (Ok(()), 0)
+    );
 }
