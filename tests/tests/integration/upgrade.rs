@@ -351,7 +351,19 @@ fn recover_released(from: Release, disaster: Disaster) {
     for name in STORES {
         cluster.set_program(name, &binary()).unwrap();
     }
-    println!("{}", disaster.recover(&mut cluster).unwrap());
+    let report = disaster.recover(&mut cluster).unwrap().to_string();
+    let has_handover = from > Release::First;
+    assert_eq!(
+        report.contains("will be handed over by fe-a, fe-b"),
+        has_handover,
+        "{report}"
+    );
+    assert_eq!(
+        report.contains("0.1.0 cannot hand over"),
+        !has_handover,
+        "{report}"
+    );
+
     cluster
         .wait_until("the frontends to join", TIMEOUT, |cluster| {
             let sessions = cluster.frontends().map_err(|error| error.to_string())?;

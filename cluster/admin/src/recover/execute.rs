@@ -47,7 +47,8 @@ pub(super) async fn run(
             let frontends = survey
                 .frontends()
                 .into_iter()
-                .filter_map(|(name, session)| session.map(|_| name));
+                .filter_map(|(name, session)| session.map(|_| name))
+                .filter(|name| !survey.lacks_handover(name));
             (resumed(survey, plan, cluster_id), frontends.collect())
         }
         &Plan::NewCluster { incarnation } => (

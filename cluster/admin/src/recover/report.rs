@@ -246,7 +246,7 @@ impl Report {
                             .into(),
                     );
                 }
-                lines.extend(losses(restore, source, options));
+                lines.extend(losses(survey, restore, source, options));
                 if source.is_none()
                     && survey
                         .frontends()
@@ -289,7 +289,12 @@ impl Report {
     }
 }
 
-fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<String> {
+fn losses(
+    survey: &Survey,
+    restore: &Restore,
+    source: Option<&Source>,
+    options: &Options,
+) -> Vec<String> {
     let Restore {
         survivors,
         missing,
@@ -346,6 +351,15 @@ fn losses(restore: &Restore, source: Option<&Source>, options: &Options) -> Vec<
     };
     lines.push(format!("Lost: {lost}"));
     lines.push("Any API tokens and join tokens must be created again.".to_owned());
+
+    let (too_old, missing): (Vec<_>, Vec<_>) =
+        missing.iter().partition(|name| survey.lacks_handover(name));
+    if !too_old.is_empty() {
+        lines.push(format!(
+            "Also lost: any leases known only to {}, because release 0.1.0 cannot hand over leases.",
+            list(too_old)
+        ));
+    }
     if !missing.is_empty() {
         lines.push(format!(
             "Also lost: any leases known only to {}. If a frontend is merely disconnected, reconnect it without \

@@ -392,6 +392,8 @@ impl Restore {
             self.survivors.extend(leader.connected_frontends().cloned());
             is_complete &= self.lost.is_some();
         }
+        self.survivors.retain(|name| !survey.lacks_handover(name));
+
         let expected = if expected.0 == 0 {
             frontends.keys().cloned().collect()
         } else {

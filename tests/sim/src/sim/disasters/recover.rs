@@ -147,6 +147,7 @@ impl World {
             let hello = v1::Hello {
                 frontend: frontend.to_string(),
                 previous,
+                knows_hosts: true,
                 ..Default::default()
             };
             v1::SeenHello {
