@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-env-changed=ROCKSDB_LIB_DIR");
     // `cargo install --git` does not read .cargo/config.toml. Then librocksdb-sys compiles RocksDB itself.
     if env::var_os("ROCKSDB_LIB_DIR").is_none() {

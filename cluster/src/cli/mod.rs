@@ -41,7 +41,7 @@ impl CommandFactory for Cli {
 }
 
 #[derive(Debug, Parser)]
-#[command(name = "leasehold", version, about = "A highly available DHCPv6 service", after_help = EXIT_CODES_HELP)]
+#[command(name = "leasehold", version = env!("LEASEHOLD_VERSION"), about = "A highly available DHCPv6 service", after_help = EXIT_CODES_HELP)]
 enum Command {
     /// Create the certificates and configuration files for a new cluster.
     Init(InitCommand),

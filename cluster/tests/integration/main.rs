@@ -7,4 +7,5 @@
 mod admin_hosts;
 mod import;
 mod unread_output;
+mod version;
 mod warnings;
