@@ -1,9 +1,9 @@
 //! Generates the certificates, node files and admin profile of a loopback cluster, using free ports.
 
-use std::net::{Ipv6Addr, SocketAddrV6, TcpListener, UdpSocket};
-use std::ops::Range;
+use std::fs::File;
+use std::io::Write as _;
+use std::net::SocketAddrV6;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use leasehold_admin::certs::{CertificateAuthority, CertsError, Validity};
 use leasehold_config::{ConfigErrors, SOCKET_PATH_MAX};
@@ -11,6 +11,7 @@ use leasehold_proto_grpc::identity::Role;
 use leasehold_proto_grpc::signer::hosts_of;
 use leasehold_proto_grpc::tls::TlsError;
 
+use super::ports::{NoFreePort, free_address};
 use super::{NodeFiles, Security};
 
 /// The cluster's name in certificates and files.
@@ -39,8 +40,8 @@ pub enum LayoutError {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error("no free port on [::1]: {0}; check that IPv6 is enabled on the loopback interface")]
-    Port(std::io::Error),
+    #[error(transparent)]
+    Port(#[from] NoFreePort),
     #[error(transparent)]
     Certificates(#[from] CertsError),
     /// A configuration file or a network file has errors.
@@ -104,18 +105,26 @@ impl Layout {
         Ok(layout)
     }
 
-    /// Rewrites the store nodes' files with `[http]` as their last table, and returns its addresses. This is not the
-    /// default because released versions refuse that table.
+    /// Appends `[http]` to the store nodes' files, and returns its addresses. This is not the default
+    /// because early releases refuse that table.
     pub fn enable_http(&self) -> Result<Vec<SocketAddrV6>, LayoutError> {
-        let enable = |(name, address): &(String, SocketAddrV6)| {
-            let http = free_address()?;
-            let text = format!(
-                "{}\n[http]\nlisten = \"{http}\"\n",
-                self.files.store(name, *address, "")
-            );
-            self.write(&self.config_file(name), &text).map(|()| http)
-        };
-        self.files.stores.iter().map(enable).collect()
+        let mut addresses = Vec::new();
+        for (name, _) in &self.files.stores {
+            let address = free_address()?;
+            self.append_config(name, &format!("[http]\nlisten = \"{address}\""))?;
+            addresses.push(address);
+        }
+        Ok(addresses)
+    }
+
+    /// Appends TOML to the configuration file of a process.
+    pub fn append_config(&self, name: &str, text: &str) -> Result<(), LayoutError> {
+        let path = self.config_file(name);
+        File::options()
+            .append(true)
+            .open(&path)
+            .and_then(|mut file| writeln!(file, "\n{text}"))
+            .map_err(|source| LayoutError::File { path, source })
     }
 
     /// The name and listen address of each store node.
@@ -219,30 +228,4 @@ impl Layout {
         };
         self.files.frontend(name, Some(address), &socket)
     }
-}
-
-/// Returns a loopback address whose TCP and UDP ports are currently free.
-///
-/// The port is below Linux's ephemeral range, so the kernel does not assign it to another socket while its node is
-/// stopped. Successive calls return different ports.
-///
-/// # Errors
-///
-/// Fails if no port can be bound.
-pub fn free_address() -> Result<SocketAddrV6, LayoutError> {
-    const PORTS: Range<u16> = 10_000..29_000;
-    static TRIED: AtomicUsize = AtomicUsize::new(0);
-    // Spread out the starting ports of processes with consecutive PIDs.
-    let start = (std::process::id() as usize % PORTS.len()) * 7919;
-    let mut last_error = std::io::ErrorKind::AddrInUse.into();
-    for _ in 0..1000 {
-        let offset = (start + TRIED.fetch_add(1, Ordering::Relaxed)) % PORTS.len();
-        let port = PORTS.start + u16::try_from(offset).unwrap_or(0);
-        let address = SocketAddrV6::new(Ipv6Addr::LOCALHOST, port, 0, 0);
-        match TcpListener::bind(address).and_then(|_| UdpSocket::bind(address)) {
-            Ok(_) => return Ok(address),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(LayoutError::Port(last_error))
 }

@@ -5,6 +5,7 @@
 
 mod layout;
 mod node_files;
+mod ports;
 mod queries;
 
 use std::fs::File;
@@ -15,8 +16,9 @@ use std::time::{Duration, Instant};
 use leasehold_client::StoreAccess;
 use leasehold_config::AdminProfile;
 
-pub use layout::{Layout, LayoutError, Options, free_address};
+pub use layout::{Layout, LayoutError, Options};
 pub use node_files::{NodeFiles, Security};
+pub use ports::{NoFreePort, free_address};
 
 /// An error while starting or controlling a local cluster.
 #[derive(Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use leasehold_proto::v1;
 use super::layout::LayoutError;
 use super::{LocalCluster, LocalError, POLL_INTERVAL};
 
-const STORE_TIMEOUT: Duration = Duration::from_secs(30);
+const STORE_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl LocalCluster {
     /// Retries `request` until it succeeds.
