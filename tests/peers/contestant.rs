@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use clap::ValueEnum;
-use leasehold_tests::cluster::binary;
+use leasehold_tests::cluster::{Timeouts, binary};
 use leasehold_tests::debian;
 use leasehold_tests::disasters::Stores as _;
 use leasehold_tests::interop::{Deployment, ExtraConfig, Setup};
@@ -185,6 +185,7 @@ impl Contestant {
             extra,
             frontends: self.sides(),
             program,
+            timeouts: Timeouts::Default,
             ..Setup::default()
         }
     }

@@ -1,7 +1,9 @@
-//! A cluster of real processes on loopback for the process tests, with an ordinary network and clients behind a relay.
+//! The fixture of the process tests: a cluster on loopback, with an ordinary network and clients
+//! behind a relay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddrV6};
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
@@ -17,6 +19,26 @@ pub const LINK_ADDRESS: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, 1
 
 /// How long tests wait for something that must happen. It leaves room for retransmissions on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How quickly the store nodes of a test give up on their leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timeouts {
+    /// For functional tests, which share the machine. Waiting for a CPU must not cause an election.
+    Generous,
+    /// As in production, for timing and durability tests and for benchmarks.
+    Default,
+}
+
+impl Timeouts {
+    /// The text to append to a store node's file.
+    #[must_use]
+    pub fn table(self) -> &'static str {
+        match self {
+            Self::Generous => "\n[raft]\nsilence = \"3s\"\n",
+            Self::Default => "",
+        }
+    }
+}
 
 /// One link with addresses and prefixes, `fe-a` and `fe-b` as partners, hot standby.
 pub const NETWORK: &str = r#"
@@ -114,6 +136,16 @@ impl Drop for KillOnDrop {
 /// If the files cannot be written.
 #[must_use]
 pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::TempDir) {
+    lay_out_with(Timeouts::Generous, stores, frontends)
+}
+
+/// Like [`lay_out`], with a choice of timeouts.
+#[must_use]
+pub fn lay_out_with(
+    timeouts: Timeouts,
+    stores: usize,
+    frontends: &[&str],
+) -> (LocalCluster, tempfile::TempDir) {
     let dir = tempfile::Builder::new()
         .prefix("leasehold-test-")
         .tempdir()
@@ -124,7 +156,37 @@ pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::Te
         stores,
         frontends: frontends.iter().map(|name| (*name).to_owned()).collect(),
     };
-    (LocalCluster::create(options).expect("the layout"), dir)
+    let cluster = LocalCluster::create(options).expect("the layout");
+
+    let layout = cluster.layout();
+    for (name, _) in layout.stores() {
+        layout
+            .append_config(name, timeouts.table())
+            .expect("the node file");
+    }
+    (cluster, dir)
+}
+
+/// Makes every process start through `wrapper`, a shell command that executes its arguments.
+///
+/// # Panics
+///
+/// If the script cannot be written.
+pub fn wrap_processes(cluster: &mut LocalCluster, wrapper: &str) {
+    let layout = cluster.layout();
+    let script = layout.dir().join("wrapper");
+    let text = format!(
+        "#!/bin/sh\nexec {wrapper} '{}' \"$@\"\n",
+        binary().display()
+    );
+    layout.write(&script, &text).expect("the script");
+    std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).expect("its mode");
+
+    for (name, _) in [layout.stores(), layout.frontends()].concat() {
+        cluster
+            .set_program(&name, &script)
+            .expect("a process of the layout");
+    }
 }
 
 /// Three store nodes and two frontends, configured and serving.
@@ -133,7 +195,13 @@ pub fn lay_out(stores: usize, frontends: &[&str]) -> (LocalCluster, tempfile::Te
 /// When they do not come up.
 #[must_use]
 pub fn start_serving() -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
+    start_serving_with(Timeouts::Generous)
+}
+
+/// Like [`start_serving`], with a choice of timeouts.
+#[must_use]
+pub fn start_serving_with(timeouts: Timeouts) -> (LocalCluster, tempfile::TempDir) {
+    let (mut cluster, dir) = lay_out_with(timeouts, 3, &["fe-a", "fe-b"]);
     cluster.start_all().expect("processes");
     configure(&mut cluster);
     (cluster, dir)

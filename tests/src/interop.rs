@@ -17,16 +17,13 @@ use anyhow::{Context as _, Result, ensure};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::cluster::binary;
+use crate::cluster::{TIMEOUT, Timeouts, binary};
 use crate::disasters::Stores;
 use crate::netns::{Lab, Node, Proc, Side};
 pub(crate) use admin::{apply_first_network, run_admin};
 pub(crate) use layout::write_toml;
 use layout::{SIDES, STORES, write_files};
 pub use layout::{ServerConfig, cluster_dir, name_of};
-
-/// How long processes may take to start and to elect a leader.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An infinite lifetime in a [`Setup`].
 pub const INFINITE: u64 = u64::MAX;
@@ -47,6 +44,7 @@ pub struct Setup {
     /// Per-node command prefixes. Each wrapper must `exec` the binary.
     pub wrappers: Vec<(Node, Vec<OsString>)>,
     pub extra: ExtraConfig,
+    pub timeouts: Timeouts,
     /// The frontends that run.
     pub frontends: &'static [Side],
     /// Overrides the binary for store nodes and frontends.
@@ -72,6 +70,7 @@ impl Default for Setup {
             network: None,
             wrappers: Vec::new(),
             extra: ExtraConfig::default(),
+            timeouts: Timeouts::Generous,
             frontends: &SIDES,
             program: None,
         }

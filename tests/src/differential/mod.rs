@@ -16,17 +16,13 @@ pub mod scripts;
 pub mod site;
 pub mod verdicts;
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result};
 
+use crate::cluster::TIMEOUT;
 use crate::netns::{Lab, Proc, Side, wait_until};
 use conversation::{Conversation, Sockets, Step};
 pub use kea::Release;
 use scripts::{Group, Script};
-
-/// Startup timeout.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server in its lab, ready to answer.
 #[derive(Debug)]

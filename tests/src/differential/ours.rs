@@ -3,16 +3,14 @@
 //! They are connected in plain text over that namespace's loopback, since other tests cover failover and certificates.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use leasehold_load::local::{NodeFiles, Security};
 
-use crate::cluster::binary;
+use crate::cluster::{TIMEOUT, binary};
 use crate::interop::{apply_first_network, run_admin, write_toml};
 use crate::netns::{Lab, Node, Proc, Side, wait_until};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const NODE: Node = Node::Frontend(Side::A);
 
 /// Starts both processes, applies the network and waits until the frontend owns a range of every pool. `link` is

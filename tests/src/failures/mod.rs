@@ -3,7 +3,7 @@
 //! [`site`] is a cluster with generated load and real clients, [`runner`] injects one failure and checks the result,
 //! [`checker`] analyses the traffic, [`table`] records results, [`delay`] adds latency to the store connection, and
 //! [`nemesis`] injects random faults from a seed. The scenarios are in `timing/failures.rs` and
-//! `on_demand/latency.rs`. The invariants of [`netns`](crate::netns) apply, and every wait has a timeout. The
+//! `timing/latency.rs`. The invariants of [`netns`](crate::netns) apply, and every wait has a timeout. The
 //! cluster's own lease list is not trusted, but compared with the captured Replies.
 
 mod assignments;

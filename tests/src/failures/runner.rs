@@ -4,7 +4,7 @@
 //! every client is answered, including the real client programs. The result is a [`Line`] of the table.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use leasehold_load::Outcome;
@@ -23,9 +23,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for a real client's next extension: T1, plus a retransmission after about 10 s.
 const REAL_CLIENT_TIMEOUT: Duration = Duration::from_secs(PREFERRED_SECS + 15);
 
-/// A larger difference between the wall clock and the monotonic clock means that the machine was paused.
-const PAUSE_MIN: Duration = Duration::from_secs(1);
-
 /// One failure, and how long clients may have to wait because of it.
 #[derive(Debug)]
 pub struct Failure {
@@ -42,9 +39,6 @@ pub struct Failure {
 /// Injects a failure into a new site and checks the result. `inject` returns the table's note once the failure is
 /// over.
 ///
-/// Waits are measured by the capture's wall-clock timestamps, so they include the time for which a host pauses this
-/// virtual machine. Such a run is repeated once, unless a lease was lost or assigned twice.
-///
 /// # Errors
 ///
 /// If a check fails or the test cannot run.
@@ -53,27 +47,7 @@ pub fn run_failure(
     setup: impl Fn(&Lab) -> Result<Setup>,
     inject: impl Fn(&mut Site<'_>) -> Result<String>,
 ) -> Result<()> {
-    let (wall, monotonic) = (now()?, Instant::now());
-    let first = run_once(failure, &setup, &inject)?;
-    let pause = now()?.saturating_sub(wall).abs_diff(monotonic.elapsed());
-    if let (Err(error), true) = (&first, pause >= PAUSE_MIN) {
-        eprintln!(
-            "repeating {}, because the machine was paused for {pause:?}: {error}",
-            failure.test
-        );
-        return run_once(failure, &setup, &inject)?;
-    }
-    first
-}
-
-/// The inner result says whether the clients were served in time. All other faults are in the outer one.
-fn run_once(
-    failure: &Failure,
-    setup: impl Fn(&Lab) -> Result<Setup>,
-    inject: impl Fn(&mut Site<'_>) -> Result<String>,
-) -> Result<Result<()>> {
-    let mut is_safe = false;
-    let result = in_lab(failure.test, |lab| {
+    in_lab(failure.test, |lab| {
         let mut site = Site::start(lab, setup(lab)?, Workload::default())?;
         let before = site.wait_steady()?;
         let baselines = client_baselines(&site)?;
@@ -87,10 +61,9 @@ fn run_once(
         for outcome in &outcomes {
             ensure!(outcome.report.passed, "wrong answers: {}", outcome.report);
         }
-        is_safe = true;
+
         check_service(failure, &outcomes, &line)
-    });
-    if is_safe { Ok(result) } else { result.map(Ok) }
+    })
 }
 
 /// Each real client's event count and leases.

@@ -14,6 +14,7 @@ use leasehold_load::{Outcome, Plan, Run, Target};
 use leasehold_proto::types::Prefix;
 
 use super::checker::TrafficChecker;
+use crate::cluster::Timeouts;
 use crate::interop::{Deployment, Setup};
 use crate::netns::{
     Capture, ClientMode, Dhclient, Dhcpcd, Lab, Node, Place, ScriptedClient, wait_until,
@@ -70,6 +71,7 @@ pub fn setup() -> Setup {
     Setup {
         preferred_secs: PREFERRED_SECS,
         valid_secs: VALID_SECS,
+        timeouts: Timeouts::Default,
         ..Setup::default()
     }
 }

@@ -134,7 +134,7 @@ pub(super) fn write_files(lab: &Lab, dir: &Path, setup: &Setup) -> Result<()> {
         write_toml(
             dir,
             name,
-            &(files.store(name, *address, "") + &setup.extra.store),
+            &(files.store(name, *address, "") + &setup.extra.store + setup.timeouts.table()),
         )?;
         let only_this_node = NodeFiles {
             stores: vec![(name.clone(), *address)],

@@ -16,9 +16,6 @@ use crate::site::{
 #[test]
 fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     let (mut cluster, dir) = start_serving();
-    // If one partner is slow, both may assign a lease to a new client (R9). The second lease can be reported late, and
-    // is released at a later renewal. With a single frontend, the set of leases is final once all are committed.
-    cluster.stop("fe-b", TIMEOUT).unwrap();
     let renewers = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(300))).unwrap();
     until(&mut cluster, "the leases of the renewing clients", |_| {
         let assigned = renewers.snapshot().leases_given;
@@ -30,8 +27,7 @@ fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     });
     wait_for_renewals(&renewers, 100);
     obtain_leases(&mut cluster, 3000, 3);
-    cluster.start("fe-b").unwrap();
-    cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+
     // Each renewing client has an address and a prefix.
     let expected: usize = 2 * 100 + 3000;
     let before = cluster.wait_until("all leases in the store", TIMEOUT, |cluster| {

@@ -7,11 +7,10 @@ use std::time::Duration;
 use leasehold_frontend::process::status_socket::BudgetView;
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
-use leasehold_tests::cluster::{NETWORK, binary, lay_out, new_client_plan, start_serving};
+use leasehold_tests::cluster::{NETWORK, TIMEOUT, binary, lay_out, new_client_plan, start_serving};
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command. Returns its exit code and its output, or its error message.
 fn frontend_status(socket: &Path, args: &[&str]) -> (Option<i32>, String) {
@@ -172,7 +171,7 @@ fn fo_904_fo_911_budget_shrinks_per_client_during_store_outage_and_recovers() {
     wait_for_budgets(&mut cluster, "the restarted frontend's budget", |all| {
         all.iter().all(|b| b.store.in_reach)
     });
-    cluster.stop("fe-b", Duration::from_secs(10)).unwrap();
+    cluster.stop("fe-b", TIMEOUT).unwrap();
     assert!(!socket.exists(), "a clean stop removes the socket");
 }
 

@@ -7,14 +7,13 @@ use anyhow::{Context as _, Result, ensure};
 use leasehold_load::message::ClientDuid;
 use leasehold_load::{Plan, Run, Target};
 use leasehold_proto::types::{Duid, Prefix};
-use leasehold_tests::cluster::{LINK_ADDRESS, binary, servers, start_serving};
+use leasehold_tests::cluster::{LINK_ADDRESS, TIMEOUT, binary, servers, start_serving};
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use leasehold_tests::released::{admin, json};
 
 const A: Node = Node::Frontend(Side::A);
 const B: Node = Node::Frontend(Side::B);
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The printer is the first client of this run of the load generator.
 const PRINTER: u32 = 7;
 

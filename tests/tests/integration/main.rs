@@ -1,7 +1,7 @@
 //! Integration tests with real processes.
 //!
-//! `make test` runs those that need only loopback. The others are ignored with a reason, and
-//! `make test-system` runs them. See CONTRIBUTING.md.
+//! `make test` runs those that are not ignored. Each of the others names its suite; see
+//! CONTRIBUTING.md.
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -12,12 +12,11 @@ mod budget;
 mod certificates;
 mod clients;
 mod command_line;
-mod crashes;
 mod data_loss;
 mod demo;
 mod disasters;
-mod disks;
 mod doctor;
+mod durability;
 mod history;
 mod hooks;
 mod hosts;
@@ -27,7 +26,6 @@ mod lines;
 mod lookups;
 mod membership;
 mod monitoring;
-mod on_demand;
 mod options_only;
 mod process;
 mod reference;
@@ -36,7 +34,6 @@ mod restore;
 mod reverted;
 mod rotation;
 mod site;
-mod slow_followers;
 mod system;
 mod terminal;
 mod timing;

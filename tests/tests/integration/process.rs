@@ -1,16 +1,16 @@
-//! Real processes on loopback: `kill -9` of each kind of node under load, restarts, and nodes that must refuse to
+//! Real processes on loopback: `kill -9` of a frontend under load, restarts, and nodes that must refuse to
 //! start.
 //!
 //! Leases are checked by the load generator, from the Replies, and against the store's final list.
 
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use leasehold_load::Run;
-use leasehold_load::local::free_address;
+use leasehold_load::local::{LocalCluster, free_address};
 use leasehold_tests::cluster::{
-    binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan, renewal_plan,
-    start_serving, under_load, under_load_with, wait_for_elapsed, wait_for_leases,
+    TIMEOUT, binary, configure, expect_all_committed, expect_clean, lay_out, new_client_plan,
+    renewal_plan, start_serving, under_load_with, wait_for_elapsed, wait_for_leases,
 };
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -52,57 +52,11 @@ fn fo_107_kill_9_of_the_serving_frontend_and_its_return() {
 }
 
 #[test]
-fn fo_212_kill_9_of_the_store_leader() {
-    let (mut cluster, _dir) = start_serving();
-    under_load(&mut cluster, "store leader killed", |cluster, run| {
-        let leader = cluster.leader().unwrap();
-        cluster.kill(&leader).unwrap();
-        wait_for_leases(run, 100);
-        let now = cluster.leader().unwrap();
-        assert_ne!(leader, now);
-        cluster.start(&leader).unwrap();
-    });
-}
-
-#[test]
-fn fo_214_kill_9_of_the_whole_store_loses_nothing_committed() {
-    let (mut cluster, _dir) = start_serving();
-    under_load(&mut cluster, "all store nodes killed", |cluster, run| {
-        for name in ["store-1", "store-2", "store-3"] {
-            cluster.kill(name).unwrap();
-        }
-        // FO-911: new leases are assigned during the outage.
-        wait_for_leases(run, 100);
-        cluster.start_all().unwrap();
-    });
-}
-
-#[test]
-fn fo_913_kill_9_of_a_store_follower() {
-    let (mut cluster, _dir) = start_serving();
-    under_load(&mut cluster, "store follower killed", |cluster, run| {
-        let leader = cluster.leader().unwrap();
-        let follower = ["store-1", "store-2", "store-3"]
-            .into_iter()
-            .find(|n| *n != leader)
-            .unwrap();
-        cluster.kill(follower).unwrap();
-        wait_for_leases(run, 100);
-        cluster.start(follower).unwrap();
-    });
-}
-
-#[test]
 fn r4_clean_stop_returns_all_ranges() {
     let (mut cluster, _dir) = start_serving();
     let run = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(8))).unwrap();
     wait_for_elapsed(&run, 3000);
-    assert!(
-        cluster
-            .stop("fe-a", Duration::from_secs(10))
-            .unwrap()
-            .success()
-    );
+    assert!(cluster.stop("fe-a", TIMEOUT).unwrap().success());
     let outcome = run.join().unwrap();
     expect_clean("clean stop", &outcome);
     let stopped: Vec<_> = cluster
@@ -127,16 +81,12 @@ fn frontend_logs_missing_store_and_serves_once_it_is_up() {
     cluster.start("fe-a").unwrap();
     let log = cluster.layout().log_file("fe-a");
     cluster
-        .wait_until(
-            "the missing store to be logged",
-            Duration::from_secs(10),
-            |_| {
-                Ok(std::fs::read_to_string(&log)
-                    .unwrap_or_default()
-                    .contains("store")
-                    .then_some(()))
-            },
-        )
+        .wait_until("the missing store to be logged", TIMEOUT, |_| {
+            Ok(std::fs::read_to_string(&log)
+                .unwrap_or_default()
+                .contains("store")
+                .then_some(()))
+        })
         .unwrap();
     cluster.start_all().unwrap();
     configure(&mut cluster);
@@ -172,7 +122,7 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
         .spawn()
         .unwrap();
     let first_log = cluster.layout().log_file("fe-a");
-    let logged = cluster.wait_until("the takeover to be logged", Duration::from_secs(15), |_| {
+    let logged = cluster.wait_until("the takeover to be logged", TIMEOUT, |_| {
         let first = std::fs::read_to_string(&first_log).unwrap_or_default();
         let second = std::fs::read_to_string(&log).unwrap_or_default();
         let both = first.contains("another process has taken the name fe-a")
@@ -188,7 +138,7 @@ fn r6_fo_914_a_second_frontend_with_the_same_id_supersedes_the_first_until_it_st
     logged.unwrap();
     assert!(ended.success());
     cluster
-        .wait_until("the recovery to be logged", Duration::from_secs(30), |_| {
+        .wait_until("the recovery to be logged", TIMEOUT, |_| {
             let first = std::fs::read_to_string(&first_log).unwrap_or_default();
             Ok(first
                 .contains("the other process named fe-a has stopped serving")
@@ -212,7 +162,8 @@ fn run_until_exit(arguments: &[&str]) -> (Option<i32>, String) {
         .stderr(out.reopen().unwrap())
         .spawn()
         .unwrap();
-    for _ in 0..1500 {
+    let started = Instant::now();
+    while started.elapsed() < TIMEOUT {
         if let Some(status) = child.try_wait().unwrap() {
             return (status.code(), std::fs::read_to_string(out.path()).unwrap());
         }
@@ -320,5 +271,43 @@ fn configuration_errors_name_file_line_and_field() {
     assert!(
         output.contains("bad.toml:5") && output.contains("listen"),
         "{output}"
+    );
+}
+
+/// Starts a node while `hold` occupies its port or data directory, as a previous process would.
+fn start_while_occupied(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, expected: &str) {
+    let (mut cluster, _dir) = lay_out(1, &[]);
+    let held = hold(&cluster);
+    cluster.start_all().unwrap();
+    let file = cluster.layout().log_file("store-1");
+    let log = cluster
+        .wait_until(expected, TIMEOUT, |_| {
+            let log = std::fs::read_to_string(&file).unwrap();
+            Ok(log.contains(expected).then_some(log))
+        })
+        .unwrap();
+
+    drop(held);
+    assert_eq!(cluster.leader().unwrap(), "store-1");
+    assert!(log.contains("waiting up to 10 s"), "{log}");
+}
+
+#[test]
+fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
+    start_while_occupied(
+        |cluster| Box::new(std::net::TcpListener::bind(cluster.layout().stores()[0].1).unwrap()),
+        "the port is in use",
+    );
+}
+
+#[test]
+fn fo_913_a_node_waits_for_the_data_dir_of_its_predecessor() {
+    use leasehold_store_raft::rocks::{DataDir, DiskLimits, LogDb};
+    start_while_occupied(
+        |cluster| {
+            let dir = DataDir::open(&cluster.layout().data_dir("store-1")).unwrap();
+            Box::new(LogDb::open(&dir.log(), &DiskLimits::default()).unwrap())
+        },
+        "data directory is in use by another process",
     );
 }

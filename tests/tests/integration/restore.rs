@@ -72,11 +72,7 @@ fn fo_907_existing_and_new_clients_are_served_after_restore_and_handover() {
             .then_some(()))
     };
     cluster
-        .wait_until(
-            "the second incarnation",
-            Duration::from_secs(30),
-            is_restored,
-        )
+        .wait_until("the second incarnation", TIMEOUT, is_restored)
         .unwrap();
     cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
     let after = active_leases(&mut cluster);

@@ -8,20 +8,16 @@ use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Outcome, Plan, Run};
+pub(crate) use leasehold_tests::cluster::TIMEOUT;
 use leasehold_tests::cluster::{binary, expect_all_committed, expect_clean, new_client_plan};
 use leasehold_tests::released;
 use serde_json::Value;
 
 pub(crate) const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Appends a TOML table to a node file.
 pub(crate) fn append_config(cluster: &LocalCluster, name: &str, table: &str) {
-    let mut file = std::fs::File::options()
-        .append(true)
-        .open(cluster.layout().config_file(name))
-        .unwrap();
-    writeln!(file, "\n{table}").unwrap();
+    cluster.layout().append_config(name, table).unwrap();
 }
 
 /// Enables a process's metrics endpoint and returns its address.
@@ -80,6 +76,8 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
     };
     let run = Run::start(Plan {
         duration: TIMEOUT,
+        // Clients that outrun a busy frontend retransmit, and may get a second lease from its partner.
+        in_flight: Some(32),
         ..plan
     })
     .unwrap();

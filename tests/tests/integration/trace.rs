@@ -7,11 +7,8 @@ use std::time::Duration;
 
 use leasehold_load::Run;
 use leasehold_load::message::ClientDuid;
-use leasehold_tests::cluster::{binary, renewal_plan, start_serving};
+use leasehold_tests::cluster::{TIMEOUT, binary, renewal_plan, start_serving};
 use serde_json::Value;
-
-/// How long to wait for a line. This is enough on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running trace. It is ended when this value is dropped.
 struct Tracer {

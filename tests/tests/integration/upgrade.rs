@@ -8,7 +8,7 @@ use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
 use leasehold_proto::v1;
 use leasehold_tests::cluster::{
-    LINK_ADDRESS, NETWORK, binary, configure, expect_all_committed, expect_clean, lay_out,
+    LINK_ADDRESS, NETWORK, TIMEOUT, binary, configure, expect_all_committed, expect_clean, lay_out,
     new_client_plan, renewal_plan, servers, under_load, wait_for_elapsed, wait_for_renewals,
 };
 use leasehold_tests::disasters::{Disaster, Stores};
@@ -19,7 +19,6 @@ use crate::site::{admin_json, obtain_leases};
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
-const TIMEOUT: Duration = Duration::from_secs(30);
 const ADD_HOST: [&str; 7] = [
     "hosts",
     "add",

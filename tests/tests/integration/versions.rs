@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use leasehold_load::Run;
 use leasehold_tests::cluster::{
-    NETWORK, binary, expect_clean, new_client_plan, start_serving, wait_for_elapsed,
+    NETWORK, TIMEOUT, binary, expect_clean, new_client_plan, start_serving, wait_for_elapsed,
 };
 use leasehold_tests::released::admin;
 
@@ -32,17 +32,13 @@ fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Res
         let output = admin(&binary(), &profile, args);
         ensure!(output.status.success() == succeeds, "{args:?}: {output:?}");
         for name in ["fe-a", "fe-b"] {
-            cluster.wait_until(
-                "the version at a frontend",
-                Duration::from_secs(20),
-                |cluster| {
-                    let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-                    Ok(sessions
-                        .iter()
-                        .any(|s| s.name == name && s.network_version == version)
-                        .then_some(()))
-                },
-            )?;
+            cluster.wait_until("the version at a frontend", TIMEOUT, |cluster| {
+                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+                Ok(sessions
+                    .iter()
+                    .any(|s| s.name == name && s.network_version == version)
+                    .then_some(()))
+            })?;
             println!(
                 "{} s, {}: {name} reports version {version} after {:.0?}",
                 2 * step,
@@ -74,14 +70,10 @@ fn r10_a_misspelt_frontend_that_is_rolled_back_does_not_count_as_crashed() -> Re
     ] {
         let output = admin(&binary(), &profile, &args);
         ensure!(output.status.success(), "{args:?}: {output:?}");
-        cluster.wait_until(
-            "fe-a to follow the network",
-            Duration::from_secs(30),
-            |cluster| {
-                let sessions = cluster.frontends().map_err(|error| error.to_string())?;
-                Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
-            },
-        )?;
+        cluster.wait_until("fe-a to follow the network", TIMEOUT, |cluster| {
+            let sessions = cluster.frontends().map_err(|error| error.to_string())?;
+            Ok((sessions.iter().any(|s| s.name == "fe-a" && s.live) == is_live).then_some(()))
+        })?;
     }
     let outcome = Run::start(new_client_plan(&cluster, 100, Duration::from_secs(2)))?.join()?;
     expect_clean("after the rollback", &outcome);

@@ -5,7 +5,7 @@
 mod admin;
 mod cluster;
 mod counter;
-mod disk;
+mod durability;
 mod interrupted;
 mod joining;
 mod members;

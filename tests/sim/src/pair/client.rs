@@ -104,6 +104,9 @@ pub struct Client {
     pub rapid_commit: bool,
     /// Each of these forwards every message. Empty for a directly attached client.
     pub relays: Vec<Relay>,
+    /// The datagrams to lose in the next exchange: one bit for each, starting with the lowest. A
+    /// message counts once for each frontend, and responses count too.
+    pub losses: u32,
 }
 
 impl Client {
@@ -122,6 +125,7 @@ impl Client {
             iaid: 1,
             rapid_commit: false,
             relays: Vec::new(),
+            losses: 0,
         }
     }
 
@@ -207,6 +211,12 @@ impl Client {
         }
     }
 
+    fn loses_next(&mut self) -> bool {
+        let is_lost = self.losses & 1 == 1;
+        self.losses >>= 1;
+        is_lost
+    }
+
     /// Sends a message once, without waiting for a response.
     pub fn send(&mut self, pair: &mut Pair, kind: u8) {
         self.transaction += 1;
@@ -241,11 +251,20 @@ impl Client {
         while pair.now().saturating_since(started) <= timeout {
             if pair.now() >= send_at {
                 let message = self.message(kind, pair.now().saturating_since(started));
-                self.transmit(pair, only, &message);
+                let frontends: Vec<String> = match only {
+                    Some(frontend) => vec![frontend.to_owned()],
+                    None => pair.fronts.keys().cloned().collect(),
+                };
+                for frontend in &frontends {
+                    if !self.loses_next() {
+                        self.transmit(pair, Some(frontend), &message);
+                    }
+                }
                 sent += 1;
                 send_at = pair.now() + RETRANSMIT_INTERVAL;
             }
-            let replies = pair.take_replies();
+            let mut replies = pair.take_replies();
+            replies.retain(|_| !self.loses_next());
             let mut responses = replies.iter().filter_map(|h| self.read(h));
             if let Some((mut response, server)) = responses.next() {
                 response.latency = pair.now().saturating_since(started);

@@ -7,11 +7,11 @@ use std::time::Duration;
 use leasehold_load::Run;
 use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::identity::Role;
-use leasehold_tests::cluster::{active_leases, binary, configure, lay_out, renewal_plan};
+use leasehold_tests::cluster::{active_leases, binary, renewal_plan, start_serving};
 use serde_json::Value;
 
 use super::issue;
-use crate::site::{STORES, TIMEOUT, admin, admin_json, append_config, until};
+use crate::site::{STORES, TIMEOUT, admin, admin_json, until};
 
 fn admin_with(cluster: &LocalCluster, [ca, cert, key]: &[PathBuf; 3], args: &[&str]) -> Output {
     let mut command = Command::new(binary());
@@ -30,16 +30,7 @@ fn admin_with(cluster: &LocalCluster, [ca, cert, key]: &[PathBuf; 3], args: &[&s
 
 #[test]
 fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
-    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
-    // A call's result is committed after its response, and stays unknown if the leader changes in between. With the
-    // default timing, a busy machine can cause an election by pausing the leader for half a second.
-    let default_configs =
-        STORES.map(|name| std::fs::read(cluster.layout().config_file(name)).unwrap());
-    for name in STORES {
-        append_config(&cluster, name, "[raft]\nsilence = \"10s\"");
-    }
-    cluster.start_all().unwrap();
-    configure(&mut cluster);
+    let (mut cluster, _dir) = start_serving();
     let clients = Run::start(renewal_plan(&cluster, 1, Duration::from_secs(600))).unwrap();
     let first = cluster.wait_until("a lease", TIMEOUT, |cluster| {
         Ok(active_leases(cluster).into_keys().next())
@@ -109,10 +100,9 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
     );
 
     let before = admin_json(&cluster, &["audit"]);
-    for (name, config) in STORES.into_iter().zip(default_configs) {
+    for name in STORES {
         cluster.kill(name).unwrap();
         // The restarted nodes need an election, which the longer timeout could delay.
-        std::fs::write(cluster.layout().config_file(name), config).unwrap();
     }
     cluster.start_all().unwrap();
     // Listing the audit log commits an entry, so it fails if the leader changes meanwhile.

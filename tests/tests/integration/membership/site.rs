@@ -9,7 +9,7 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use leasehold_load::local::{NodeFiles, Security};
-use leasehold_tests::cluster::binary;
+use leasehold_tests::cluster::{Timeouts, binary};
 use leasehold_tests::netns::Proc;
 use leasehold_tests::released;
 use nix::sys::signal::Signal;
@@ -223,6 +223,12 @@ impl Site {
         } else {
             self.path(&format!("{name}.toml"))
         };
+        let text = fs::read_to_string(&file).unwrap();
+        let timeouts = Timeouts::Generous.table();
+        if role == "store" && !text.contains(timeouts) {
+            fs::write(&file, text + timeouts).unwrap();
+        }
+
         command.args([role, "-c"]).arg(file).args(options);
         self.running.insert(
             name.to_owned(),

@@ -4,11 +4,11 @@ use std::net::{SocketAddrV6, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use leasehold_tests::cluster::TIMEOUT;
 use leasehold_tests::dhcp::{Message, Parsed, code, kind};
 use leasehold_tests::interop::{Deployment, ExtraConfig, Setup};
 use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const NETWORK: &str = r#"
 link = [
     { name = "lan", prefixes = ["2001:db8:1::/64"], rapid_commit = true },

@@ -4,5 +4,5 @@ mod attached;
 mod clients;
 mod differential;
 mod integrations;
-mod interop;
 mod migration;
+mod migration_databases;

@@ -4,12 +4,15 @@
 //! therefore retransmit, and a message may reach only one partner.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::fs::File;
+use std::io::Write as _;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use leasehold_load::client::Behaviour;
 use leasehold_load::{Plan, Run, Target};
-use leasehold_tests::interop::{Deployment, Setup, cluster_dir};
+use leasehold_tests::cluster::Timeouts;
+use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 use leasehold_tests::table;
 
@@ -48,17 +51,29 @@ fn new_clients(lab: &Lab) -> Result<Run> {
     })?
 }
 
+/// Probes the cluster's disk until the run ends. A commit that takes over 200 ms causes second
+/// leases too (docs/reference/limitations.md#service-limits), so this helps to explain a failure.
+fn longest_fsync(lab: &Lab, run: &Run) -> Result<Duration> {
+    let mut file = File::create(lab.dir().join("probe"))?;
+    let mut longest = Duration::ZERO;
+    while !run.is_finished() {
+        let started = Instant::now();
+        file.write_all(b".")?;
+        file.sync_data()?;
+        longest = longest.max(started.elapsed());
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(longest)
+}
+
 /// Serves the clients and returns how many end up with two leases.
 fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
-    // A commit that takes over 200 ms causes duplicates too (docs/reference/limitations.md#service-limits), and a shared
-    // disk can stall for that long at any time. To count only those of packet loss, the cluster's files are in memory.
-    let memory = tempfile::tempdir_in("/dev/shm")?;
-    std::os::unix::fs::symlink(memory.path(), cluster_dir(lab))?;
     let cluster = Deployment::start_with(
         lab,
         Setup {
             preferred_secs: 3600,
             valid_secs: 7200,
+            timeouts: Timeouts::Default,
             ..Setup::default()
         },
     )?;
@@ -70,7 +85,10 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
         // Clients that arrive before the partition is detected are a separate case (docs/reference/limitations.md).
         std::thread::sleep(Duration::from_secs(5));
     }
-    let report = new_clients(lab)?.join()?.report;
+    let run = new_clients(lab)?;
+    let fsync_ms = longest_fsync(lab, &run)?.as_millis();
+    println!("the longest fsync took {fsync_ms} ms");
+    let report = run.join()?.report;
     ensure!(
         report.passed && report.clients_bound == u64::from(CLIENTS),
         "{report}"
@@ -94,10 +112,10 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
     } else {
         "both connected"
     };
-    let line = format!("{case} | {CLIENTS} | {duplicates}");
+    let line = format!("{case} | {CLIENTS} | {duplicates} | {fsync_ms}");
     table::put(
         "one-answer",
-        "5 % of datagrams lost | clients | with two leases",
+        "5 % of datagrams lost | clients | with two leases | longest fsync (ms)",
         1,
         &[line],
     )?;

@@ -1,6 +1,11 @@
-//! Tests that assert how long clients wait, or which frontend answers. They run one at a time.
+//! Tests that depend on how long things take. They run alone, on a real disk and with the default
+//! timeouts.
 
 mod duplicate_leases;
 mod failures;
+mod latency;
+mod nemesis;
 mod scale;
+mod slow_followers;
 mod two_sites;
+mod under_load;

@@ -14,7 +14,9 @@ use std::time::Duration;
 use leasehold_load::client::Behaviour;
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Outcome, Plan, Run};
-use leasehold_tests::cluster::{binary, expect_all_committed, lay_out, servers, wait_for_elapsed};
+use leasehold_tests::cluster::{
+    Timeouts, binary, expect_all_committed, lay_out_with, servers, wait_for_elapsed,
+};
 
 const FIVE: [&str; 5] = ["fe-1", "fe-2", "fe-3", "fe-4", "fe-5"];
 /// The number of pools on each link: one for addresses, one for prefixes.
@@ -73,7 +75,7 @@ fn apply(cluster: &mut LocalCluster, text: &str) {
 
 /// Starts the store and all frontends except those in `later`.
 fn start(frontends: &[&str], later: &[&str], network: &str) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = lay_out(3, frontends);
+    let (mut cluster, dir) = lay_out_with(Timeouts::Default, 3, frontends);
     for name in ["store-1", "store-2", "store-3"].iter().chain(frontends) {
         if !later.contains(name) {
             cluster.start(name).unwrap();

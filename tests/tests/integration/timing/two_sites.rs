@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use leasehold_load::client::Behaviour;
 use leasehold_load::{Plan, Run, Target};
+use leasehold_tests::cluster::Timeouts;
 use leasehold_tests::interop::{Deployment, Setup};
 use leasehold_tests::netns::{Lab, Node, Place, Side, in_lab, wait_until};
 
@@ -45,7 +46,13 @@ fn new_clients(lab: &Lab, seed: u64) -> Result<Run> {
 /// Kills one site permanently. The other keeps committing new leases and operator commands, without waiting for
 /// autonomy to end.
 fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
-    let mut cluster = Deployment::start_with(lab, Setup::default())?;
+    let mut cluster = Deployment::start_with(
+        lab,
+        Setup {
+            timeouts: Timeouts::Default,
+            ..Setup::default()
+        },
+    )?;
     let before = new_clients(lab, 1)?.join()?.report;
     ensure!(
         before.passed && before.clients_bound == u64::from(CLIENTS),

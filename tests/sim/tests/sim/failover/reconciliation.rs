@@ -168,6 +168,25 @@ fn fo_910_message_received_by_both_partners_is_answered_once() {
 }
 
 #[test]
+fn fo_910_no_pattern_of_lost_datagrams_gives_a_client_two_leases() {
+    // Eight datagrams cover a Request to both partners, its Replies and two retransmissions.
+    for losses in 0..1 << 8 {
+        let mut pair = Pair::serving(network(64, 0), &BOTH);
+        let mut client = Client::new(1);
+        client.exchange(&mut pair, msg::SOLICIT, TIMEOUT).unwrap();
+
+        client.losses = losses;
+        let reply = client.exchange(&mut pair, msg::REQUEST, TIMEOUT).unwrap();
+        // The other partner may still be holding a copy.
+        pair.advance(secs(3));
+
+        let leases = pair.machine.leases_from(std::ops::Bound::Unbounded);
+        let recorded: Vec<Prefix> = leases.map(|lease| lease.prefix).collect();
+        assert_eq!(recorded, [reply.lease().unwrap()], "losses: {losses:08b}");
+    }
+}
+
+#[test]
 fn fo_911_past_autonomy_only_acknowledged_time_is_served() {
     let mut pair = Pair::serving(network(64, 0), &BOTH);
     let mut client = Client::new(1);

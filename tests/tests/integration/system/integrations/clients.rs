@@ -71,18 +71,12 @@ impl<'lab> Clients<'lab> {
     }
 
     fn obtain(&mut self, numbers: &[u16]) -> Result<()> {
-        let (started, mut numbers) = (Instant::now(), numbers.to_vec());
-        // While the store's disk stalls, a Reply may lack one of the leases. Real clients ask again too.
-        loop {
-            self.exchange(kind::SOLICIT, &numbers)?;
-            self.exchange(kind::REQUEST, &numbers)?;
-            numbers = self.unbound();
-            if numbers.is_empty() {
-                return Ok(());
-            }
-            ensure!(started.elapsed() < TIMEOUT, "without leases: {numbers:?}");
-            std::thread::sleep(RETRY_AFTER);
-        }
+        self.exchange(kind::SOLICIT, numbers)?;
+        self.exchange(kind::REQUEST, numbers)?;
+
+        let unbound = self.unbound();
+        ensure!(unbound.is_empty(), "without leases: {unbound:?}");
+        Ok(())
     }
 
     fn unbound(&self) -> Vec<u16> {

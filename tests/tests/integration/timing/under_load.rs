@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use leasehold_tests::interop::{Deployment, load_report};
+use leasehold_tests::cluster::Timeouts;
+use leasehold_tests::interop::{Deployment, Setup, load_report};
 use leasehold_tests::netns::{Lab, Node, in_lab, wait_until};
 use serde_json::Value;
 
@@ -42,7 +43,11 @@ fn run_under_load(
     what: &str,
     event: impl FnOnce(&mut Deployment<'_>) -> Result<()>,
 ) -> Result<()> {
-    let mut server = Deployment::start(lab)?;
+    let setup = Setup {
+        timeouts: Timeouts::Default,
+        ..Setup::default()
+    };
+    let mut server = Deployment::start_with(lab, setup)?;
     let seconds = LOAD_DURATION.as_secs();
     let (duration, clients, arrivals) = (
         format!("{seconds}s"),

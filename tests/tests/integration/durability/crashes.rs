@@ -1,14 +1,15 @@
 //! R12: what a crash, a reboot and a power cut cost one frontend and a pair.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use leasehold_load::client::Client;
 use leasehold_load::local::LocalCluster;
 use leasehold_proto::types::Prefix;
-use leasehold_tests::cluster::{TIMEOUT, active_leases, binary, lay_out, servers};
+use leasehold_tests::cluster::{
+    TIMEOUT, Timeouts, active_leases, lay_out_with, servers, wrap_processes,
+};
 use leasehold_tests::disks::Disks;
 use leasehold_tests::table;
 
@@ -44,7 +45,7 @@ struct Site {
 impl Site {
     /// Starts one store node and the frontends, and commits 30 leases in each pool.
     fn start(frontends: &'static [&'static str], has_disks: bool) -> Self {
-        let (cluster, dir) = lay_out(1, frontends);
+        let (cluster, dir) = lay_out_with(Timeouts::Default, 1, frontends);
         let mut network = format!("frontends = {frontends:?}\n");
         for (n, pool) in [
             (SMALL, "addresses = '2001:db8:1::100/120'"),
@@ -94,21 +95,9 @@ impl Site {
 
     fn mount_disks(&mut self) {
         let disks = Disks::mount(&self.disk_dirs()).unwrap();
-        let script = self.cluster.layout().dir().join("on-disks");
         let enter = disks.enter().join(" ".as_ref());
-        fs::write(
-            &script,
-            format!(
-                "#!/bin/sh\nexec {} '{}' \"$@\"\n",
-                enter.display(),
-                binary().display()
-            ),
-        )
-        .unwrap();
-        fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).unwrap();
-        self.cluster.set_program(STORE, &script).unwrap();
+        wrap_processes(&mut self.cluster, &enter.to_string_lossy());
         for name in self.frontends {
-            self.cluster.set_program(name, &script).unwrap();
             let file = self.cluster.layout().config_file(name);
             let text = fs::read_to_string(&file).unwrap();
             fs::write(file, text.replace("lock_file = \"", "lock_file = \"state/")).unwrap();

@@ -1,45 +1,19 @@
-//! Store nodes with hanging or slow disks, or whose port or data directory is still held by a previous process.
+//! Store nodes with hanging or slow disks.
 //!
 //! A hanging disk is a frozen loop-mounted ext4 image in a private mount namespace.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use leasehold_load::Run;
-use leasehold_load::local::{LocalCluster, Options};
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{
-    binary, build_preload, configure, expect_all_committed, lay_out, new_client_plan,
-    wait_for_elapsed,
+    Timeouts, build_preload, configure, expect_all_committed, lay_out_with, new_client_plan,
+    wait_for_elapsed, wrap_processes,
 };
 use leasehold_tests::disks::Disks;
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
-
-/// A cluster whose processes are started by a script. The caller writes the script later.
-fn lay_out_wrapped(dir: &Path, frontends: &[&str]) -> (LocalCluster, PathBuf) {
-    let script = dir.join("leasehold");
-    let options = Options {
-        dir: dir.to_owned(),
-        binary: script.clone(),
-        stores: 3,
-        frontends: frontends.iter().map(|name| (*name).to_owned()).collect(),
-    };
-    (LocalCluster::create(options).unwrap(), script)
-}
-
-fn write_script(path: &Path, wrapper: &str) {
-    fs::write(
-        path,
-        format!(
-            "#!/bin/sh\nexec {wrapper} '{}' \"$@\"\n",
-            binary().display()
-        ),
-    )
-    .unwrap();
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
-}
 
 fn log_of(cluster: &LocalCluster, name: &str) -> String {
     fs::read_to_string(cluster.layout().log_file(name)).unwrap()
@@ -48,14 +22,13 @@ fn log_of(cluster: &LocalCluster, name: &str) -> String {
 #[test]
 #[ignore = "needs root"]
 fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
-    let dir = tempfile::Builder::new()
-        .prefix("leasehold-test-")
-        .tempdir()
-        .unwrap();
-    let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
+    let (mut cluster, _dir) = lay_out_with(Timeouts::Default, 3, &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.
     let disks = Disks::mount(&STORES.map(|name| cluster.layout().data_dir(name))).unwrap();
-    write_script(&script, &disks.enter().join(" ".as_ref()).to_string_lossy());
+    wrap_processes(
+        &mut cluster,
+        &disks.enter().join(" ".as_ref()).to_string_lossy(),
+    );
     cluster.start_all().unwrap();
     configure(&mut cluster);
     let run = Run::start(new_client_plan(&cluster, 20, Duration::from_secs(20))).unwrap();
@@ -128,13 +101,9 @@ int fdatasync(int fd) {
 
 #[test]
 fn fo_913_store_on_slow_disks_elects_serves_and_warns() {
-    let dir = tempfile::Builder::new()
-        .prefix("leasehold-test-")
-        .tempdir()
-        .unwrap();
-    let (mut cluster, script) = lay_out_wrapped(dir.path(), &["fe-a", "fe-b"]);
-    write_script(
-        &script,
+    let (mut cluster, dir) = lay_out_with(Timeouts::Default, 3, &["fe-a", "fe-b"]);
+    wrap_processes(
+        &mut cluster,
         &format!(
             "env '{}'",
             build_preload(&dir.path().join("slow.so"), SLOW).unwrap()
@@ -167,42 +136,4 @@ fn fo_913_store_on_slow_disks_elects_serves_and_warns() {
     );
     assert_ne!(next, leader);
     expect_all_committed(&mut cluster, &[&outcome]);
-}
-
-/// Starts a node while `hold` occupies its port or data directory, as a previous process would.
-fn start_while_occupied(hold: impl FnOnce(&LocalCluster) -> Box<dyn Send>, expected: &str) {
-    let (mut cluster, _dir) = lay_out(1, &[]);
-    let held = hold(&cluster);
-    let waiting = std::thread::spawn(move || {
-        std::thread::sleep(Duration::from_secs(2));
-        drop(held);
-    });
-    cluster.start_all().unwrap();
-    assert_eq!(cluster.leader().unwrap(), "store-1");
-    waiting.join().unwrap();
-    let log = log_of(&cluster, "store-1");
-    assert!(
-        log.contains(expected) && log.contains("waiting up to 10 s"),
-        "{log}"
-    );
-}
-
-#[test]
-fn fo_913_a_node_waits_for_the_port_of_its_predecessor() {
-    start_while_occupied(
-        |cluster| Box::new(std::net::TcpListener::bind(cluster.layout().stores()[0].1).unwrap()),
-        "the port is in use",
-    );
-}
-
-#[test]
-fn fo_913_a_node_waits_for_the_data_dir_of_its_predecessor() {
-    use leasehold_store_raft::rocks::{DataDir, DiskLimits, LogDb};
-    start_while_occupied(
-        |cluster| {
-            let dir = DataDir::open(&cluster.layout().data_dir("store-1")).unwrap();
-            Box::new(LogDb::open(&dir.log(), &DiskLimits::default()).unwrap())
-        },
-        "data directory is in use by another process",
-    );
 }
