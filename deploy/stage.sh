@@ -45,7 +45,7 @@ mkdir -p "$to"/share/{man/man1,bash-completion/completions,zsh/site-functions,fi
 "$program" completions fish >"$to/share/fish/vendor_completions.d/leasehold.fish"
 
 # Preserve the directory layout so that relative links work.
-install -Dm644 -t "$doc" README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md LICENSE-*
+install -Dm644 -t "$doc" README.md ARCHITECTURE.md CONTRIBUTING.md CHANGELOG.md RELEASING.md SECURITY.md LICENSE-*
 for dir in docs deploy/prometheus deploy/grafana; do
     [ ! -d "$dir" ] || cp -r --parents --no-preserve=mode "$dir" "$doc"
 done
