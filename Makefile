@@ -10,6 +10,8 @@ MEASURE := cargo test --release --locked -p leasehold -p leasehold-tests --test 
 CONSOLE := cluster/console/web
 NODE_MODULES := $(CONSOLE)/node_modules/.package-lock.json
 SETUP := scripts/build/setup.sh
+# conda-forge's cargo-deny is older, but saves minutes.
+CARGO_DENY := scripts/build/tool.sh cargo-deny 0.19.0 0.20.2 --locked --all-features --log-level warn check --hide-inclusion-graph
 
 SOAK_SECS ?= 600
 NEMESIS_SECS ?= 600
@@ -30,16 +32,20 @@ demo: debug-binary ## run a cluster on loopback through two failures (DEMO_ARGS=
 	@echo "==> Running the demo (30 seconds)"
 	@"$(DEBUG)" demo $(DEMO_ARGS)
 
-test: test-binaries ## unit tests, the simulation, and real processes on loopback
-	@scripts/test/run.sh quick
+test: ## unit tests, scenarios, a few seeds, real processes and released data (ONLY=REGEX selects tests)
+	@scripts/test/run.sh quick "$$ONLY"
 
-test-system: system-packages test-binaries $(NODE_MODULES) ## real clients, DNS servers, browser, upgrades, fuzzing (root)
-	@scripts/test/run.sh system
+test-system: $(NODE_MODULES) ## a short run each of real clients, DNS, RADIUS, the browser, fuzzing and an upgrade (root)
+	@scripts/test/run.sh system "$$ONLY"
 
-lint: $(NODE_MODULES) book ## rustfmt, clippy, licences, the console's linter, links, alert rules
+test-long: ## SUITE=simulation, random, failures, interop, upgrades, timing, load or packages (most need root)
+	@scripts/test/run.sh "$(SUITE)" "$$ONLY"
+
+lint: $(NODE_MODULES) book ## rustfmt, clippy, tests without a suite, licences, the console's linter, links, alert rules
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
 	scripts/lint/source.sh
+	scripts/lint/suites.sh
 	scripts/lint/dependencies.sh
 	scripts/test/requirements.sh check
 	tests/manual/links.sh
@@ -48,9 +54,7 @@ lint: $(NODE_MODULES) book ## rustfmt, clippy, licences, the console's linter, l
 	cargo fmt --all --check
 	cargo fmt --check --manifest-path tests/fuzz/Cargo.toml
 	cargo clippy --locked --all-targets --all-features -- -D warnings
-	@# conda-forge's cargo-deny is older, but saves minutes.
-	scripts/build/tool.sh cargo-deny 0.19.0 0.20.2 --locked --all-features --log-level warn \
-		check --hide-inclusion-graph bans licenses sources
+	$(CARGO_DENY) bans licenses sources
 
 build: ## the optimised binary, target/release/leasehold
 	@$(SETUP)
@@ -66,7 +70,7 @@ book: ## the manual as a searchable site, in target/book
 	@$(SETUP)
 	scripts/build/tool.sh mdbook 0.5.2 0.5.2 build docs --dest-dir "$(abspath $(CARGO_TARGET_DIR))/book"
 
-reference: test-binaries ## regenerate the command-line, gRPC, metrics and log references
+reference: debug-binary ## regenerate the command-line, gRPC, metrics and log references
 	LEASEHOLD_WRITE_DOCS=1 cargo test --locked --lib --test integration -- reference:: every_metric_is_documented
 
 ##@ Web console
@@ -96,16 +100,31 @@ package-test: package-binary ## install, upgrade and remove them under systemd (
 	@$(SETUP) package-test
 	scripts/package/test.sh "$(PACKED)" $(PACKAGE_TEST_ARGS)
 
-##@ Long tests that CI leaves out
+##@ Releases
+
+release-check: ## lint, advisories and every suite; a second run resumes (root)
+	@scripts/test/release-check.sh
+
+advisories: ## look for known vulnerabilities in dependencies (needs the network)
+	@$(SETUP) console
+	$(CARGO_DENY) advisories
+	npm --prefix $(CONSOLE) audit --omit dev
+
+dist: package-binary ## all three packages and SHA256SUMS, in dist/ (TAG=vX.Y.Z must match the version)
+	@$(SETUP) deb
+	@$(SETUP) rpm
+	scripts/package/dist.sh "$(PACKED)" "$(DIST)" "$$TAG"
+
+##@ Parts of the long suites, for longer or repeated runs
 
 soak: ## the simulation with new seeds (SOAK_SECS=600, or SOAK_SEEDS)
 	@$(SETUP)
 	LEASEHOLD_SOAK_SECS=$(if $(SOAK_SEEDS),,$(SOAK_SECS)) LEASEHOLD_SOAK_SEEDS=$(SOAK_SEEDS) \
-		cargo test --release --locked --test sim -- --ignored --nocapture soak::
+		cargo test --profile long --locked -p leasehold-sim --test sim -- --ignored --nocapture soak::
 
 provider-week: ## simulate 10,000 subscribers for a week, and count those that are renumbered
 	@$(SETUP)
-	cargo test --locked --test sim -- --ignored --nocapture ten_thousand_subscribers
+	cargo test --profile long --locked -p leasehold-sim --test sim -- --ignored --nocapture ten_thousand_subscribers
 
 nemesis: system-packages build ## real processes under random faults (NEMESIS_SECS=600, or NEMESIS_ROUNDS; NEMESIS_SEED; root)
 	LEASEHOLD_NEMESIS_SECS=$(NEMESIS_SECS) LEASEHOLD_NEMESIS_ROUNDS=$(NEMESIS_ROUNDS) LEASEHOLD_NEMESIS_SEED=$(NEMESIS_SEED) \
@@ -115,16 +134,14 @@ fuzz: ## each fuzz target (FUZZ_SECS=3600)
 	scripts/test/fuzz.sh $(FUZZ_SECS)
 
 alerts: build ## fire each alert on a real cluster with Prometheus (root)
-	@$(SETUP) alerts
+	@$(SETUP) namespaces
 	scripts/alerts/fire.sh "$(RELEASE)"
 
-test-first-release: test-binaries ## upgrade a running cluster from the first release
-	@scripts/test/released-binary.sh first
-	cargo test --locked --test integration -- --ignored --test-threads 1 first_release
+test-first-release: ## upgrade a running cluster from release 0.1.0
+	@scripts/test/run.sh upgrades first_release
 
-test-second-release: test-binaries ## the same from release 0.2.0
-	@scripts/test/released-binary.sh second
-	cargo test --locked --test integration -- --ignored --test-threads 1 second_release
+test-second-release: ## the same from release 0.2.0
+	@scripts/test/run.sh upgrades second_release
 
 ##@ Measurements for docs/design/performance.md (root)
 
@@ -160,11 +177,11 @@ bench-integrations: system-packages build ## DNS updates, leasequery and routes
 	$(MEASURE) integrations::
 
 bench-lookups: system-packages build ## 100,000 new subscribers, a ten-minute outage and a flood
-	$(MEASURE) lookups::load::on_demand
+	$(MEASURE) lookups::load::
 
 bench-admin: system-packages build ## membership changes under load, paging, watches, doctor
 	LEASEHOLD_MEMBERSHIP_RATE=2000 LEASEHOLD_PAGED_LEASES=1000000 LEASEHOLD_LEADERS_KILLED=10 \
-		$(MEASURE) api:: membership:: doctor:: --skip on_demand
+		$(MEASURE) api:: membership:: doctor:: --skip first_release --skip one_minute_certificate
 
 # Steps that the targets above share.
 
@@ -172,12 +189,8 @@ bench-admin: system-packages build ## membership changes under load, paging, wat
 debug-binary:
 	@$(SETUP)
 	@scripts/build/rocksdb.sh debug >/dev/null
-	@echo "==> Compiling leasehold (the first time 5 to 10 minutes on two cores)"
+	@echo "==> Compiling leasehold (the first time 4 to 8 minutes on two cores)"
 	@cargo build --locked --bins --examples
-
-test-binaries: debug-binary
-	@echo "==> Compiling the tests (the first time 3 to 6 minutes on two cores)"
-	@cargo build --locked --tests
 
 package-binary:
 ifndef PROGRAM
@@ -186,7 +199,7 @@ ifndef PROGRAM
 endif
 
 system-packages:
-	@$(SETUP) test-system
+	@$(SETUP) interop
 
 $(NODE_MODULES): $(CONSOLE)/package-lock.json
 	@$(SETUP) console

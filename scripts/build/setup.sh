@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the system packages for building and for the given task. Without root or sudo, prints the command to run.
-# Usage: scripts/build/setup.sh [missing] [test-system | console | browser | alerts | bench | migration | deb | rpm | package-test]; `missing` only lists them.
+# Usage: scripts/build/setup.sh [missing] [namespaces | interop | console | browser | bench | migration | deb | rpm | package-test]; `missing` only lists them.
 set -euo pipefail
 list_only=false
 if [ "${1:-}" = missing ]; then list_only=true; shift; fi
@@ -27,8 +27,9 @@ has_libclang() {
 need g++ "command -v g++"
 need make "command -v make"
 need libclang-dev has_libclang
-if [ "${1:-}" = alerts ]; then need jq "command -v jq"; fi
-if [ "${1:-}" = test-system ] || [ "${1:-}" = alerts ]; then
+if [ "${1:-}" = namespaces ] || [ "${1:-}" = interop ]; then
+    need jq "command -v jq"
+    need ansible-core "command -v ansible-playbook"
     need curl "command -v curl"
     need openssl "command -v openssl"
     need e2fsprogs "command -v mkfs.ext4 || test -x /sbin/mkfs.ext4"
@@ -36,11 +37,9 @@ if [ "${1:-}" = test-system ] || [ "${1:-}" = alerts ]; then
     need nftables "command -v nft || test -x /usr/sbin/nft"
     need python3-scapy "/usr/bin/python3 -c 'import scapy'"
 fi
-if [ "${1:-}" = test-system ]; then
+if [ "${1:-}" = interop ]; then
     need python3-venv "python3 -c 'import ensurepip'"
     # For docs/examples.
-    need ansible-core "command -v ansible-playbook"
-    need jq "command -v jq"
     need protobuf-compiler "test -x /usr/bin/protoc"
     need protobuf-compiler-grpc "command -v grpc_python_plugin"
     need python3-grpcio "/usr/bin/python3 -c 'import grpc'"
@@ -51,8 +50,8 @@ if [ "${1:-}" = test-system ]; then
     need golang-github-golang-protobuf-1-5-dev "test -d /usr/share/gocode/src/google.golang.org/protobuf"
     need golang-google-grpc-dev "test -d /usr/share/gocode/src/google.golang.org/grpc"
 fi
-case ${1:-} in test-system | console | browser) need npm "command -v npm" ;; esac
-if [ "${1:-}" = test-system ] || [ "${1:-}" = browser ]; then
+case ${1:-} in interop | console | browser) need npm "command -v npm" ;; esac
+if [ "${1:-}" = browser ]; then
     need chromium 'command -v "${CHROMIUM:-chromium}"'
     need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
 fi

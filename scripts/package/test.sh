@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Tests the packages, tarball and container with the commands in docs/getting-started.md and docs/guides/. Each machine is a
-# minimal system booted with systemd. The machines share one link in a private network namespace. Needs root, takes about
-# ten minutes, and is not part of CI. Not covered: Docker Engine, the real base image, needrestart and reboots.
+# minimal system booted with systemd. The machines share one link in a private network namespace. Needs root, and takes about
+# ten minutes. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
 #   PART      one, tarball, rpm, site, join, first-release, container (default: all)
-#   $BASE     the base system. If it is missing, debootstrap creates it for $SUITE (default: this machine's release)
+#   $BASE     the base system. If it is missing, debootstrap creates it for $CODENAME (default: this machine's release)
 #   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
 #   $BUILT    a directory with both packages and the tarball, prebuilt
 set -euo pipefail
@@ -20,7 +20,7 @@ for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: $
 
 # Do everything that needs the real network before entering the namespace.
 if [ -z "${PACKAGE_TEST_INSIDE:-}" ]; then
-    suite=${SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
+    suite=${CODENAME:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
     BASE=$(realpath -m "${BASE:-${CARGO_TARGET_DIR:-target}/package-test/$suite}")
     if [ ! -d "$BASE" ]; then
         rm -rf "$BASE.new"

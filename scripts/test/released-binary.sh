@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the binary of a release from its commit, once, and prints its path. With --check, only reports whether it could.
-# Usage: scripts/test/released-binary.sh first|second|third|latest [--check]
+# Builds the binary of a release from its commit, once, and prints its path.
+# Usage: scripts/test/released-binary.sh first|second|third|latest
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 case ${1:-} in
@@ -8,11 +8,10 @@ first) commit=9e2b606 ;;
 second) commit=5c2a961c ;;
 third) commit=fe687c18 ;;
 latest) commit=3917354c ;;
-*) echo "usage: $0 first|second|third|latest [--check]" >&2 && exit 2 ;;
+*) echo "usage: $0 first|second|third|latest" >&2 && exit 2 ;;
 esac
 git cat-file -e "$commit^{commit}" 2>/dev/null ||
     { echo "needs commit $commit: use a full clone, or run \`git fetch --unshallow\`" >&2 && exit 1; }
-[ "${2:-}" != --check ] || exit 0
 
 # Set ROCKSDB_PROFILE=release if the binary will run on another machine.
 library=$(scripts/build/rocksdb.sh "${ROCKSDB_PROFILE:-debug}")
@@ -22,6 +21,8 @@ exec 9>"$directory/lock"
 flock 9
 if [ ! -x "$directory/leasehold" ]; then
     built=$(realpath -m "${CARGO_TARGET_DIR:-target}")/debug
+    [ -d "$built/deps" ] || built=${built%/*}/long
+    echo "==> Building the release $commit, once" >&2
     rm -rf "$directory/source"
     mkdir -p "$directory/source/target/debug"
     git archive "$commit" | tar -x -C "$directory/source"

@@ -2,7 +2,7 @@
 # Prints a table of the requirements (FO-…, SV-…, PD-…, OP-…, SEC-…, DN-…, LQ-…) and the tests that cover them.
 # Usage: scripts/test/requirements.sh [check | results] [AREA...]        for example: results SV PD
 #   check     prints only requirements without a test, and fails if there are any
-#   results   adds the results of the last `make test test-system`, and fails unless all passed
+#   results   adds the results of the last run of each suite, and fails unless all passed
 # A test covers a requirement if its name contains the id, as in `fo_211_…`. A name may contain several ids.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -21,9 +21,9 @@ areas=("$@")
 names=$(grep -rhoE --include='*.rs' 'fn [a-z0-9_]*(fo|sv|pd|op|sec|dn|lq)_[0-9]{2,3}[a-z0-9_]*' proto store frontend cluster tests | sed 's/^fn //' | sort -u)
 ran='' failed=''
 if [ "$mode" = results ]; then
-    with_result() { sed -nE "s/^test (.*::)?([a-z0-9_]+) \.\.\. ($1).*/\2/p" "${CARGO_TARGET_DIR:-target}"/test-logs/*/*.out; }
-    ran=$(with_result 'ok|FAILED')
-    failed=$(with_result FAILED)
+    with_result() { grep -hE "^($1)" "${CARGO_TARGET_DIR:-target}"/test-logs/*/results | cut -f 3 | sed 's/.*:://' || true; }
+    ran=$(with_result .)
+    failed=$(with_result 'FAILED|TIMEOUT')
 fi
 missing=0 not_passed=0
 result() { # tests
@@ -32,8 +32,6 @@ result() { # tests
         if grep -qxF "$name" <<<"$failed"; then
             outcome="FAILED: $name"
         elif ! grep -qxF "$name" <<<"$ran"; then
-            # These run on demand: `make bench-parts`, `make nemesis`.
-            ! grep -rqw "fn $name" tests/tests/integration/on_demand || continue
             outcome="NOT RUN: $name"
         fi
     done

@@ -1,68 +1,132 @@
 #!/usr/bin/env bash
-# Runs a tier of tests that make has compiled, and prints a summary. Each step's output is kept in target/test-logs.
-# Usage: scripts/test/run.sh quick|system
-set -uo pipefail
-cd "$(dirname "$0")/../.." || exit
-tier=${1:-}
-[[ $tier = quick || $tier = system ]] || { echo "usage: $0 quick|system" >&2 && exit 2; }
+# Runs a suite, or those of its tests whose names match a regular expression. Each test gets its own process, a timeout
+# and a log in target/test-logs/SUITE. Nothing is retried.
+# Usage: scripts/test/run.sh SUITE [PATTERN]
+set -euo pipefail
+cd -P "$(dirname "$0")/../.."
+. scripts/test/suites.sh
+suite=${1:-}
+pattern=${2:-.}
+
+refuse() { echo "$*" >&2 && exit 2; }
+[[ " ${suites[*]} " = *" $suite "* ]] || refuse "Choose a suite with SUITE=NAME: ${long_suites[*]}"
+if needs_root "$suite" && ! unshare --net --mount true 2>/dev/null; then
+    refuse "The suite $suite did not run: it needs root and network namespaces."
+fi
+
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
-logs=$target/test-logs/$tier
+case $suite in
+quick | system) profile=dev binary=$target/debug/leasehold limit=10m ;;
+packages) profile='' binary=$target/dist/release/leasehold limit=40m ;;
+*) profile=long binary=$target/long/leasehold limit=40m ;;
+esac
+export LEASEHOLD=${LEASEHOLD:-$binary}
+limit=${TEST_TIMEOUT:-$limit}
+
+# Most tests wait for timers, so more of them run than there are cores.
+case $suite in
+quick) slots=$(($(nproc) + 3)) ;;
+simulation) slots=2 ;;
+*) slots=$(($(nproc) + 1)) ;;
+esac
+slots=${TEST_JOBS:-$((slots < 12 ? slots : 12))}
+
+# Runs one line of the list, and appends its result to the file `results`.
+run_test() { # name, directory, test binary or command
+    local name=$1 directory=$2 started=$SECONDS status=0 result=FAILED
+    local log=$logs${directory#"$PWD"}/${name//::/.}.log
+    local command=("$3" --exact "$name" --include-ignored --nocapture)
+    [[ $3 = /* ]] || command=(bash -c "$3")
+    [ -d "${log%/*}" ] || mkdir -p "${log%/*}"
+    cd "$directory"
+
+    # timeout starts a process group. Nothing in it may outlive the test.
+    timeout --verbose --kill-after 10 "$limit" "${command[@]}" </dev/null >"$log" 2>&1 &
+    group=$!
+    trap 'kill -TERM "$group"; wait "$group" || true' TERM HUP
+    wait "$group" || status=$?
+    kill -KILL -- "-$group" 2>/dev/null || true
+
+    case $status in 0) result=ok ;; 124) result=TIMEOUT ;; esac
+    local seconds=$((SECONDS - started))
+    printf '%s\t%s\t%s\t%s\n' "$result" "$seconds" "$name" "$log" >>"$logs/results"
+    if [[ $result != ok || $suite != quick || $seconds -ge 10 ]]; then
+        printf '%7s %4d s  %s\n' "$result" "$seconds" "$name"
+    fi
+}
+
+run_all() { # number at a time, lines of the list...
+    local line name directory program running=0
+    for line in "${@:2}"; do
+        if ((running < $1)); then running=$((running + 1)); else wait -n || true; fi
+        IFS=$'\t' read -r _ name directory program <<<"$line"
+        run_test "$name" "$directory" "$program" &
+    done
+    wait
+}
+
+# Containers often mount a /dev/shm that is small or forbids programs.
+has_memory_file_system() {
+    [[ -w /dev/shm && $(findmnt -no OPTIONS -T /dev/shm) != *noexec* ]] &&
+        (($(df -m --output=avail /dev/shm | tail -n 1) >= 400 * slots))
+}
+
+clean_up() {
+    jobs -p | xargs -r kill 2>/dev/null || true
+    wait
+    rm -rf --one-file-system "$on_disk" "$in_memory"
+}
+
+logs=$target/test-logs/$suite
 rm -rf "$logs"
 mkdir -p "$logs"
-trap 'kill $(jobs -p) $(cat "$logs"/*.pid 2>/dev/null) 2>/dev/null; exit 130' INT TERM HUP
+touch "$logs/list" "$logs/results"
 
-cargo_test=(cargo test --locked --no-fail-fast)
-# Most tests wait for timers, so more of them run than there are cores.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) < 10 ? $(nproc) + 3 : 12))}
+scripts/build/setup.sh
+if [ -n "$profile" ]; then
+    scripts/build/rocksdb.sh debug >/dev/null
+    echo "==> Compiling the tests, which takes some minutes the first time"
+    scripts/test/list.sh "$profile" >"$logs/list"
+fi
+
+# Scripts take longest, so they start first.
+shared=()
+alone=()
+while IFS= read -r line; do
+    IFS=$'\t' read -r owner name _ <<<"$line"
+    [[ $owner = "$suite" && $name =~ $pattern ]] || continue
+    if runs_alone "$name"; then alone+=("$line"); else shared+=("$line"); fi
+done < <(
+    scripts_of "$suite" | while read -r name command; do printf '%s\t%s\t%s\t%s\n' "$suite" "$name" "$PWD" "$command"; done
+    cat "$logs/list"
+)
+selected=$((${#shared[@]} + ${#alone[@]}))
+((selected > 0)) || refuse "No test of the suite $suite matches '$pattern'. scripts/test/list.sh shows each test's suite."
+
+prepare "$suite"
+
+# /tmp may be in memory. Some servers run as other users, so these directories are open like /tmp.
+on_disk=$(mktemp -d /var/tmp/leasehold.XXXX)
+in_memory=$on_disk
+if has_memory_file_system; then
+    in_memory=$(mktemp -d /dev/shm/leasehold.XXXX)
+else
+    echo "warning: /dev/shm forbids programs or has under $((400 * slots)) MiB free, so the tests share the disk" >&2
+fi
+chmod 1777 "$on_disk" "$in_memory"
+trap clean_up EXIT
+trap 'exit 130' INT TERM HUP
 ulimit -Sn "$(ulimit -Hn)"
 
-# Runs a command, or records it as skipped if $missing gives a reason.
-step() { # name, description, command...
-    local log=$logs/$1 started=$SECONDS result=ok
-    if [ -n "${missing:-}" ]; then echo "$1: $missing" >"$log.skipped" && return; fi
-    echo "==> $1: $2"
-    # timeout passes signals on to everything that the command has started.
-    timeout --verbose 40m "${@:3}" </dev/null >"$log.out" 2>"$log.err" &
-    echo $! >"$log.pid"
-    wait $! || { result=FAILED && touch "$log.failed"; }
-    rm "$log.pid"
-    echo "    $1: $result after $((SECONDS - started)) s"
-}
-
-quick() {
-    # Cargo runs one test binary at a time. Side by side, the CPU-bound ones use the time in which the others wait.
-    step simulation "clusters under simulated faults" nice -n 5 "${cargo_test[@]}" --test sim &
-    step unit "unit tests, and Raft's contract" "${cargo_test[@]}" --lib --bins --test contract &
-    step processes "real processes on loopback (6 to 12 minutes)" "${cargo_test[@]}" --test integration
-    wait
-}
-
-system() {
-    local ignored=("${cargo_test[@]}" --tests -- --ignored --skip on_demand) binary=$target/debug/leasehold root='' history
-    local long=(simulation:: sabotage:: model::) idle=(chrt --idle 0)
-    unshare --net --mount true 2>/dev/null || root="needs root and network namespaces"
-    history=$(scripts/test/released-binary.sh latest --check 2>&1)
-    rm -rf "$target/test-tables"
-    # The background steps are CPU-bound, so they run at idle priority while the others wait for timers.
-    missing=$history step release "building the latest release, in the background" "${idle[@]}" scripts/test/released-binary.sh latest &
-    missing=$root step namespaces "real clients, relays, DNS servers and disks (about 10 minutes)" \
-        "${ignored[@]}" --test-threads 3 --skip timing:: --skip upgrade:: "${long[@]/#/--skip=}"
-    # A build can delay the store's fsync by hundreds of milliseconds, so none may run during the timing tests.
-    wait
-    sync
-    step simulation "more seeds, sabotage and the model, in the background" "${idle[@]}" "${ignored[@]}" "${long[@]}" &
-    missing=$root step timing "how long clients wait in each failure (about 7 minutes)" "${ignored[@]}" --test-threads 1 timing::
-    step fuzz-build "building the fuzz targets, in the background" "${idle[@]}" scripts/test/fuzz.sh build &
-    missing=$root step manual "the commands of the manual (about a minute)" scripts/test/manual.sh "$binary"
-    missing=$root step setup "detection of missing packages" scripts/test/setup.sh
-    step browser "the console in Chromium (about 2 minutes)" env LEASEHOLD="$binary" npm --prefix cluster/console/web test
-    wait
-    missing=$history step upgrade "from the latest release (about a minute)" "${ignored[@]}" --test-threads 1 upgrade:: &
-    step fuzz "each target for 20 seconds" scripts/test/fuzz.sh 20
-    wait
-    cat "$target"/test-tables/*.table "$logs/fuzz.out" 2>/dev/null
-}
-
-echo "To follow the tests: tail -f $logs/*.out"
-"$tier"
-scripts/test/summary.sh "$logs" "$SECONDS"
+SECONDS=0
+if ((${#shared[@]} > 0)); then
+    echo "==> $suite: ${#shared[@]} tests, $slots at a time"
+    TMPDIR=$in_memory run_all "$slots" "${shared[@]}"
+fi
+if ((${#alone[@]} > 0)); then
+    echo "==> $suite: ${#alone[@]} tests, alone and on disk"
+    # The build may have left gigabytes to write.
+    sync --file-system "$on_disk"
+    TMPDIR=$on_disk run_all 1 "${alone[@]}"
+fi
+scripts/test/summary.sh "$logs" "$selected" "$SECONDS"

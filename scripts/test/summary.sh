@@ -1,27 +1,38 @@
 #!/usr/bin/env bash
-# Summarises the logs of scripts/test/run.sh. Fails if a step failed, or was skipped in CI.
-# Usage: scripts/test/summary.sh LOGS SECONDS
-set -uo pipefail
-shopt -s nullglob
-cd "$1" || exit
-failed=(*.failed) skipped=(*.skipped)
+# Summarises the logs of scripts/test/run.sh. Fails unless every selected test has passed.
+# Usage: scripts/test/summary.sh LOGS SELECTED SECONDS
+set -euo pipefail
+logs=$1
+selected=$2
+suite=${logs##*/}
 
-for step in "${failed[@]%.failed}"; do
-    printf '\n---- %s ----\n' "$step"
-    sed -n '/^failures:$/,/^test result/p' "$step.out" | grep . || tail -n 40 "$step.out" "$step.err"
-    # A test binary that crashes or times out lists no failures.
-    grep -hE 'signal|overflowed its stack|running for over' "$step.out" "$step.err" | grep -v ' \.\.\. '
-done
+passed=0
+failures=()
+while IFS=$'\t' read -r result _ name log; do
+    if [ "$result" = ok ]; then
+        passed=$((passed + 1))
+        continue
+    fi
+    failures+=("$result: $name")
+    printf '\n---- %s ----\n' "$log"
+    # The cause is usually at one end of a long log.
+    awk -v lines="$(wc -l <"$log")" 'NR <= 60 || NR > lines - 60 { print; next } NR == 61 { print "[...]" }' "$log"
+done <"$logs/results"
 
-printf '\nSummary after %d s; logs are in %s\n' "$2" "$1"
-sed -nE 's/^test (.*) \.\.\. FAILED.*/  failed: \1/p' ./*.out
-# A reason that names no make target belongs to the system tier.
-sed -nE 's/^test .* \.\.\. ignored, //p' ./*.out | sed '/make /!s/$/: make test-system/' | sort | uniq -c | sort -rn |
-    sed -E 's/^ *([0-9]+)/  \1 skipped,/'
-for step in "${skipped[@]}"; do echo "  skipped step $(<"$step")"; done
-awk '/^test result/ { passed += $4; failed += $6; skipped += $8 }
-    END { printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped; exit !passed }' ./*.out || failed+=("(no test passed)")
+printf '\nSummary of %s after %d s; logs are in %s\n' "$suite" "$3" "$logs"
+for failure in "${failures[@]}"; do echo "  $failure"; done
 
-[ "${CI:-}" != true ] || failed+=("${skipped[@]/%.skipped/ (skipped in CI)}")
-[ ${#failed[@]} = 0 ] || { echo "FAILED steps: ${failed[*]%.failed}" && exit 1; }
-[ ${#skipped[@]} = 0 ] || echo "INCOMPLETE: ${#skipped[@]} steps were skipped, and their tests are not counted"
+skipped=''
+if [ "$suite" = quick ]; then
+    cut -f 1 "$logs/list" | sort | uniq -c | while read -r count other; do
+        case $other in
+        quick) ;;
+        system) echo "  $count skipped: make test-system" ;;
+        *) echo "  $count skipped: make test-long SUITE=$other" ;;
+        esac
+    done
+    skipped=", $(($(wc -l <"$logs/list") - selected)) skipped"
+fi
+
+echo "$passed passed, $((selected - passed)) failed$skipped"
+[ "$passed" = "$selected" ]

@@ -1,4 +1,4 @@
-//! Result tables, stored in `test-tables` in cargo's target directory and printed by `make test-system`.
+//! Result tables, stored in `test-tables` in cargo's target directory.
 //!
 //! Columns are separated by ` | `. A line replaces any older one with the same key, so each test updates only its own
 //! lines. Concurrent writers are safe.

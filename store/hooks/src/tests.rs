@@ -269,7 +269,7 @@ async fn https_checks_the_issuer_and_the_name() {
 }
 
 #[test]
-#[ignore = "needs Landlock"]
+#[ignore = "suite: system"]
 fn unusable_programs_and_exposed_data_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let at = |name: &str| dir.path().join(name);

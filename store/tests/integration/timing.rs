@@ -32,7 +32,7 @@ async fn commit_time(frontend: &mut Frontend, cluster: &Cluster) -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-#[ignore = "needs an idle machine"]
+#[ignore = "suite: timing"]
 async fn fo_304_sec_11_idle_connections_and_stalled_readers_do_not_slow_commits() {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, hard, hard).unwrap();

@@ -233,7 +233,7 @@ mod tests {
     use crate::netns::{Place, in_lab};
 
     #[test]
-    #[ignore = "needs root"]
+    #[ignore = "suite: system"]
     fn bridged_datagram_is_captured_once() {
         in_lab("bridged_datagram_is_captured_once", |lab| {
             let client = lab.add_client(Place::Direct)?;

@@ -466,7 +466,7 @@ mod tests {
     use crate::netns::in_lab;
 
     #[test]
-    #[ignore = "needs root"]
+    #[ignore = "suite: system"]
     fn lab_starts_with_usable_addresses_and_cleans_up() {
         let mut traces = None;
         in_lab("lab_starts_with_usable_addresses_and_cleans_up", |lab| {

@@ -51,7 +51,7 @@ fn leases_of(lab: &Lab, node: Node, run: u32, clients: u32) -> Result<Vec<Prefix
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r10_reserved_address_stays_exclusive_through_failures() -> Result<()> {
     in_lab(
         "r10_reserved_address_stays_exclusive_through_failures",
@@ -120,7 +120,7 @@ fn r10_reserved_address_stays_exclusive_through_failures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r10_reservation_waits_for_disconnected_frontend_to_fully_expire() -> Result<()> {
     in_lab(
         "r10_reservation_waits_for_disconnected_frontend_to_fully_expire",

@@ -66,7 +66,7 @@ fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 #[test]
-#[ignore = "needs extra packages"]
+#[ignore = "suite: failures"]
 fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     let (site, certs) = (dir.path(), cluster.layout().certificates());
@@ -210,7 +210,7 @@ fn fo_303_rotating_a_running_cluster_locks_no_node_out() {
 }
 
 #[test]
-#[ignore = "needs extra packages"]
+#[ignore = "suite: failures"]
 fn all_dirs_that_init_writes_are_rotated() {
     for (machines, cert_dirs) in [
         (

@@ -220,25 +220,25 @@ fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Va
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: system"]
 fn rolling_upgrade_from_latest_release_does_not_affect_clients() {
     rolling_upgrade(Release::Latest);
 }
 
 #[test]
-#[ignore = "on demand: make test-first-release"]
-fn on_demand_a_cluster_of_the_first_release_is_upgraded_node_by_node() {
+#[ignore = "suite: upgrades"]
+fn a_cluster_of_the_first_release_is_upgraded_node_by_node() {
     rolling_upgrade(Release::First);
 }
 
 #[test]
-#[ignore = "on demand: make test-second-release"]
-fn on_demand_a_cluster_of_the_second_release_is_upgraded_node_by_node() {
+#[ignore = "suite: upgrades"]
+fn a_cluster_of_the_second_release_is_upgraded_node_by_node() {
     rolling_upgrade(Release::Second);
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: upgrades"]
 fn a_cluster_of_the_third_release_is_upgraded_node_by_node() {
     rolling_upgrade(Release::Third);
 }
@@ -310,25 +310,25 @@ fn rolling_upgrade(from: Release) {
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: system"]
 fn released_frontends_keep_their_clients_when_a_released_backup_is_recovered() {
     recover_released(Release::Latest, Disaster::StaleBackup);
 }
 
 #[test]
-#[ignore = "on demand: make test-first-release"]
-fn on_demand_frontends_of_the_first_release_keep_their_clients_when_the_store_is_recovered() {
+#[ignore = "suite: upgrades"]
+fn frontends_of_the_first_release_keep_their_clients_when_the_store_is_recovered() {
     recover_released(Release::First, Disaster::MajorityLost);
 }
 
 #[test]
-#[ignore = "on demand: make test-second-release"]
-fn on_demand_frontends_of_the_second_release_keep_their_clients_when_its_backup_is_recovered() {
+#[ignore = "suite: upgrades"]
+fn frontends_of_the_second_release_keep_their_clients_when_its_backup_is_recovered() {
     recover_released(Release::Second, Disaster::StaleBackup);
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: upgrades"]
 fn frontends_of_the_third_release_keep_their_clients_when_its_backup_is_recovered() {
     recover_released(Release::Third, Disaster::StaleBackup);
 }
@@ -410,13 +410,13 @@ fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: system"]
 fn a_store_node_that_is_upgraded_first_can_lead_released_ones_and_be_downgraded() {
     lead_and_downgrade(Release::Latest);
 }
 
 #[test]
-#[ignore = "needs the git history"]
+#[ignore = "suite: upgrades"]
 fn an_upgraded_node_can_lead_nodes_of_the_third_release_and_be_downgraded() {
     lead_and_downgrade(Release::Third);
 }
@@ -464,8 +464,8 @@ fn lead_and_downgrade(from: Release) {
 }
 
 #[test]
-#[ignore = "on demand: make test-second-release"]
-fn on_demand_nodes_of_the_second_release_get_no_network_or_host_with_unknown_fields() {
+#[ignore = "suite: upgrades"]
+fn nodes_of_the_second_release_get_no_network_or_host_with_unknown_fields() {
     let old = program(Release::Second);
     let (mut cluster, dir) = led_by_an_upgraded_node(&old);
     let file = dir.path().join("network.toml");
@@ -481,8 +481,8 @@ fn on_demand_nodes_of_the_second_release_get_no_network_or_host_with_unknown_fie
 }
 
 #[test]
-#[ignore = "on demand: make test-first-release"]
-fn on_demand_nodes_of_the_first_release_get_no_entry_of_a_later_format() {
+#[ignore = "suite: upgrades"]
+fn nodes_of_the_first_release_get_no_entry_of_a_later_format() {
     let old = program(Release::First);
     let (mut cluster, dir) = led_by_an_upgraded_node(&old);
     let file = dir.path().join("network.toml");

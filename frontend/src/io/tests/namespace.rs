@@ -70,7 +70,7 @@ fn send(client: &UdpSocket, bytes: &[u8], group: Ipv6Addr, port: u16, interface:
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn reply_source_is_request_destination() {
     in_namespace(|| {
         ip("address add fd00::1/128 dev lo");
@@ -97,7 +97,7 @@ fn reply_source_is_request_destination() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn sv_101_multicast_is_served_only_on_configured_interfaces() {
     in_namespace(|| {
         veth("server0", "client0");
@@ -162,7 +162,7 @@ fn sv_101_multicast_is_served_only_on_configured_interfaces() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
@@ -239,7 +239,7 @@ fn an_interface_that_appears_later_vanishes_or_loses_ipv6_is_joined_again() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn monitor_thread_detects_interface_and_stops_on_drop() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
@@ -259,7 +259,7 @@ fn monitor_thread_detects_interface_and_stops_on_drop() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn patterns_follow_interfaces_and_yield_to_exact_names() {
     in_namespace(|| {
         let socket = Arc::new(ServerSocket::open(&any_address()).unwrap());
@@ -292,7 +292,7 @@ fn patterns_follow_interfaces_and_yield_to_exact_names() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn messages_wait_in_order_for_neighbour_discovery() {
     in_namespace(|| {
         veth("server0", "client0");
@@ -391,7 +391,7 @@ impl PacketHandler for GhostResponder {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn sec_06_replies_to_spoofed_addresses_do_not_block_real_clients() {
     in_namespace(|| {
         veth("server0", "client0");

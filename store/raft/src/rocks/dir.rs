@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs root"]
+    #[ignore = "suite: system"]
     fn files_created_by_root_are_returned_to_the_dir_owner() {
         const OWNER: u32 = 12_345;
         let root = tempfile::tempdir().unwrap();

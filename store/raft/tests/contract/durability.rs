@@ -330,7 +330,7 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn a_full_disk_stops_the_node_with_a_message_and_loses_nothing_committed() {
     let dir = tempfile::tempdir().unwrap();
     let mount = dir.path().join("small");

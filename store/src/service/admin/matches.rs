@@ -290,8 +290,8 @@ mod tests {
     }
 
     #[tokio::test]
-    #[ignore = "a measurement, for an optimised build"]
-    async fn on_demand_search_in_a_million_leases() {
+    #[ignore = "suite: load"]
+    async fn search_in_a_million_leases() {
         const LEASES: u32 = 1_000_000;
         let replica = replica_with(LEASES);
         for (what, text, expected) in [

@@ -1,7 +1,5 @@
 //! Exhaustively checks the model of the safety rules (docs/design/safety.md). With all rules enabled there must be no
 //! violation. Removing a safeguard must cause one, unless another safeguard covers for it.
-//!
-//! `LEASEHOLD_MODEL=large` adds larger configurations.
 
 use leasehold_sim::model::{
     Config, LARGE, Milestone, Outcome, STANDARD, Sabotage, explore, sabotages,
@@ -29,15 +27,11 @@ fn summary(config: &Config, outcome: &Outcome) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
-    let mut worlds = STANDARD.to_vec();
-    if std::env::var("LEASEHOLD_MODEL").is_ok_and(|size| size == "large") {
-        worlds.extend(LARGE);
-    }
     let mut states = 0;
     let mut unseen = Milestone::ALL.to_vec();
-    for config in &worlds {
+    for config in STANDARD.iter().chain(&LARGE) {
         let outcome = explore(*config, threads(), &[]);
         println!("model: {}", summary(config, &outcome));
         assert!(
@@ -55,7 +49,7 @@ fn fo_211_no_address_has_two_owners_in_any_history_of_the_model() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn removing_a_rule_causes_a_violation() {
     let cases = sabotages();
     for sabotage in Sabotage::ALL {

@@ -325,8 +325,8 @@ fn a_line_keeps_its_prefix_while_anyone_can_return_it() {
 }
 
 #[test]
-#[ignore = "on demand: make provider-week"]
-fn on_demand_ten_thousand_subscribers_for_a_week() {
+#[ignore = "suite: simulation"]
+fn ten_thousand_subscribers_for_a_week() {
     let mut provider = Provider::new(1, 10_000, DAY);
     for (day, secs, fault) in [
         (1, HOUR / 2, Fault::Drain("fe-a")),

@@ -179,7 +179,7 @@ fn is_detected(off: &[Mechanism], rule: &str, scenario: Scenario) -> bool {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn each_disabled_safeguard_is_detected() {
     let mut mechanisms = CASES
         .iter()
@@ -208,7 +208,7 @@ fn each_disabled_safeguard_is_detected() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn disabling_one_redundant_safeguard_is_harmless() {
     for (off, _, scenario) in REDUNDANT {
         for mechanism in off {
@@ -222,7 +222,7 @@ fn disabling_one_redundant_safeguard_is_harmless() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn scenarios_pass_with_all_safeguards_enabled() {
     let disasters = DISASTERS.map(|scenario| (scenario, PASSING_DISASTER_SEEDS));
     for ((name, plan), seeds) in SCENARIOS

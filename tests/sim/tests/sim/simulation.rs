@@ -8,8 +8,9 @@ use std::ops::Range;
 use leasehold_sim::sim::{Counts, FaultKind, Flavour, Plan, Sabotage, run, run_all};
 
 /// The seeds of `make test`.
+const FEW_SEEDS: Range<u64> = 0..5;
+/// The seeds of the long suite. Each set must exercise every feature.
 const SEEDS: Range<u64> = 0..100;
-/// The seeds that `make test-system` adds.
 const MORE_SEEDS: Range<u64> = 100..420;
 /// Maximum share of second leases (R9) over many seeds.
 const SECOND_LEASES_PERCENT_MAX: u64 = 8;
@@ -55,11 +56,17 @@ fn run_seeds(name: &str, seeds: Range<u64>, plan: impl Fn(u64) -> Plan + Sync) -
 
 #[test]
 fn no_address_has_two_owners_whatever_breaks() {
+    simulate(FEW_SEEDS);
+}
+
+#[test]
+#[ignore = "suite: simulation"]
+fn no_address_has_two_owners_with_a_hundred_seeds() {
     simulate(SEEDS);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "suite: simulation"]
 fn no_address_has_two_owners_with_more_seeds() {
     simulate(MORE_SEEDS);
 }
@@ -77,6 +84,7 @@ fn simulate(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
     let (seeds, counts) = run_seeds("quarantines", 0..QUARANTINE_SEEDS, |seed| {
         Plan::draw(seed).with_quarantines()
@@ -95,11 +103,13 @@ fn no_address_has_two_owners_when_operators_end_or_quarantine_leases() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_no_address_has_two_owners_after_disasters_under_churn() {
     run_seeds("disasters", 0..DISASTER_SEEDS, Plan::disasters_under_churn);
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
     let (seeds, counts) = run_seeds("survivors", 0..DISASTER_SEEDS, Plan::frontends_survive);
     if seeds >= DISASTER_SEEDS {
@@ -137,6 +147,7 @@ fn r11_a_handover_ends_leases_whose_extensions_were_never_reported() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn no_fault_costs_more_waiting_than_the_manual_states() {
     run_seeds("waiting", 0..WAITING_SEEDS, Plan::one_fault);
 }
@@ -271,6 +282,7 @@ fn runs_are_deterministic() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn no_lease_is_lost_without_faults() {
     for (seed, flavour) in (100..).zip(Flavour::ALL) {
         let plan = Plan::new(seed, flavour, Sabotage::None)

@@ -1,14 +1,14 @@
 //! Long-running simulation (`make soak`). Prints throughput and coverage counters.
 //!
-//! `LEASEHOLD_SOAK_SECS=n` sets the duration and `LEASEHOLD_SOAK_SEEDS=n` the number of seeds; with neither, only a
-//! few seeds run. `LEASEHOLD_SOAK_FIRST=n` sets the first seed, which is otherwise derived from the clock. Violations
+//! `LEASEHOLD_SOAK_SECS=n` sets the duration and `LEASEHOLD_SOAK_SEEDS=n` the number of seeds; with neither, it
+//! runs for eight minutes. `LEASEHOLD_SOAK_FIRST=n` sets the first seed, which is otherwise derived from the clock. Violations
 //! are printed with their seed, which `LEASEHOLD_SIM_SEED` reproduces.
 
 use leasehold_sim::sim::{Plan, run_all};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// The number of seeds if neither time nor number is given.
-const DEFAULT_SEEDS: u64 = 8;
+/// The duration if neither time nor number is given.
+const DEFAULT_SECS: u64 = 480;
 /// Distance between the first seeds of soaks started one second apart.
 const SEEDS_PER_SECOND: u64 = 1000;
 
@@ -24,17 +24,14 @@ fn env_number(variable: &str) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "on demand: make soak"]
-fn on_demand_soak_finds_no_violation() {
-    let (duration, seeds) = (
-        env_number("LEASEHOLD_SOAK_SECS"),
-        env_number("LEASEHOLD_SOAK_SEEDS"),
-    );
-    let seeds = seeds.unwrap_or(if duration.is_some() {
-        u64::MAX
-    } else {
-        DEFAULT_SEEDS
-    });
+#[ignore = "suite: random"]
+fn soak_finds_no_violation() {
+    let seeds = env_number("LEASEHOLD_SOAK_SEEDS");
+    let duration = match (env_number("LEASEHOLD_SOAK_SECS"), seeds) {
+        (None, None) => Some(DEFAULT_SECS),
+        (secs, _) => secs,
+    };
+    let seeds = seeds.unwrap_or(u64::MAX);
     let first = env_number("LEASEHOLD_SOAK_FIRST").unwrap_or_else(|| {
         let since = SystemTime::now()
             .duration_since(UNIX_EPOCH)

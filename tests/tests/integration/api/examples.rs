@@ -9,7 +9,7 @@ use super::{BackgroundProcess, issue};
 use crate::site::{STORES, check_contains, obtain_leases, until};
 
 #[test]
-#[ignore = "needs extra packages"]
+#[ignore = "suite: interop"]
 fn python_and_go_examples_work() {
     let built = tempfile::tempdir().unwrap();
     let build = Command::new("../docs/examples/build.sh")

@@ -248,19 +248,19 @@ rows! {
     r11_majority_lost_frontends_alive: MajorityLost, Alive;
     r11_all_lost_frontends_alive: AllLost, Alive;
     r11_stale_backup_frontends_lost: StaleBackup, Lost;
-    #[ignore = "slow"] r11_majority_lost_frontends_restarted: MajorityLost, Restarted;
-    #[ignore = "slow"] r11_majority_lost_frontends_lost: MajorityLost, Lost;
-    #[ignore = "slow"] r11_majority_lost_one_partner_lost: MajorityLost, OneLost;
-    #[ignore = "slow"] r11_all_lost_frontends_restarted: AllLost, Restarted;
-    #[ignore = "slow"] r11_all_lost_frontends_lost: AllLost, Lost;
-    #[ignore = "slow"] r11_all_lost_one_partner_lost: AllLost, OneLost;
-    #[ignore = "slow"] r11_reverted_node_frontends_alive: Reverted, Alive;
-    #[ignore = "slow"] r11_reverted_node_frontends_restarted: Reverted, Restarted;
-    #[ignore = "slow"] r11_reverted_node_frontends_lost: Reverted, Lost;
-    #[ignore = "slow"] r11_reverted_node_one_partner_lost: Reverted, OneLost;
-    #[ignore = "slow"] r11_stale_backup_frontends_alive: StaleBackup, Alive;
-    #[ignore = "slow"] r11_stale_backup_frontends_restarted: StaleBackup, Restarted;
-    #[ignore = "slow"] r11_stale_backup_one_partner_lost: StaleBackup, OneLost;
+    #[ignore = "suite: failures"] r11_majority_lost_frontends_restarted: MajorityLost, Restarted;
+    #[ignore = "suite: failures"] r11_majority_lost_frontends_lost: MajorityLost, Lost;
+    #[ignore = "suite: failures"] r11_majority_lost_one_partner_lost: MajorityLost, OneLost;
+    #[ignore = "suite: failures"] r11_all_lost_frontends_restarted: AllLost, Restarted;
+    #[ignore = "suite: failures"] r11_all_lost_frontends_lost: AllLost, Lost;
+    #[ignore = "suite: failures"] r11_all_lost_one_partner_lost: AllLost, OneLost;
+    #[ignore = "suite: failures"] r11_reverted_node_frontends_alive: Reverted, Alive;
+    #[ignore = "suite: failures"] r11_reverted_node_frontends_restarted: Reverted, Restarted;
+    #[ignore = "suite: failures"] r11_reverted_node_frontends_lost: Reverted, Lost;
+    #[ignore = "suite: failures"] r11_reverted_node_one_partner_lost: Reverted, OneLost;
+    #[ignore = "suite: failures"] r11_stale_backup_frontends_alive: StaleBackup, Alive;
+    #[ignore = "suite: failures"] r11_stale_backup_frontends_restarted: StaleBackup, Restarted;
+    #[ignore = "suite: failures"] r11_stale_backup_one_partner_lost: StaleBackup, OneLost;
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn recover_changes_nothing_without_need_or_confirmation() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "suite: failures"]
 fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {
@@ -330,7 +330,7 @@ fn r11_rollback_of_all_nodes_is_recovered_right_after_their_start() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "suite: failures"]
 fn overlooked_backup_is_kept_and_can_be_restored_later() {
     for first_attempt in [&["recover", "--yes", "old"][..], &["recover", "--yes"]] {
         let (mut cluster, _dir) = start();

@@ -68,7 +68,7 @@ fn r11_pools_are_opened_one_at_a_time_without_another_restore() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "suite: failures"]
 fn r11_a_site_that_was_reverted_whole_is_recovered_as_status_advises() {
     let (mut cluster, dir) = start();
     let restart_after = |cluster: &mut LocalCluster, script: &str| {

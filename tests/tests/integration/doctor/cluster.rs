@@ -248,8 +248,8 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
 }
 
 #[test]
-#[ignore = "on demand: make test-first-release"]
-fn on_demand_first_release_frontend_is_flagged_and_its_clock_is_not_reported_ok() {
+#[ignore = "suite: upgrades"]
+fn first_release_frontend_is_flagged_and_its_clock_is_not_reported_ok() {
     let old = released::program(released::Release::First);
     let (mut cluster, _dir) = lay_out(1, &["fe-a", "fe-b"]);
     cluster.set_program("fe-b", &old).unwrap();

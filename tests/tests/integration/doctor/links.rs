@@ -17,7 +17,7 @@ fn doctor_at(lab: &Lab, node: Node, files: &[&Path], profile: Option<&Path>) -> 
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
     in_lab(
         "a_new_site_has_no_finding_until_its_link_or_port_fails",
@@ -127,7 +127,7 @@ fn a_new_site_has_no_finding_until_its_link_or_port_fails() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn one_way_firewall_block_is_found() {
     in_lab("one_way_firewall_block_is_found", |lab| {
         let _cluster = Deployment::start(lab)?;

@@ -78,7 +78,7 @@ fn config_and_certificate_faults_are_found() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn a_disk_that_is_slow_or_full_or_hangs_is_found() {
     let (cluster, dir) = lay_out(1, &[]);
     let (config, data) = (

@@ -357,19 +357,19 @@ fn r12_crashes_of_a_pair_lose_and_close_nothing() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r12_power_cut_leaves_a_lone_frontend_most_of_its_pools() {
     power_cut(LONE);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r12_power_cut_leaves_a_pair_most_of_its_pools() {
     power_cut(PAIR);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r12_journal_sealed_in_a_store_outage_survives_a_power_cut() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
@@ -397,7 +397,7 @@ fn expect_no_duplicate(mut site: Site) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r12_power_cut_in_a_store_outage_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();
@@ -433,7 +433,7 @@ fn r12_earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn r12_full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
     let mut site = Site::start(LONE, true);
     site.cluster.kill(STORE).unwrap();

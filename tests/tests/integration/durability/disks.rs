@@ -20,7 +20,7 @@ fn log_of(cluster: &LocalCluster, name: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: failures"]
 fn fo_913_leader_with_hung_disk_is_replaced_and_rejoins_as_follower() {
     let (mut cluster, _dir) = lay_out_with(Timeouts::Default, 3, &["fe-a", "fe-b"]);
     // Declared after the cluster, so it is dropped first: a process that writes to a frozen disk cannot be killed.

@@ -201,8 +201,8 @@ fn no_event_is_lost_or_reordered() {
 
 /// 10,000 events and an outage of a minute, unless `LEASEHOLD_HOOK_EVENTS` gives another number.
 #[test]
-#[ignore = "takes four minutes"]
-fn on_demand_latency_with_and_without_a_hook() {
+#[ignore = "suite: load"]
+fn latency_with_and_without_a_hook() {
     let events: u32 =
         std::env::var("LEASEHOLD_HOOK_EVENTS").map_or(10_000, |text| text.parse().unwrap());
     for has_hook in [true, false] {

@@ -41,7 +41,7 @@ fn exchange(cluster: &mut LocalCluster, level: &Level, message: Message) -> Vec<
 }
 
 #[test]
-#[ignore = "needs Landlock"]
+#[ignore = "suite: system"]
 fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
     let (mut cluster, dir) = lay_out(1, &["fe-a"]);
     let out = dir.path().join("out $HOME");

@@ -11,7 +11,7 @@ use super::site::Site;
 use crate::site::obtain_leases;
 
 #[test]
-#[ignore = "needs Python and Node.js"]
+#[ignore = "suite: interop"]
 fn generated_clients_list_leases_add_a_host_and_follow_a_watch() {
     let mut site = Site::start_with(1, |_| {});
     let (api, dir) = (site.client("operator"), tempfile::tempdir().unwrap());

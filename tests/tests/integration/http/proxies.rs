@@ -150,7 +150,7 @@ fn example(language: &str) -> &'static str {
 }
 
 #[test]
-#[ignore = "needs Debian's packages"]
+#[ignore = "suite: interop"]
 fn the_documented_proxies_pass_edits_watches_and_stale_reads() {
     for program in ["nginx", "haproxy"] {
         let mut site = Site::start();

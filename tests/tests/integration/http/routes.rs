@@ -368,7 +368,7 @@ fn each_role_has_its_documented_routes(site: &Site, api: &Client) {
 }
 
 #[test]
-#[ignore = "needs root and Python"]
+#[ignore = "suite: interop"]
 fn schemathesis_finds_no_errors() {
     let script = concat!(
         env!("CARGO_MANIFEST_DIR"),

@@ -204,20 +204,20 @@ fn survive_failures(clients: u32, outage: Duration) {
 }
 
 #[test]
-#[ignore = "needs FreeRADIUS"]
+#[ignore = "suite: interop"]
 fn nothing_is_lost_or_given_twice_when_the_leader_and_the_outside_systems_fail() {
     survive_failures(1000, Duration::from_secs(4));
 }
 
 #[test]
-#[ignore = "on demand: make bench-lookups"]
-fn on_demand_ten_minute_outage_after_a_leader_crash() {
+#[ignore = "suite: load"]
+fn ten_minute_outage_after_a_leader_crash() {
     survive_failures(100_000, Duration::from_secs(600));
 }
 
 #[test]
-#[ignore = "on demand: make bench-lookups"]
-fn on_demand_hundred_thousand_new_subscribers() {
+#[ignore = "suite: load"]
+fn hundred_thousand_new_subscribers() {
     let mut provider = Provider::start("", false);
     let run = provider.connect(100_000, 2);
     provider.join("no failure", run);
@@ -226,8 +226,8 @@ fn on_demand_hundred_thousand_new_subscribers() {
 
 /// Each round sends 400,000 Solicits with new DUIDs in 20 seconds.
 #[test]
-#[ignore = "on demand: make bench-lookups"]
-fn on_demand_flood_of_invented_duids() {
+#[ignore = "suite: load"]
+fn flood_of_invented_duids() {
     let provider = Provider::start("answers_limit = 50000", false);
     let cluster = &provider.site.cluster;
     let (relay, level) = (

@@ -42,7 +42,7 @@ delegated_length = 48
 ";
 
 #[test]
-#[ignore = "needs FreeRADIUS"]
+#[ignore = "suite: system"]
 fn freeradius_authorises_clients_and_receives_their_sessions() {
     let (dead, mut server) = (FreeRadius::new(), FreeRadius::new());
     let Site { cluster, .. } = &mut Site::start_with(3, |cluster| {

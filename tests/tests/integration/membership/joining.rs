@@ -191,8 +191,8 @@ fn joined_site_is_recovered_from_the_first_machines_configuration() {
 }
 
 #[test]
-#[ignore = "takes two minutes"]
-fn on_demand_one_minute_certificate_renews_under_load() {
+#[ignore = "suite: load"]
+fn one_minute_certificate_renews_under_load() {
     let mut site = Site::single();
     site.join_stores();
     site.join_frontend("1m");

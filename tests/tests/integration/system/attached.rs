@@ -93,7 +93,7 @@ impl Client {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn reservation_by_mac_matches_the_first_solicit_on_both_partners() -> Result<()> {
     in_lab("MAC addresses of direct clients", |lab| {
         let [primary, secondary] = [Side::A, Side::B].map(Node::Frontend);
@@ -129,7 +129,7 @@ fn reservation_by_mac_matches_the_first_solicit_on_both_partners() -> Result<()>
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn pattern_serves_a_new_interface_on_the_link_of_its_address() -> Result<()> {
     in_lab("interface patterns", |lab| {
         let extra = ExtraConfig {

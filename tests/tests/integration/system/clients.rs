@@ -46,7 +46,7 @@ fn full_lifecycle(test: &str, frontends: Frontends) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release() {
     full_lifecycle(
         "sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release",
@@ -55,7 +55,7 @@ fn sv_312_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_relea
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_313_sv_321_sv_323_sv_331_sv_341_sv_361_every_program_from_solicit_to_release_through_kill_9()
 {
     full_lifecycle(
@@ -75,7 +75,7 @@ fn twenty_clients(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_107_sv_313_twenty_clients_of_every_program_at_once() {
     run_case(
         "sv_107_sv_313_twenty_clients_of_every_program_at_once",
@@ -86,7 +86,7 @@ fn sv_107_sv_313_twenty_clients_of_every_program_at_once() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9() {
     let test = "sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9";
     run_case(test, Frontends::Pair, setup(), twenty_clients);
@@ -102,7 +102,7 @@ fn infinite_leases() -> Setup {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_314_sv_371_decline_of_an_address_that_another_host_uses() {
     run_case(
         "sv_314_sv_371_decline_of_an_address_that_another_host_uses",
@@ -113,14 +113,14 @@ fn sv_314_sv_371_decline_of_an_address_that_another_host_uses() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9() {
     let test = "sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9";
     run_case(test, Frontends::Pair, infinite_leases(), decline);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_351_information_for_every_program() {
     run_case(
         "sv_351_information_for_every_program",
@@ -131,7 +131,7 @@ fn sv_351_information_for_every_program() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn sv_351_information_for_every_program_through_kill_9() {
     run_case(
         "sv_351_information_for_every_program_through_kill_9",
@@ -142,14 +142,14 @@ fn sv_351_information_for_every_program_through_kill_9() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_at_one_and_two_levels() {
     let test = "sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_at_one_and_two_levels";
     run_case(test, Frontends::One, setup(), through_relays);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9() {
     let test = "sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_through_kill_9";
     run_case(test, Frontends::Pair, setup(), through_relays);
@@ -166,28 +166,28 @@ fn with_reconfigure() -> Setup {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure() {
     let test = "sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure";
     run_case(test, Frontends::One, with_reconfigure(), reconfigure);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9() {
     let test = "sv_401_sv_402_sv_404_sv_405_sv_406_clients_renew_on_reconfigure_through_kill_9";
     run_case(test, Frontends::Pair, with_reconfigure(), reconfigure);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed() {
     let test = "fo_104_renew_is_answered_by_the_partner_after_kill_9_direct_and_relayed";
     run_case(test, Frontends::Both, Setup::default(), failover::kill);
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut() {
     let test = "fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut";
     run_case(
@@ -199,7 +199,7 @@ fn fo_104_renew_is_answered_by_the_partner_when_only_the_client_network_is_cut()
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn fo_104_rebind_after_an_outage_of_both_gives_the_same_leases() {
     let test = "fo_104_rebind_after_an_outage_of_both_gives_the_same_leases";
     run_case(test, Frontends::Both, Setup::default(), failover::outage);

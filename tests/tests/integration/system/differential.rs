@@ -13,7 +13,7 @@ use leasehold_tests::netns::{Lab, in_lab};
 use crate::reference::expect_current;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn every_difference_to_kea_has_a_verdict() {
     let result = in_lab("every_difference_to_kea_has_a_verdict", |lab| {
         let second = Lab::build()?;
@@ -43,13 +43,13 @@ fn every_difference_to_kea_has_a_verdict() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn imported_configurations_differ_from_kea_2_only_as_reported() -> anyhow::Result<()> {
     compare_imported(Release::Kea2)
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn imported_configurations_differ_from_kea_3_only_as_reported() -> anyhow::Result<()> {
     compare_imported(Release::Kea3)
 }
@@ -71,7 +71,7 @@ fn compare_imported(release: Release) -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn a_script_gets_the_same_calls_as_under_kea_3() -> anyhow::Result<()> {
     let mut all = Vec::new();
     for is_kea in [true, false] {

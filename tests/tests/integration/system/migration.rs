@@ -12,7 +12,7 @@ use leasehold_tests::migration::{client_count, leasehold, migrate, round_trip};
 use leasehold_tests::netns::{Lab, Node, Side, in_lab};
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn kea_clients_keep_leases_through_migration_and_rollback() -> Result<()> {
     in_lab(
         "kea_clients_keep_leases_through_migration_and_rollback",
@@ -21,7 +21,7 @@ fn kea_clients_keep_leases_through_migration_and_rollback() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn dhcpd_clients_keep_leases_through_migration() -> Result<()> {
     in_lab("dhcpd_clients_keep_leases_through_migration", |lab| {
         migrate(lab, &OldServer::dhcpd(lab)?).map(drop)
@@ -86,7 +86,7 @@ fn check_differences(found: &[String], known: &[&str]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn shadow_of_kea_finds_planted_difference() -> Result<()> {
     in_lab("shadow_of_kea_finds_planted_difference", |lab| {
         check_differences(
@@ -97,7 +97,7 @@ fn shadow_of_kea_finds_planted_difference() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn shadow_of_dhcpd_finds_planted_difference() -> Result<()> {
     in_lab("shadow_of_dhcpd_finds_planted_difference", |lab| {
         // On a slow machine cached leases age. dhcpd keeps its T1 and T2, whereas Leasehold derives them from the

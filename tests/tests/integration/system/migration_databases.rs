@@ -1,4 +1,4 @@
-//! Migration from and back to a Kea that stores leases and hosts in a database. `make bench-migration` installs the servers.
+//! Migration from and back to a Kea that stores leases and hosts in a database.
 
 use anyhow::Result;
 use leasehold_tests::migration::database::Database;
@@ -6,7 +6,7 @@ use leasehold_tests::migration::round_trip;
 use leasehold_tests::netns::in_lab;
 
 #[test]
-#[ignore = "on demand: make bench-migration"]
+#[ignore = "suite: interop"]
 fn with_postgresql() -> Result<()> {
     in_lab("with_postgresql", |lab| {
         round_trip(lab, Some(&Database::start(lab, "postgresql")?))
@@ -14,7 +14,7 @@ fn with_postgresql() -> Result<()> {
 }
 
 #[test]
-#[ignore = "on demand: make bench-migration"]
+#[ignore = "suite: interop"]
 fn with_mysql() -> Result<()> {
     in_lab("with_mysql", |lab| {
         round_trip(lab, Some(&Database::start(lab, "mysql")?))

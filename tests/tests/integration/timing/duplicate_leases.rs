@@ -123,7 +123,7 @@ fn count_duplicates(lab: &Lab, is_disconnected: bool) -> Result<usize> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
     let test = "fo_910_nobody_gets_two_leases_while_datagrams_are_lost";
     let result = in_lab(test, |lab| {
@@ -135,7 +135,7 @@ fn fo_910_nobody_gets_two_leases_while_datagrams_are_lost() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_202_few_duplicate_leases_while_one_frontend_is_disconnected() {
     let test = "fo_202_few_duplicate_leases_while_one_frontend_is_disconnected";
     let result = in_lab(test, |lab| {

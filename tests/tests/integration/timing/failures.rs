@@ -65,7 +65,7 @@ fn other_than(nodes: &[Node]) -> Result<Node> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_107_kill_9_of_the_serving_frontend() {
     let failure = failure(
         "fo_107_kill_9_of_the_serving_frontend",
@@ -94,7 +94,7 @@ fn takeover_time(site: &Site<'_>, since: Duration) -> Result<String> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_913_clean_restart_of_the_serving_frontend() {
     let failure = failure(
         "fo_913_clean_restart_of_the_serving_frontend",
@@ -113,7 +113,7 @@ fn fo_913_clean_restart_of_the_serving_frontend() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_107_crash_loop_of_the_serving_frontend() {
     let failure = failure(
         "fo_107_crash_loop_of_the_serving_frontend",
@@ -140,7 +140,7 @@ fn fo_107_crash_loop_of_the_serving_frontend() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_107_power_cut_of_the_serving_frontend() {
     let failure = failure(
         "fo_107_power_cut_of_the_serving_frontend",
@@ -162,7 +162,7 @@ fn fo_107_power_cut_of_the_serving_frontend() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
     let test = "fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network";
     run(
@@ -179,7 +179,7 @@ fn fo_104_the_serving_frontend_loses_the_carrier_of_its_client_network() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
     let test = "fo_104_the_client_network_of_the_serving_frontend_is_cut_silently";
     run(
@@ -196,7 +196,7 @@ fn fo_104_the_client_network_of_the_serving_frontend_is_cut_silently() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes() {
     let test = "fo_905_a_frontend_stopped_past_its_autonomy_promises_nothing_when_it_wakes";
     let failure = failure(
@@ -260,7 +260,7 @@ fn ranges_of(site: &Site<'_>, frontend: &str) -> Result<Vec<(Ipv6Addr, Ipv6Addr)
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
     let test = "fo_904_the_serving_frontend_is_disconnected_from_the_store";
     run(
@@ -276,7 +276,7 @@ fn fo_904_the_serving_frontend_is_disconnected_from_the_store() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_904_both_frontends_are_disconnected_from_the_store() {
     let test = "fo_904_both_frontends_are_disconnected_from_the_store";
     run(
@@ -305,7 +305,7 @@ fn new_leases_during(site: &Site<'_>, duration: Duration) -> Result<String> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_108_a_mixed_partition_splits_frontends_store_and_clients() {
     let test = "fo_108_a_mixed_partition_splits_frontends_store_and_clients";
     run(
@@ -369,7 +369,7 @@ fn link_local(lab: &Lab, node: Node) -> Result<Ipv6Addr> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_212_kill_9_of_the_store_leader() {
     run(
         &failure(
@@ -390,7 +390,7 @@ fn fo_212_kill_9_of_the_store_leader() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes() {
     let test = "fo_905_a_deposed_store_leader_answers_nothing_stale_when_it_wakes";
     run(
@@ -435,7 +435,7 @@ fn ensure_all_reported(
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
     let test = "fo_911_the_store_loses_its_quorum_and_gets_it_back";
     run(
@@ -459,7 +459,7 @@ fn fo_911_the_store_loses_its_quorum_and_gets_it_back() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_214_the_whole_site_loses_power() {
     run(
         &failure(
@@ -489,7 +489,7 @@ fn fo_214_the_whole_site_loses_power() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_912_five_percent_of_all_packets_are_lost() {
     run(
         &failure(
@@ -518,7 +518,7 @@ fn fo_912_five_percent_of_all_packets_are_lost() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_913_the_disk_of_one_store_node_is_full() {
     let (test, victim) = ("fo_913_the_disk_of_one_store_node_is_full", Node::Store(3));
     let disks = RefCell::new(None);
@@ -549,7 +549,7 @@ fn fo_913_the_disk_of_one_store_node_is_full() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_214_the_last_record_of_a_store_nodes_log_is_torn() {
     let test = "fo_214_the_last_record_of_a_store_nodes_log_is_torn";
     run(
@@ -606,7 +606,7 @@ fn tear(dir: &Path) -> Result<u64> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_906_the_wall_clock_of_one_store_node_is_a_day_ahead() {
     let victim = Node::Store(3);
     let failure = failure(

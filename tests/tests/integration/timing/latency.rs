@@ -49,7 +49,7 @@ impl Kind {
 type Window = (Kind, Duration, Duration);
 
 #[test]
-#[ignore = "on demand: make bench-parts"]
+#[ignore = "suite: timing"]
 fn fo_106_replies_with_the_store_stopped_and_slow() {
     let number = |name: &str, default: u64| {
         std::env::var(name)

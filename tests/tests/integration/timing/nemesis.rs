@@ -9,8 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use leasehold_tests::failures::nemesis::{ROUNDS_PER_TRIAL, Tally, run_trial};
 use leasehold_tests::netns::in_lab;
 
-/// Short enough to run a single trial.
-const DEFAULT_SECS: u64 = 1;
+const DEFAULT_SECS: u64 = 480;
 
 fn env_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable)
@@ -23,7 +22,7 @@ fn env_number(variable: &str) -> Option<u64> {
 }
 
 #[test]
-#[ignore = "on demand: make nemesis"]
+#[ignore = "suite: random"]
 fn fo_108_no_lease_is_lost_or_duplicated_under_random_faults() {
     let test = "fo_108_no_lease_is_lost_or_duplicated_under_random_faults";
     let until = Instant::now()

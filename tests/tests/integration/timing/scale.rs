@@ -267,7 +267,7 @@ fn drain(cluster: &LocalCluster, action: &str, frontend: &str) {
 }
 
 #[test]
-#[ignore = "needs an idle machine"]
+#[ignore = "suite: timing"]
 fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
     let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&[1], &FIVE));
     wait_spread(&mut cluster, &FIVE, 1);
@@ -288,7 +288,7 @@ fn fo_901_five_frontends_on_one_link_carry_a_share_each() {
 }
 
 #[test]
-#[ignore = "needs an idle machine"]
+#[ignore = "suite: timing"]
 fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
     let link_ids = [1, 2, 3, 4, 5];
     let (mut cluster, _dir) = start(&FIVE, &[], &auto_network(&link_ids, &FIVE));
@@ -316,7 +316,7 @@ fn fo_901_five_frontends_on_five_links_carry_a_share_each() {
 }
 
 #[test]
-#[ignore = "needs an idle machine"]
+#[ignore = "suite: timing"]
 fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal() {
     let (mut cluster, _dir) = start(&FIVE, &["fe-5"], &auto_network(&[1], &FIVE[..4]));
     wait_spread(&mut cluster, &FIVE[..4], 1);
@@ -384,7 +384,7 @@ fn fo_913_a_fifth_frontend_is_added_and_another_drained_without_a_lost_renewal()
 
 /// Three primaries, each on its own link, share `standby` as their secondary.
 #[test]
-#[ignore = "needs an idle machine"]
+#[ignore = "suite: timing"]
 fn fo_103_fo_203_shared_standby_takes_over_only_from_the_dead_primary() {
     let frontends = ["fe-1", "fe-2", "fe-3", "standby"];
     let link_ids = [1, 2, 3];

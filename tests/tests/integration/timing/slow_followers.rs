@@ -20,7 +20,7 @@ fn elections_won(cluster: &LocalCluster, node: &str) -> usize {
 }
 
 #[test]
-#[ignore = "x"]
+#[ignore = "suite: timing"]
 fn a_leader_keeps_its_frontends_while_the_majority_is_late() {
     let (mut cluster, _dir) = start_serving_with(Timeouts::Default);
     let clients = Run::start(renewal_plan(&cluster, 100, TIMEOUT * 5)).unwrap();

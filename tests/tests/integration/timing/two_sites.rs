@@ -75,7 +75,7 @@ fn lose_site(lab: &Lab, site: (u8, Side), other: Side) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node() {
     let test = "fo_202_either_of_two_sites_can_be_lost_if_a_third_place_has_a_store_node";
     for (site, other) in [((1, Side::A), Side::B), ((2, Side::B), Side::A)] {

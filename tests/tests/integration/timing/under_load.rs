@@ -16,7 +16,7 @@ const RENEWING_CLIENTS: u64 = 500;
 const LONGEST_WAIT_MS: u64 = 20_000;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: timing"]
 fn fo_205_load_through_kill_and_cut() {
     let killed = in_lab("fo_205_load_through_kill_and_cut (kill -9)", |lab| {
         run_under_load(lab, "kill -9 of the serving frontend", |server| {

@@ -77,7 +77,7 @@ fn query_survivor(lab: &Lab, config: &str, checks: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_single_and_bulk_queries()
 -> Result<()> {
     in_lab("leasequeries from scapy", |lab| {
@@ -86,7 +86,7 @@ fn lq_02_lq_04_lq_05_lq_06_lq_07_lq_08_lq_09_lq_10_lq_11_lq_15_lq_16_scapy_singl
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> {
     let tls = "ca = \"certs/ca.pem\"\ncert = \"certs/frontend-fe-b.pem\"\nkey = \"certs/frontend-fe-b.key\"\n\
                crl = \"certs/crl.pem\"";
@@ -100,7 +100,7 @@ fn lq_12_lq_14_an_active_leasequery_needs_tls_and_a_certificate() -> Result<()> 
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
     in_lab("bulk requestors that do not read", |lab| {
         let (cluster, mut clients) = (cluster(lab, leasequery_config(""))?, Clients::new(lab)?);
@@ -138,7 +138,7 @@ fn lq_08_stalled_requestors_do_not_block_others() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn lq_03_lq_13_a_selected_link_is_found_and_its_clients_are_reported_whole() -> Result<()> {
     in_lab("leasequery for a selected link", |lab| {
         let cluster = cluster(lab, leasequery_config("active = true\ninsecure = true"))?;
@@ -258,7 +258,7 @@ impl Requestor {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn lq_13_lq_14_an_active_leasequery_misses_and_repeats_nothing_through_ten_failovers() -> Result<()>
 {
     in_lab("an active leasequery through failovers", |lab| {

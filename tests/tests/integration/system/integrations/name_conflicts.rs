@@ -73,7 +73,7 @@ fn expect(
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn conflict_resolution_decides_which_names_are_replaced() -> Result<()> {
     for (mode, added, released) in [
         (
@@ -117,7 +117,7 @@ fn conflict_resolution_decides_which_names_are_replaced() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn hostnames_outrank_clients_and_follow_their_hosts() -> Result<()> {
     in_lab("names of hosts", |lab| {
         let dns = DnsServer::start_with(lab, "named", EXISTING)?;
@@ -245,7 +245,7 @@ fn records_under_kea(mode: &str) -> Result<Vec<String>> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn every_mode_leaves_the_same_records_as_kea_3() -> Result<()> {
     for mode in [
         "check-with-dhcid",

@@ -100,19 +100,19 @@ fn names_follow_clients(lab: &Lab, program: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: system"]
 fn dn_08_dn_09_dn_10_dn_11_dn_13_dn_14_names_are_right_in_bind_after_crashes() -> Result<()> {
     in_lab("names in BIND", |lab| names_follow_clients(lab, "named"))
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn names_are_right_in_knot_after_crashes() -> Result<()> {
     in_lab("names in Knot", |lab| names_follow_clients(lab, "knotd"))
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn names_are_right_in_power_dns_after_crashes() -> Result<()> {
     in_lab("names in PowerDNS", |lab| {
         names_follow_clients(lab, "pdns_server")
@@ -128,7 +128,7 @@ zone "dyn.example" { type secondary; primaries { fd00:5::c; }; };
 "#;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn updates_converge_after_refusals_by_a_secondary_and_a_frozen_zone() -> Result<()> {
     in_lab("refused updates", |lab| {
         let mut dns = DnsServer::start(lab, "named")?;
@@ -179,7 +179,7 @@ const D2: &str = r#"{ "DhcpDdns": {
     { "name": "dyn.example.", "key-name": "dhcp", "dns-servers": [{ "ip-address": "fd00:5::c" }] }] } } }"#;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn fo_114_dn_06_dhclient_shares_one_name_between_kea_and_leasehold() -> Result<()> {
     in_lab("a name shared with Kea's D2", |lab| {
         let dns = DnsServer::start(lab, "named")?;

@@ -55,7 +55,7 @@ fn records_follow_the_leases(lab: &Lab, program: &str, disaster: Disaster) -> Re
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn records_in_bind_are_reconciled_after_a_restore() -> Result<()> {
     in_lab("restored names in BIND", |lab| {
         records_follow_the_leases(lab, "named", Disaster::StaleBackup)
@@ -63,7 +63,7 @@ fn records_in_bind_are_reconciled_after_a_restore() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn records_in_knot_are_reconciled_after_a_rebuild_from_frontends() -> Result<()> {
     in_lab("rebuilt names in Knot", |lab| {
         records_follow_the_leases(lab, "knotd", Disaster::AllLost)
@@ -71,7 +71,7 @@ fn records_in_knot_are_reconciled_after_a_rebuild_from_frontends() -> Result<()>
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn records_in_power_dns_are_reconciled_after_a_restore() -> Result<()> {
     in_lab("restored names in PowerDNS", |lab| {
         records_follow_the_leases(lab, "pdns_server", Disaster::StaleBackup)
@@ -79,7 +79,7 @@ fn records_in_power_dns_are_reconciled_after_a_restore() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn r11_unconfirmed_leases_add_missing_records_but_replace_none() -> Result<()> {
     in_lab("unconfirmed names", |lab| {
         let (dns, mut config) = (DnsServer::start(lab, "named")?, extra_config(lab));

@@ -172,7 +172,7 @@ fn routes_follow(lab: &Lab, daemon: &str, start: impl Fn(Node) -> Result<Vec<Pro
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn bird_announces_the_delegated_prefixes_through_failures() -> Result<()> {
     in_lab("routes through BIRD", |lab| {
         let example = include_str!("../../../../../deploy/examples/bird.conf");
@@ -181,7 +181,7 @@ fn bird_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
     in_lab("routes through FRR", |lab| {
         routes_follow(lab, "FRR", |router| frr(lab, router))
@@ -189,7 +189,7 @@ fn frr_announces_the_delegated_prefixes_through_failures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
     in_lab("route feed", |lab| {
         let mut cluster = cluster(lab, ExtraConfig::default())?;
@@ -222,7 +222,7 @@ fn feed_reports_unknown_link_unknown_revision_and_lost_quorum() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "suite: interop"]
 fn kernel_routes_follow_a_remote_relay_and_a_new_interface() -> Result<()> {
     in_lab("next hops of kernel routes", |lab| {
         let (_cluster, mut clients) = (cluster(lab, ExtraConfig::default())?, Clients::new(lab)?);

@@ -1,0 +1,59 @@
+#!/usr/bin/env bash
+# Defines the suites for the scripts that source it. CONTRIBUTING.md describes them.
+#
+# A Rust test belongs to `quick`, unless `#[ignore = "suite: NAME"]` names another suite. Tests that are scripts are
+# listed here.
+
+long_suites=(simulation random failures interop upgrades timing load packages)
+suites=(quick system "${long_suites[@]}")
+
+# Prints a suite's scripts: a name, then the command. $LEASEHOLD is the binary under test.
+scripts_of() { # suite
+    case $1 in
+    system)
+        echo 'browser npm --prefix cluster/console/web test'
+        echo 'manual scripts/test/manual.sh "$LEASEHOLD"'
+        echo 'fuzz scripts/test/fuzz.sh 20'
+        echo 'setup scripts/test/setup.sh'
+        ;;
+    random) echo 'fuzz scripts/test/fuzz.sh 150' ;;
+    interop) echo 'alerts scripts/alerts/fire.sh "$LEASEHOLD"' ;;
+    packages) echo 'packages scripts/package/test.sh "$LEASEHOLD"' ;;
+    esac
+}
+
+# Installs and builds what a suite needs besides the tests themselves, so that no build runs beside a test.
+prepare() { # suite
+    case $1 in
+    system)
+        scripts/build/setup.sh namespaces
+        scripts/build/setup.sh browser
+        scripts/test/released-binary.sh latest
+        scripts/test/fuzz.sh build
+        ;;
+    random)
+        scripts/build/setup.sh namespaces
+        scripts/test/fuzz.sh build
+        ;;
+    failures | timing | load) scripts/build/setup.sh namespaces ;;
+    interop)
+        scripts/build/setup.sh interop
+        scripts/build/setup.sh migration
+        ;;
+    upgrades) for release in first second third; do scripts/test/released-binary.sh $release; done ;;
+    packages)
+        scripts/build/setup.sh package-test
+        scripts/package/binary.sh
+        ROCKSDB_LIB_DIR=auto ROCKSDB_PROFILE=release scripts/test/released-binary.sh first
+        ;;
+    esac
+}
+
+needs_root() { # suite
+    [[ $1 != quick && $1 != simulation && $1 != upgrades ]]
+}
+
+# These tests get a real disk, and the machine to themselves.
+runs_alone() { # test
+    [[ $1 =~ (^|::)(timing|durability):: || $1 = packages ]]
+}
