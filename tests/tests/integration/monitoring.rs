@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::hooks::delivery::Endpoint;
 use crate::reference::{expect_current, metrics};
-use crate::released::released_files;
+use crate::released::{lookup_tables, released_files};
 use crate::site::{
     STORES, TIMEOUT, add_metrics, admin, admin_json, append_config, check_contains, http_get,
     obtain_leases, until,
@@ -92,7 +92,9 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
-    let tables = Endpoint::start().hook(&cluster, "billing", 200) + "[history]\nkeep = \"1d\"";
+    let tables = Endpoint::start().hook(&cluster, "billing", 200)
+        + &lookup_tables(&cluster)
+        + "[history]\nkeep = \"1d\"";
     for name in STORES {
         append_config(&cluster, name, &tables);
     }

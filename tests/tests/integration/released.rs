@@ -4,10 +4,11 @@
 
 mod openapi;
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use leasehold_load::local::LocalCluster;
+use leasehold_load::local::{LocalCluster, free_address};
 use leasehold_tests::cluster::{active_leases, binary, lay_out};
 use leasehold_tests::released::{expect_fields, strip_volatile};
 use serde_json::Value;
@@ -123,7 +124,34 @@ fn unpack(archive: &Path, dir: &Path) {
 
 /// Starts three store nodes on a release's data.
 fn open(version: &Path) -> (LocalCluster, tempfile::TempDir) {
-    open_with(version, |_| String::new())
+    if version.join("expected/lookups.json.gz").exists() {
+        open_with(version, lookup_tables)
+    } else {
+        open_with(version, |_| String::new())
+    }
+}
+
+/// The lookups of the released sites, for a node file. Nothing answers them.
+pub(crate) fn lookup_tables(cluster: &LocalCluster) -> String {
+    let secret = cluster.layout().dir().join("lookup.secret");
+    std::fs::write(&secret, format!("whsec_{}", "AbCd".repeat(8))).unwrap();
+    std::fs::set_permissions(&secret, PermissionsExt::from_mode(0o600)).unwrap();
+
+    let unused = free_address().unwrap();
+    format!(
+        r#"
+[[lookup]]
+name = "crm"
+url = "http://{unused}/"
+secret_file = "lookup.secret"
+
+[[lookup]]
+name = "aaa"
+radius = ["{unused}"]
+secret_file = "lookup.secret"
+user_name = "relay6[-1].option[18].hex"
+"#
+    )
 }
 
 /// `tables` returns more text for the node files.
@@ -175,7 +203,7 @@ fn persistent_fields(command: &str, printed: &Value) -> Value {
             "/name /events /links /pools /pending /delivered /dropped /queue_bytes /queue_limit_bytes"
         }
         "links" => "/name /prefixes /pools /in_use /usage_percent",
-        "lookups" => "/name /links /answers",
+        "lookups" => "/name /transport /links /answers /answers_limit",
         "history-address" | "history-client" => "/holdings /more /missing /recorded_from",
         _ => return printed.clone(),
     };
@@ -340,6 +368,20 @@ fn importing_the_hosts_that_a_release_exported_changes_nothing() {
     }
 }
 
+/// Two reservations of the released site name a port that no client has claimed. One may have done
+/// so since the backup, so they wait (R11).
+fn hosts_after_restore(version: &Path) -> Value {
+    let mut hosts = expected(version, "hosts")["hosts"].take();
+    for host in hosts.as_array_mut().unwrap() {
+        let is_unclaimed = host["name"] == "dave" || host["name"] == "flat-8";
+        if is_unclaimed && host["state"] == "in_effect" {
+            host["state"] = "waiting".into();
+            host["resource"]["state"] = "waiting".into();
+        }
+    }
+    hosts
+}
+
 #[test]
 fn exports_and_backups_of_released_versions_are_restored() {
     for file in ["cluster.export", "cluster.backup"]
@@ -403,7 +445,7 @@ fn exports_and_backups_of_released_versions_are_restored() {
         if version.join("hosts.csv").exists() {
             assert_preserved(
                 "hosts",
-                &expected(&version, "hosts")["hosts"],
+                &hosts_after_restore(&version),
                 &admin_json(&cluster, &["hosts"])["hosts"],
             );
         }
