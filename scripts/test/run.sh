@@ -68,7 +68,7 @@ run_all() { # number at a time, lines of the list...
 # Containers often mount a /dev/shm that is small or forbids programs.
 has_memory_file_system() {
     [[ -w /dev/shm && $(findmnt -no OPTIONS -T /dev/shm) != *noexec* ]] &&
-        (($(df -m --output=avail /dev/shm | tail -n 1) >= 400 * slots))
+        (($(df -m --output=avail /dev/shm | tail -n 1) >= 150 * slots))
 }
 
 clean_up() {
@@ -111,7 +111,7 @@ in_memory=$on_disk
 if has_memory_file_system; then
     in_memory=$(mktemp -d /dev/shm/leasehold.XXXX)
 else
-    echo "warning: /dev/shm forbids programs or has under $((400 * slots)) MiB free, so the tests share the disk" >&2
+    echo "warning: /dev/shm forbids programs or has under $((150 * slots)) MiB free, so the tests share the disk" >&2
 fi
 chmod 1777 "$on_disk" "$in_memory"
 trap clean_up EXIT

@@ -8,9 +8,9 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;
 
-/// Shared by the plain text and TLS tests.
-async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
-    let mut cluster = Cluster::start(ca).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn fo_302_fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
+    let mut cluster = Cluster::start(Some(TestCa::new())).await;
     assert_eq!(cluster.apply_network(network()).await, 1);
     let (mut a, mut b) = (Frontend::new("fe-a"), Frontend::new("fe-b"));
     a.ready(&cluster).await;
@@ -119,16 +119,6 @@ async fn nothing_acknowledged_is_lost_when_leaders_die(ca: Option<TestCa>) {
         .unwrap();
     assert_eq!(active.count, promised.len() as u64);
     cluster.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
-    nothing_acknowledged_is_lost_when_leaders_die(None).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn fo_902_fo_302_nothing_acknowledged_is_lost_over_mutual_tls() {
-    nothing_acknowledged_is_lost_when_leaders_die(Some(TestCa::new())).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

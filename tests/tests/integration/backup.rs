@@ -14,6 +14,7 @@ use crate::site::{
 };
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     let (mut cluster, dir) = start_serving();
     let renewers = Run::start(renewal_plan(&cluster, 100, Duration::from_secs(300))).unwrap();

@@ -72,6 +72,7 @@ fn unreported(views: &[BudgetView]) -> u64 {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_904_fo_911_budget_shrinks_per_client_during_store_outage_and_recovers() {
     let (mut cluster, _dir) = start_serving();
     wait_for_budgets(&mut cluster, "budgets with the store reachable", |all| {
@@ -176,6 +177,7 @@ fn fo_904_fo_911_budget_shrinks_per_client_during_store_outage_and_recovers() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_605_small_pool_serves_new_clients_from_the_reserve_without_quorum() {
     let (mut cluster, _dir) = lay_out(3, &FRONTENDS);
     cluster.start_all().unwrap();

@@ -24,6 +24,7 @@ fn findings(cluster: &leasehold_load::local::LocalCluster) -> String {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_303_expiry_warning_renewal_and_ca_rotation_need_no_restart() {
     let (mut cluster, dir) = start_serving();
     let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();

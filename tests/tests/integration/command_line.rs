@@ -67,6 +67,7 @@ fn two_contexts() -> (LocalCluster, tempfile::TempDir) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn commands_use_the_context_and_overrides_prompt_first() {
     let (mut cluster, dir) = two_contexts();
     let home = dir.path();
@@ -149,6 +150,7 @@ fn commands_use_the_context_and_overrides_prompt_first() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn lists_are_filtered_in_every_format_and_fit_the_terminal() {
     let (mut cluster, dir) = two_contexts();
     let run = |code, line: &str| expect_exit(code, &mut leasehold(dir.path(), line));
@@ -316,6 +318,7 @@ fn bash_completes_cluster_objects_and_files() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn top_watches_and_commands_survive_leader_failure() {
     let (mut cluster, dir) = start_serving();
     let home = dir.path();

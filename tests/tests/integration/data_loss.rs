@@ -103,11 +103,13 @@ fn detect_and_override(is_rollback: bool) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn r11_empty_store_reports_data_loss_until_overridden() {
     detect_and_override(false);
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn r11_rolled_back_store_reports_data_loss_until_overridden() {
     detect_and_override(true);
 }

@@ -5,6 +5,7 @@ use std::process::Command;
 use leasehold_tests::cluster::binary;
 
 #[test]
+#[ignore = "suite: system"]
 fn demo_passes() {
     let out = Command::new(binary())
         .args(["demo", "--clients", "500", "--newcomers", "50"])

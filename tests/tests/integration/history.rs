@@ -42,6 +42,7 @@ fn changes_of(cluster: &LocalCluster, node: usize) -> String {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced() {
     // On a starved machine two partners may both assign a lease to one client, which would change the count below.
     let (mut cluster, dir) = lay_out(3, &["fe-a"]);
@@ -152,6 +153,7 @@ fn sec_08_every_node_has_every_change_after_crashes_and_after_one_was_replaced()
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn sec_08_history_query_warns_about_gaps() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     for name in STORES {
@@ -208,6 +210,7 @@ fn sec_08_history_query_warns_about_gaps() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     for name in STORES {

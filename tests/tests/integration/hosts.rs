@@ -176,6 +176,7 @@ fn r10_reservation_waits_for_disconnected_frontend_to_fully_expire() -> Result<(
 
 /// `LEASEHOLD_HOSTS=n` sets the number of hosts.
 #[test]
+#[ignore = "suite: system"]
 fn many_hosts_are_imported_and_served_after_a_restart_of_everything() -> Result<()> {
     let hosts: u32 = std::env::var("LEASEHOLD_HOSTS").map_or(Ok(10_000), |text| text.parse())?;
     let address = |n: u32| Prefix::address(LINK_ADDRESS.to_bits() + 0x1000 + u128::from(n));

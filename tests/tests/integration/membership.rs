@@ -17,6 +17,7 @@ use site::Site;
 const REMOVED: &str = "this node was removed from the store";
 
 #[test]
+#[ignore = "suite: system"]
 fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_node() {
     Site::single().under_load("1, 3, 5, 3 nodes and a rolling restart", |site| {
         site.add("store-2");
@@ -49,6 +50,7 @@ fn one_node_grows_to_three_and_five_shrinks_to_three_and_is_restarted_node_by_no
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
     Site::three_nodes().under_load("replacing and moving", |site| {
         // store-1's file lists only itself. With an empty disk, it must not bootstrap a second cluster.
@@ -114,6 +116,7 @@ fn lost_nodes_are_replaced_under_the_same_or_another_name_and_a_node_moves() {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn changes_that_risk_quorum_or_data_are_refused_cleanly() {
     let mut site = Site::single();
     site.expect_refusal(

@@ -7,6 +7,7 @@ use leasehold_tests::cluster::{active_leases, start_serving};
 use crate::site::{STORES, admin, admin_json, check_contains, obtain_leases, until};
 
 #[test]
+#[ignore = "suite: system"]
 fn r11_clients_that_solicit_after_a_restore_do_not_get_their_old_addresses() {
     let (mut cluster, dir) = start_serving();
     obtain_leases(&mut cluster, 20, 3);

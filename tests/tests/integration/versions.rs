@@ -10,6 +10,7 @@ use leasehold_tests::cluster::{
 use leasehold_tests::released::admin;
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_113_apply_rollback_and_a_failing_apply_leave_no_client_unanswered() -> Result<()> {
     let (mut cluster, dir) = start_serving();
     let profile = cluster.layout().profile_file();

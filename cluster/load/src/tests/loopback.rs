@@ -295,6 +295,7 @@ fn avalanche_warms_up_returning_clients_and_ends_when_all_are_bound() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn avalanche_retransmits_until_all_are_bound() {
     let responder = Responder::start(Server::new(Quirk::None), 7);
     let config = Avalanche {

@@ -303,6 +303,7 @@ impl Report {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn a_line_keeps_its_prefix_while_anyone_can_return_it() {
     for seed in 0..8 {
         let mut provider = Provider::new(seed, 100, 300);

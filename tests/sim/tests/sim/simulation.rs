@@ -121,17 +121,20 @@ fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_sessions_of_two_clusters_may_have_the_same_epoch() {
     run_seeds("equal epochs", 0..2, Plan::restores_with_equal_epochs);
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_a_late_witness_affects_only_the_addresses_served_before_it() {
     let (_, counts) = run_seeds("late witness", 0..4, Plan::witness_arrives_late);
     assert_all_nonzero(&[("duplicates", counts.duplicates_after_unnoticed_loss)]);
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
     let (_, counts) = run_seeds("no network", 0..2, Plan::session_without_network);
     assert_all_nonzero(&[(
@@ -141,6 +144,7 @@ fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r11_a_handover_ends_leases_whose_extensions_were_never_reported() {
     let (_, counts) = run_seeds("unreported", 0..2, Plan::extensions_never_reported);
     assert_all_nonzero(&[("extensions lost", counts.extensions_lost_in_handover)]);
@@ -153,6 +157,7 @@ fn no_fault_costs_more_waiting_than_the_manual_states() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn checker_detects_each_kind_of_excessive_wait() {
     let plan = Plan::with_one_fault(0, FaultKind::Restore).with_bounds_of(FaultKind::None);
     let failure = run(&plan).expect_err("a restore makes clients wait");
@@ -272,6 +277,7 @@ fn assert_all_nonzero(counters: &[(&str, u64)]) {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn runs_are_deterministic() {
     for seed in 0..3 {
         let plan = Plan::draw(seed);
@@ -324,16 +330,19 @@ fn assert_duplicate_detected(flavour: Flavour, sabotage: Sabotage) {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn checker_detects_excessive_frontend_clock_drift() {
     assert_duplicate_detected(Flavour::Scarce, Sabotage::SlowFrontendClock);
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn checker_detects_clients_holding_leases_too_long() {
     assert_duplicate_detected(Flavour::Scarce, Sabotage::SlowClientClocks);
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn checker_detects_leases_outside_owned_ranges() {
     assert_duplicate_detected(Flavour::Roomy, Sabotage::RogueFrontend);
 }

@@ -32,6 +32,7 @@ fn log(cluster: &LocalCluster) -> String {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn every_rpc_has_a_command_that_sends_it() {
     let (commands, roles) = (
         rows(include_str!("commands.md")),

@@ -57,6 +57,7 @@ fn memory(pid: u32, field: &str) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn all_pages_have_the_same_revision() {
     let count = size("LEASEHOLD_PAGED_LEASES", 11_000);
     let (mut cluster, _dir) = start_serving();

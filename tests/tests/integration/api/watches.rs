@@ -29,6 +29,7 @@ fn records(process: &BackgroundProcess) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn watches_deliver_each_change_once_across_leader_failures() {
     let (mut cluster, _dir) = start_serving();
     let events = follow(&mut cluster, &["events", "--after", "0"]);

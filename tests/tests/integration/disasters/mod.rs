@@ -246,8 +246,8 @@ macro_rules! rows {
 
 rows! {
     r11_majority_lost_frontends_alive: MajorityLost, Alive;
-    r11_all_lost_frontends_alive: AllLost, Alive;
-    r11_stale_backup_frontends_lost: StaleBackup, Lost;
+    #[ignore = "suite: system"] r11_all_lost_frontends_alive: AllLost, Alive;
+    #[ignore = "suite: failures"] r11_stale_backup_frontends_lost: StaleBackup, Lost;
     #[ignore = "suite: failures"] r11_majority_lost_frontends_restarted: MajorityLost, Restarted;
     #[ignore = "suite: failures"] r11_majority_lost_frontends_lost: MajorityLost, Lost;
     #[ignore = "suite: failures"] r11_majority_lost_one_partner_lost: MajorityLost, OneLost;
@@ -264,6 +264,7 @@ rows! {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn recover_changes_nothing_without_need_or_confirmation() {
     let (mut cluster, _dir) = start();
     let id = cluster.status().unwrap().cluster_id;

@@ -9,7 +9,7 @@ use std::path::Path;
 use leasehold_admin::certs::{CertificateAuthority, Validity};
 use leasehold_load::local::LocalCluster;
 use leasehold_proto_grpc::process::unix_ms;
-use leasehold_tests::cluster::{NETWORK, binary, build_preload, configure, lay_out};
+use leasehold_tests::cluster::{NETWORK, Timeouts, binary, build_preload, configure, lay_out};
 use leasehold_tests::released;
 use serde_json::Value;
 
@@ -43,6 +43,7 @@ fn set_clock(file: &Path, ahead_secs: i64) {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
     let (mut cluster, dir) = lay_out(3, &["fe-a", "fe-b"]);
     let file = |name: &str| dir.path().join(name);
@@ -215,6 +216,13 @@ fn faults_of_a_running_cluster_are_found_and_a_healthy_one_has_none() {
         "store-3",
         &format!("'{}'", build_preload(&file("slow.so"), SLOW).unwrap()),
     );
+    // What counts as slow depends on the timeouts.
+    let text = fs::read_to_string(file("store-3.toml")).unwrap();
+    fs::write(
+        file("store-3.toml"),
+        text.replace(Timeouts::Generous.table(), ""),
+    )
+    .unwrap();
     cluster.start("store-3").unwrap();
     expect_finding(
         "its disk is slow",

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use leasehold_admin::certs::CertificateAuthority;
-use leasehold_tests::cluster::{binary, build_preload, lay_out};
+use leasehold_tests::cluster::{Timeouts, binary, build_preload, lay_out, lay_out_with};
 use leasehold_tests::disks::Disks;
 
 use super::{SLOW, checks, command_in, doctor, doctor_with, expect_finding};
@@ -80,7 +80,7 @@ fn config_and_certificate_faults_are_found() {
 #[test]
 #[ignore = "suite: failures"]
 fn a_disk_that_is_slow_or_full_or_hangs_is_found() {
-    let (cluster, dir) = lay_out(1, &[]);
+    let (cluster, dir) = lay_out_with(Timeouts::Default, 1, &[]);
     let (config, data) = (
         cluster.layout().config_file("store-1"),
         cluster.layout().data_dir("store-1"),

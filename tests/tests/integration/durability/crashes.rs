@@ -347,11 +347,13 @@ fn power_cut(frontends: &'static [&'static str]) {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn r12_crashes_of_a_lone_frontend_lose_and_close_nothing() {
     crash_during_store_outage(LONE);
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn r12_crashes_of_a_pair_lose_and_close_nothing() {
     crash_during_store_outage(PAIR);
 }
@@ -408,6 +410,7 @@ fn r12_power_cut_in_a_store_outage_keeps_the_used_ranges_closed() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn r12_damaged_journal_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, false);
     site.cluster.kill(STORE).unwrap();
@@ -420,6 +423,7 @@ fn r12_damaged_journal_keeps_the_used_ranges_closed() {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn r12_earlier_copy_of_the_journal_keeps_the_used_ranges_closed() {
     let mut site = Site::start(LONE, false);
     site.cluster.kill(STORE).unwrap();

@@ -195,6 +195,7 @@ fn deliver_through_failures(per_second: u32, secs: u64, has_hook: bool) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn no_event_is_lost_or_reordered() {
     deliver_through_failures(50, 6, true);
 }

@@ -28,6 +28,7 @@ fn expect_leader(cluster: &mut LocalCluster, name: &str) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
     let ((mut cluster, dir), endpoint) = (lay_out(3, &["fe-a"]), Endpoint::start());
     serve(&mut cluster);

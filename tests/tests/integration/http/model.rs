@@ -64,6 +64,7 @@ fn identity(lease: &Value) -> Value {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn resources_are_the_same_everywhere() {
     let endpoint = Endpoint::start();
     let mut site = Site::start_with(3, |cluster| {
@@ -340,6 +341,7 @@ fn samples_and_the_audit_record_survive_a_change_of_leader(site: &mut Site, api:
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn past_times_stay_fixed_and_only_real_outages_are_reported() {
     let mut site = Site::start_with(1, |cluster| append_config(cluster, "store-1", HISTORY));
     let address = lease(&site, &site.client("viewer"))["address"]

@@ -68,6 +68,7 @@ fn import(api: &Client, numbers: impl IntoIterator<Item = u16>, query: &str) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn routes_follow_the_conventions() {
     let (site, api) = start();
     watches_resume_on_another_node(&site, &api);

@@ -170,6 +170,7 @@ fn known_clients_survive_outages_and_new_ones_follow_the_policy() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn changes_take_effect_on_request_and_in_the_background() {
     let (mut site, system) = start("", "");
     let (operator, cluster) = (site.client("operator"), &mut site.cluster);
@@ -219,6 +220,7 @@ fn changes_take_effect_on_request_and_in_the_background() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn two_clients_never_get_the_same_prefix() {
     let (Site { cluster, .. }, system) = &mut start("", "");
     let [first, mut second, mut third] = [1, 2, 3].map(Router::new);

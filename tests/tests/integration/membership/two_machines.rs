@@ -46,6 +46,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn either_machine_can_fail_and_return_without_an_operator() {
     let mut site = Site::two_machines();
     for machine in [FIRST, SECOND] {
@@ -86,11 +87,13 @@ fn recover_without(lost: Machine, survivor: Machine) {
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn the_second_machine_takes_over_the_store() {
     recover_without(FIRST, SECOND);
 }
 
 #[test]
+#[ignore = "suite: failures"]
 fn the_first_machine_takes_over_the_store() {
     recover_without(SECOND, FIRST);
 }

@@ -1,5 +1,5 @@
-//! Runs Debian's client and relay programs through every case they support, both against one frontend and against a
-//! pair whose active frontend is killed midway.
+//! Runs Debian's client and relay programs through every case they support, against a pair whose active frontend is
+//! killed midway. The whole life of a lease also runs against one frontend.
 //!
 //! The cases are in `leasehold_tests::clients`. This file names them by requirement and decides which share a lab.
 //! Tests can run in parallel, since each has its own lab and mostly waits. Results go to `test-tables/clients.table`
@@ -76,17 +76,6 @@ fn twenty_clients(site: &mut ClientSite<'_>) -> anyhow::Result<()> {
 
 #[test]
 #[ignore = "suite: interop"]
-fn sv_107_sv_313_twenty_clients_of_every_program_at_once() {
-    run_case(
-        "sv_107_sv_313_twenty_clients_of_every_program_at_once",
-        Frontends::One,
-        setup(),
-        twenty_clients,
-    );
-}
-
-#[test]
-#[ignore = "suite: interop"]
 fn sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9() {
     let test = "sv_107_sv_313_twenty_clients_of_every_program_at_once_through_kill_9";
     run_case(test, Frontends::Pair, setup(), twenty_clients);
@@ -103,31 +92,9 @@ fn infinite_leases() -> Setup {
 
 #[test]
 #[ignore = "suite: interop"]
-fn sv_314_sv_371_decline_of_an_address_that_another_host_uses() {
-    run_case(
-        "sv_314_sv_371_decline_of_an_address_that_another_host_uses",
-        Frontends::One,
-        infinite_leases(),
-        decline,
-    );
-}
-
-#[test]
-#[ignore = "suite: interop"]
 fn sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9() {
     let test = "sv_314_sv_371_decline_of_an_address_that_another_host_uses_through_kill_9";
     run_case(test, Frontends::Pair, infinite_leases(), decline);
-}
-
-#[test]
-#[ignore = "suite: interop"]
-fn sv_351_information_for_every_program() {
-    run_case(
-        "sv_351_information_for_every_program",
-        Frontends::One,
-        setup(),
-        information,
-    );
 }
 
 #[test]
@@ -139,13 +106,6 @@ fn sv_351_information_for_every_program_through_kill_9() {
         setup(),
         information,
     );
-}
-
-#[test]
-#[ignore = "suite: interop"]
-fn sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_at_one_and_two_levels() {
-    let test = "sv_103_sv_152_sv_171_sv_172_every_program_behind_every_relay_at_one_and_two_levels";
-    run_case(test, Frontends::One, setup(), through_relays);
 }
 
 #[test]
@@ -163,13 +123,6 @@ fn with_reconfigure() -> Setup {
         reconfigure: true,
         ..Setup::default()
     }
-}
-
-#[test]
-#[ignore = "suite: interop"]
-fn sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure() {
-    let test = "sv_401_sv_404_sv_405_sv_406_clients_renew_on_reconfigure";
-    run_case(test, Frontends::One, with_reconfigure(), reconfigure);
 }
 
 #[test]

@@ -49,6 +49,7 @@ fn resident_mib() -> u64 {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn sec_02_record_counts_stay_bounded_under_client_churn() {
     let requested: Option<u32> = std::env::var("LEASEHOLD_PASSING")
         .ok()
@@ -97,6 +98,7 @@ fn sec_02_record_counts_stay_bounded_under_client_churn() {
 }
 
 #[test]
+#[ignore = "suite: simulation"]
 fn r7_unreported_lease_is_adopted_after_free_leases_were_deleted() {
     let mut wire = network(1, 0);
     wire.pools[0].last[8..].fill(0xff);
