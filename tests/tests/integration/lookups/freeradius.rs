@@ -63,6 +63,8 @@ impl FreeRadius {
             }}\n"
         );
         fs::write(dir.path().join("radiusd.conf"), config).unwrap();
+        // FreeRADIUS creates no file below /dev, which includes /dev/shm.
+        fs::write(dir.path().join("detail"), "").unwrap();
         let [access, accounting] = [access, accounting].map(|port| format!("127.0.0.1:{port}"));
         Self {
             dir,
