@@ -15,7 +15,7 @@ use leasehold_tests::disasters::{Disaster, Stores};
 use leasehold_tests::released::{Release, admin, expect_fields, json, program, strip_volatile};
 use serde_json::Value;
 
-use crate::site::{admin_json, obtain_leases};
+use crate::site::{admin_json, check_contains, obtain_leases, until};
 
 const STORES: [&str; 3] = ["store-1", "store-2", "store-3"];
 const FRONTENDS: [&str; 2] = ["fe-a", "fe-b"];
@@ -317,7 +317,7 @@ fn released_frontends_keep_their_clients_when_a_released_backup_is_recovered() {
 
 #[test]
 #[ignore = "suite: upgrades"]
-fn frontends_of_the_first_release_keep_their_clients_when_the_store_is_recovered() {
+fn frontends_of_the_first_release_keep_their_clients_if_upgraded_after_a_recovery() {
     recover_released(Release::First, Disaster::MajorityLost);
 }
 
@@ -362,6 +362,19 @@ fn recover_released(from: Release, disaster: Disaster) {
         !has_handover,
         "{report}"
     );
+
+    if !has_handover {
+        // They would treat restored leases as confirmed, so the store refuses them (R11).
+        assert!(report.contains("upgrade them next"), "{report}");
+        for name in FRONTENDS {
+            until(&mut cluster, "the refusal", |cluster| {
+                let log = std::fs::read_to_string(cluster.layout().log_file(name)).unwrap();
+                check_contains(log, "could assign twice: upgrade the frontend")
+            });
+            stop(&mut cluster, name);
+            start(&mut cluster, name, &binary());
+        }
+    }
 
     cluster
         .wait_until("the frontends to join", TIMEOUT, |cluster| {

@@ -356,7 +356,8 @@ fn losses(
         missing.iter().partition(|name| survey.lacks_handover(name));
     if !too_old.is_empty() {
         lines.push(format!(
-            "Also lost: any leases known only to {}, because release 0.1.0 cannot hand over leases.",
+            "Also lost: any leases known only to {}, because release 0.1.0 cannot hand over leases. \
+             Frontends of that release WILL STOP SERVING after the restore, so upgrade them next.",
             list(too_old)
         ));
     }
