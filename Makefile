@@ -13,6 +13,10 @@ SETUP := scripts/build/setup.sh
 # conda-forge's cargo-deny is older, but saves minutes.
 CARGO_DENY := scripts/build/tool.sh cargo-deny 0.19.0 0.20.2 --locked --all-features --log-level warn check --hide-inclusion-graph
 
+# Keeps make from expanding a `$` in the regular expression.
+override ONLY := $(value ONLY)
+export ONLY
+
 SOAK_SECS ?= 600
 NEMESIS_SECS ?= 600
 MOVED_LEASES ?= 100000
@@ -33,6 +37,7 @@ demo: debug-binary ## run a cluster on loopback through two failures (DEMO_ARGS=
 	@"$(DEBUG)" demo $(DEMO_ARGS)
 
 test: ## unit tests, scenarios, a few seeds, real processes and released data (ONLY=REGEX selects tests)
+	$(if $(filter command%,$(origin SUITE)),$(error Run a long suite with `make test-long SUITE=$(SUITE)`))
 	@scripts/test/run.sh quick "$$ONLY"
 
 test-system: $(NODE_MODULES) ## a short run each of real clients, DNS, RADIUS, the browser, fuzzing and an upgrade (root)

@@ -7,7 +7,7 @@ failed=0
 report() { # problem, findings
     [ -z "$2" ] || { printf '%s:\n%s\n' "$1" "$2" >&2 && failed=1; }
 }
-sources() { git ls-files --cached --others --exclude-standard '*.rs'; }
+sources() { git ls-files --cached --others --exclude-standard '*.rs' | grep -vxFf <(git ls-files --deleted); }
 
 list=$(scripts/test/list.sh)
 

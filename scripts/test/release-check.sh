@@ -5,7 +5,8 @@ cd "$(dirname "$0")/../.."
 . scripts/test/suites.sh
 
 commit=$(git rev-parse --short=8 HEAD)
-passed=${CARGO_TARGET_DIR:-target}/release-check/$commit
+target=${CARGO_TARGET_DIR:-target}
+passed=$target/release-check/$commit
 
 require_unchanged() {
     [[ -z $(git status --porcelain) && $(git rev-parse --short=8 HEAD) = "$commit" ]] && return
@@ -34,6 +35,10 @@ for check in "${checks[@]}"; do
     if make --no-print-directory "${goal[@]}"; then
         require_unchanged
         echo "passed in $SECONDS s on $(date +%F)" >"$passed/$check"
+    else
+        # The next run replaces the logs.
+        mkdir -p "$passed/$check.failures"
+        [ ! -d "$target/test-logs/$check" ] || cp -r "$target/test-logs/$check" "$passed/$check.failures/$(date +%F-%H%M%S)"
     fi
 done
 
@@ -42,6 +47,7 @@ failed=0
 for check in "${checks[@]}"; do
     result=FAILED
     if [ -e "$passed/$check" ]; then result=$(<"$passed/$check"); else failed=1; fi
+    [ ! -d "$passed/$check.failures" ] || result+=" (see $passed/$check.failures)"
     printf '  %-12s%s\n' "$check" "$result"
 done
 [ $failed = 0 ] || echo "Run \`make release-check\` again to repeat only the failed checks."

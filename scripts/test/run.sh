@@ -30,6 +30,8 @@ simulation) slots=2 ;;
 *) slots=$(($(nproc) + 1)) ;;
 esac
 slots=${TEST_JOBS:-$((slots < 12 ? slots : 12))}
+[[ $slots =~ ^[1-9][0-9]*$ ]] || refuse "TEST_JOBS must be a number, not '$slots'."
+[[ $limit =~ ^[0-9]+[smh]?$ ]] || refuse "TEST_TIMEOUT must be a time such as 90s or 2m, not '$limit'."
 
 # Runs one line of the list, and appends its result to the file `results`.
 run_test() { # name, directory, test binary or command
@@ -41,13 +43,16 @@ run_test() { # name, directory, test binary or command
     cd "$directory"
 
     # timeout starts a process group. Nothing in it may outlive the test.
-    timeout --verbose --kill-after 10 "$limit" "${command[@]}" </dev/null >"$log" 2>&1 &
+    timeout --verbose --kill-after 10 "$limit" "${command[@]}" </dev/null >"$log" 2>&1 8>&- &
     group=$!
-    trap 'kill -TERM "$group"; wait "$group" || true' TERM HUP
+    trap 'kill -TERM "$group"; wait "$group" || true' INT TERM HUP
     wait "$group" || status=$?
     kill -KILL -- "-$group" 2>/dev/null || true
 
     case $status in 0) result=ok ;; 124) result=TIMEOUT ;; esac
+    # A test binary also succeeds if it has no such test, as after a rebuild during the run.
+    [[ $result != ok || $3 != /* ]] || grep -qa '^test result: ok. 1 passed' "$log" || result=FAILED
+
     local seconds=$((SECONDS - started))
     printf '%s\t%s\t%s\t%s\n' "$result" "$seconds" "$name" "$log" >>"$logs/results"
     if [[ $result != ok || $suite != quick || $seconds -ge 10 ]]; then
@@ -78,6 +83,9 @@ clean_up() {
 }
 
 logs=$target/test-logs/$suite
+mkdir -p "${logs%/*}"
+exec 8>"$logs.lock"
+flock -n 8 || refuse "The suite $suite is already running in this clone. Wait for it, or use \`cargo test\`."
 rm -rf "$logs"
 mkdir -p "$logs"
 touch "$logs/list" "$logs/results"
@@ -103,7 +111,7 @@ done < <(
 selected=$((${#shared[@]} + ${#alone[@]}))
 ((selected > 0)) || refuse "No test of the suite $suite matches '$pattern'. scripts/test/list.sh shows each test's suite."
 
-prepare "$suite"
+prepare "$suite" 8>&-
 
 # /tmp may be in memory. Some servers run as other users, so these directories are open like /tmp.
 on_disk=$(mktemp -d /var/tmp/leasehold.XXXX)
