@@ -121,7 +121,7 @@ fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
 }
 
 #[test]
-#[ignore = "suite: simulation"]
+#[ignore = "suite: system"]
 fn r11_sessions_of_two_clusters_may_have_the_same_epoch() {
     run_seeds("equal epochs", 0..2, Plan::restores_with_equal_epochs);
 }
@@ -134,7 +134,7 @@ fn r11_a_late_witness_affects_only_the_addresses_served_before_it() {
 }
 
 #[test]
-#[ignore = "suite: simulation"]
+#[ignore = "suite: system"]
 fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
     let (_, counts) = run_seeds("no network", 0..2, Plan::session_without_network);
     assert_all_nonzero(&[(
@@ -144,7 +144,7 @@ fn r11_witnesses_get_a_head_start_on_a_frontend_that_never_had_a_network() {
 }
 
 #[test]
-#[ignore = "suite: simulation"]
+#[ignore = "suite: system"]
 fn r11_a_handover_ends_leases_whose_extensions_were_never_reported() {
     let (_, counts) = run_seeds("unreported", 0..2, Plan::extensions_never_reported);
     assert_all_nonzero(&[("extensions lost", counts.extensions_lost_in_handover)]);
@@ -336,13 +336,13 @@ fn checker_detects_excessive_frontend_clock_drift() {
 }
 
 #[test]
-#[ignore = "suite: simulation"]
+#[ignore = "suite: system"]
 fn checker_detects_clients_holding_leases_too_long() {
     assert_duplicate_detected(Flavour::Scarce, Sabotage::SlowClientClocks);
 }
 
 #[test]
-#[ignore = "suite: simulation"]
+#[ignore = "suite: system"]
 fn checker_detects_leases_outside_owned_ranges() {
     assert_duplicate_detected(Flavour::Roomy, Sabotage::RogueFrontend);
 }

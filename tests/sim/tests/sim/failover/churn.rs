@@ -98,7 +98,6 @@ fn sec_02_record_counts_stay_bounded_under_client_churn() {
 }
 
 #[test]
-#[ignore = "suite: simulation"]
 fn r7_unreported_lease_is_adopted_after_free_leases_were_deleted() {
     let mut wire = network(1, 0);
     wire.pools[0].last[8..].fill(0xff);
