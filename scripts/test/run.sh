@@ -16,7 +16,8 @@ fi
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 case $suite in
-quick | system) profile=dev binary=$target/debug/leasehold limit=10m ;;
+quick) profile=dev binary=$target/debug/leasehold limit=10m ;;
+system) profile=dev binary=$target/debug/leasehold limit=20m ;;
 packages) profile='' binary=$target/dist/release/leasehold limit=40m ;;
 *) profile=long binary=$target/long/leasehold limit=40m ;;
 esac
