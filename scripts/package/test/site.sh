@@ -5,7 +5,7 @@ declare -A store_of=([a]=store-1 [b]=store-2 [c]=store-3) frontend_of=([a]=fe-a 
 admin="leasehold admin"
 
 admin_output_matches() { on a "$admin --output json $1" | jq -e "$2"; }
-all_nodes_answer() { admin_output_matches nodes '[.. | objects | select(has("reachable"))] | length == 3 and all(.reachable)'; }
+all_nodes_answer() { admin_output_matches nodes 'length == 3 and all(.reachable)'; }
 both_frontends_serve() { on a "$admin status" | grep -w NORMAL; }
 
 wait_until_healthy() {
