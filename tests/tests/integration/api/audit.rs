@@ -102,7 +102,6 @@ fn operator_ends_a_lease_and_the_audit_log_survives_a_crash() {
     let before = admin_json(&cluster, &["audit"]);
     for name in STORES {
         cluster.kill(name).unwrap();
-        // The restarted nodes need an election, which the longer timeout could delay.
     }
     cluster.start_all().unwrap();
     // Listing the audit log commits an entry, so it fails if the leader changes meanwhile.
