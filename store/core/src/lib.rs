@@ -3,6 +3,7 @@
 //! - [`machine`]: the replicated state machine, which turns commands into outcomes, events and rows. Start here.
 //! - [`row`]: the representation of its state on disk and in snapshots.
 //! - [`manager`]: the leader's session manager, which streams events to frontends and tracks their liveness.
+//! - [`lookups`]: when the leader asks an outside system about a client, and what it stores.
 //! - [`election`]: which logs a leader may be elected with.
 //! - [`recovery`]: what `leasehold recover` restores after data loss.
 
@@ -13,6 +14,7 @@
 )]
 
 pub mod election;
+pub mod lookups;
 pub mod machine;
 pub mod manager;
 pub mod recovery;

@@ -6,18 +6,16 @@
 //!
 //! A failure to write the history never stops the node.
 
-mod assignments;
 mod config;
 mod disk;
 mod lines;
-mod record;
 mod recorder;
 pub(crate) mod spans;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use assignments::ASSIGNMENTS_MAX;
-pub use assignments::HistoryQuery;
 pub use config::{HistoryConfig, HistoryError, LinesConfig, LinesTarget};
-pub use record::{Clocks, change};
+pub(crate) use leasehold_store_formats::assignments::ASSIGNMENTS_MAX;
+pub use leasehold_store_formats::assignments::HistoryQuery;
+pub use leasehold_store_formats::history_record::{Clocks, change};
 pub use recorder::{AppliedChanges, History, HistoryMetrics};

@@ -9,59 +9,39 @@ use crate::outbox::Outbox;
 /// Keeps an entry from delaying lease updates.
 const BATCH_MAX: usize = 256;
 
-enum Change {
-    Put(Box<v1::Host>),
-    Remove(String),
-}
+type Request = (v1::ChangeAnswers, oneshot::Sender<Vec<v1::HostResult>>);
 
-pub(super) struct Committer(mpsc::Sender<(Change, oneshot::Sender<v1::HostResult>)>);
+pub(super) struct Committer(mpsc::Sender<Request>);
 
 impl Committer {
-    /// `None` if the change may have been lost.
-    pub(super) async fn put(&self, host: v1::Host) -> Option<v1::HostResult> {
-        self.commit(Change::Put(Box::new(host))).await
-    }
-
-    /// Returns false if the change may have been lost.
-    pub(super) async fn remove(&self, name: &str) -> bool {
-        self.commit(Change::Remove(name.to_owned())).await.is_some()
-    }
-
-    async fn commit(&self, change: Change) -> Option<v1::HostResult> {
-        let (reply, result) = oneshot::channel();
+    /// Returns the result for each new answer, or `None` if the change may have been lost.
+    pub(super) async fn commit(&self, change: v1::ChangeAnswers) -> Option<Vec<v1::HostResult>> {
+        let (reply, results) = oneshot::channel();
         self.0.send((change, reply)).await.ok()?;
-        result.await.ok()
+        results.await.ok()
     }
 }
 
 /// Returns the future that does the work too.
 pub(super) fn start(outbox: &Outbox) -> (Committer, impl Future<Output = ()>) {
-    let (sender, mut receiver) = mpsc::channel::<(_, oneshot::Sender<_>)>(BATCH_MAX);
+    let (sender, mut receiver) = mpsc::channel::<Request>(BATCH_MAX);
     let committing = async move {
         let mut batch = Vec::new();
         while receiver.recv_many(&mut batch, BATCH_MAX).await > 0 {
-            let (mut command, mut put, mut removed) =
-                (v1::ChangeAnswers::default(), Vec::new(), Vec::new());
+            let mut command = v1::ChangeAnswers::default();
+            let mut replies = Vec::new();
             for (change, reply) in batch.drain(..) {
-                match change {
-                    Change::Put(host) => {
-                        command.put.push(*host);
-                        put.push(reply);
-                    }
-                    Change::Remove(name) => {
-                        command.remove.push(name);
-                        removed.push(reply);
-                    }
-                }
+                replies.push((reply, change.put.len()));
+                command.remove.extend(change.remove);
+                command.put.extend(change.put);
             }
+
             if let Some(Outcome::Answers(results)) =
                 outbox.propose(Command::ChangeAnswers(command)).await
             {
-                let results = results
-                    .into_iter()
-                    .chain(std::iter::repeat_with(v1::HostResult::default));
-                for (reply, result) in put.into_iter().chain(removed).zip(results) {
-                    reply.send(result).ok();
+                let mut results = results.into_iter();
+                for (reply, count) in replies {
+                    reply.send(results.by_ref().take(count).collect()).ok();
                 }
             }
         }

@@ -2,9 +2,9 @@
 //! (docs/guides/lookups.md).
 //!
 //! Each lookup in the node's file has a `worker`, which takes clients from the replica's queue and from its `refresh`
-//! schedule. `request` handles one client, `commit` batches the changes, and `sweep` removes unused answers.
+//! schedule. `request` handles one client, `commit` batches the changes, and `sweep` removes unused answers. What is
+//! stored and removed is decided by [`leasehold_store_core::lookups`].
 
-pub(crate) mod answer;
 mod commit;
 mod refresh;
 mod request;

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_model::host::Host;
+use leasehold_store_core::lookups::answer::{self, NAME_PREFIX};
 use leasehold_store_core::machine::Machine;
-
-use super::answer::{self, NAME_PREFIX};
 
 /// Maximum names read under one lock.
 const SCAN_MAX: usize = 256;

@@ -2,21 +2,16 @@
 
 use std::time::Duration;
 
-use futures::future::join_all;
 use leasehold_model::host::Host;
 use leasehold_model::host::HostName;
 use leasehold_model::network::Network;
 use leasehold_proto::v1;
+use leasehold_store_core::lookups::answer::{self, NAME_PREFIX};
 use tokio::time::{Instant, sleep};
 
-use super::answer::{self, LastUse, NAME_PREFIX};
 use super::commit::Committer;
 use crate::replica::{Replica, SharedReplica, lock};
 
-/// How long an answer is kept for a client that takes no lease. Anyone can invent such clients.
-const KEPT_WITHOUT_LEASE: Duration = Duration::from_secs(60);
-/// How long an answer is kept after the last lease, for a client that returns during an outage.
-const KEPT_AFTER_LEASE: Duration = Duration::from_secs(24 * 3600);
 const ROUND_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Together, 10,000 answers a second.
@@ -45,7 +40,7 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
 async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: bool) -> bool {
     let (mut after, mut is_complete) = (HostName::from(NAME_PREFIX), true);
     loop {
-        let (network, mut removed, mut kept) = {
+        let (network, mut removed, kept) = {
             let replica = lock(replica);
             let Some(network) = replica.machine.network().cloned() else {
                 return true;
@@ -64,22 +59,18 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
             (network, gone, kept)
         };
         if is_new_network {
-            let raw: Vec<v1::Host> = kept.iter().map(|host| host.as_ref().into()).collect();
-            for (host, checked) in kept.drain(..).zip(network.check_hosts(&raw)) {
-                if checked.as_ref() != Ok(&host) || !has_same_key(&network, &host) {
-                    removed.push(host);
-                }
-            }
+            removed.extend(answer::invalid_in(&network, kept));
         }
-        is_complete &= !join_all(removed.iter().map(|host| committer.remove(&host.name)))
-            .await
-            .contains(&false);
+
+        if !removed.is_empty() {
+            let change = v1::ChangeAnswers {
+                remove: removed.iter().map(|host| host.name.to_string()).collect(),
+                put: Vec::new(),
+            };
+            is_complete &= committer.commit(change).await.is_some();
+        }
         sleep(BATCH_PAUSE).await;
     }
-}
-
-fn has_same_key(network: &Network, host: &Host) -> bool {
-    answer::query_of(network, host).is_some_and(|(_, keys)| keys.key == host.key)
 }
 
 fn is_gone(replica: &Replica, network: &Network, host: &Host) -> bool {
@@ -89,20 +80,11 @@ fn is_gone(replica: &Replica, network: &Network, host: &Host) -> bool {
     else {
         return true;
     };
-    let machine = &replica.machine;
-    // The answer could not be replaced, or the store may not know the client's lease.
-    if replica
+
+    // During an outage, the answer could not be replaced.
+    let is_up = replica
         .lookups
         .get(&lookup.name)
-        .is_none_or(|queue| queue.outage().is_some())
-        || machine.is_rolled_back()
-        || machine.unconfirmed() != (0, 0)
-    {
-        return false;
-    }
-    match answer::last_use(machine, host) {
-        LastUse::Now => false,
-        LastUse::LeaseEnded(at) => at + KEPT_AFTER_LEASE < replica.time(),
-        LastUse::Stored(at) => at + KEPT_WITHOUT_LEASE < replica.time(),
-    }
+        .is_some_and(|queue| queue.outage().is_none());
+    is_up && answer::is_unused(&replica.machine, host, replica.time())
 }

@@ -9,14 +9,13 @@ use leasehold_model::host::{Host, HostKey};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, LookupOutcome};
+use leasehold_store_core::lookups::{LookupResult, answer, pending_key};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
-use super::answer;
 use super::refresh::Schedule;
 use super::request::Requester;
 use crate::clock;
-use crate::replica::lookups::{LookupResult, pending_key};
 use crate::replica::queries::Results;
 use crate::replica::{Replica, lock};
 

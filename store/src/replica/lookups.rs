@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::Duration;
 
 use leasehold_model::host::HostKey;
-use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::v1::{self, LookupOutcome};
+use leasehold_proto::v1;
+use leasehold_store_core::lookups::{LookupResult, RecentResults};
 use leasehold_store_core::manager::ConnectionId;
 use leasehold_store_hooks::Failure;
 use tokio::sync::{Notify, oneshot};
@@ -18,43 +17,8 @@ use tokio::sync::{Notify, oneshot};
 const PENDING_MAX: usize = 1 << 17;
 /// The clients of a link that may wait even if other links have used up [`PENDING_MAX`].
 const PENDING_PER_LINK_MIN: usize = 32;
-/// How long a result is repeated instead of asking again.
-const RESULT_LIFETIME: Duration = Duration::from_secs(10);
-/// At most twice as many results are remembered.
-const RESULTS_PER_GENERATION: usize = 1 << 15;
 /// After this many failures in a row, clients no longer wait for a system that is unavailable.
 const FAILURES_UNTIL_DOWN: u32 = 3;
-
-#[derive(Debug, Clone)]
-pub(crate) struct LookupResult {
-    pub(crate) outcome: LookupOutcome,
-    pub(crate) reason: String,
-    /// The stored answer was added, changed or removed.
-    pub(crate) changed: bool,
-}
-
-impl LookupResult {
-    pub(crate) fn new(outcome: LookupOutcome, reason: impl Into<String>) -> Self {
-        Self {
-            outcome,
-            reason: reason.into(),
-            changed: false,
-        }
-    }
-
-    pub(super) fn for_query(&self, tag: v1::QueryTag) -> v1::QueryResult {
-        v1::QueryResult {
-            tag: Some(tag),
-            outcome: self.outcome.into(),
-            reason: self.reason.clone(),
-        }
-    }
-}
-
-/// Identifies a client's pending lookup. Copies of a message from redundant relays share it.
-pub(crate) fn pending_key(keys: &AnswerKeys) -> HostKey {
-    keys.alias.as_ref().unwrap_or(&keys.key).clone()
-}
 
 #[derive(Default)]
 pub(crate) struct Waiters {
@@ -78,8 +42,7 @@ pub(crate) struct LookupQueue {
     pending: HashMap<HostKey, Waiters>,
     by_link: BTreeMap<String, VecDeque<(HostKey, v1::HostQuery)>>,
     last_link: String,
-    /// The newer generation first.
-    results: [HashMap<HostKey, (LocalTime, LookupResult)>; 2],
+    pub(crate) results: RecentResults,
 }
 
 impl LookupQueue {
@@ -107,17 +70,6 @@ impl LookupQueue {
     pub(crate) fn outage(&self) -> Option<&str> {
         let (failure, _, count) = self.failure.as_ref()?;
         (failure.is_unavailable() && *count >= FAILURES_UNTIL_DOWN).then_some(&failure.reason)
-    }
-
-    pub(crate) fn recent_result(&self, key: &HostKey, now: LocalTime) -> Option<&LookupResult> {
-        let (at, result) = self.results.iter().find_map(|results| results.get(key))?;
-        (now < *at + RESULT_LIFETIME).then_some(result)
-    }
-
-    pub(crate) fn forget_result(&mut self, key: &HostKey) {
-        for results in &mut self.results {
-            results.remove(key);
-        }
     }
 
     /// Those who wait for a client, if it is queued or being looked up.
@@ -171,13 +123,7 @@ impl LookupQueue {
         now: LocalTime,
     ) -> Waiters {
         let waiters = self.pending.remove(&key).unwrap_or_default();
-        if result.outcome != LookupOutcome::Failed {
-            if self.results[0].len() >= RESULTS_PER_GENERATION {
-                self.results.swap(0, 1);
-                self.results[0].clear();
-            }
-            self.results[0].insert(key, (now, result.clone()));
-        }
+        self.results.record(key, result, now);
         waiters
     }
 }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use leasehold_model::host::HostKey;
-use leasehold_model::lookup::{AnswerKeys, is_for_port, port_of_query};
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
 use leasehold_proto::v1::{self, LookupOutcome};
+use leasehold_store_core::lookups::{LookupResult, pending_key};
 use leasehold_store_core::manager::ConnectionId;
 use prost::Message;
 
 use super::Replica;
-use super::lookups::{LookupResult, pending_key};
 use crate::clock;
 
 /// A larger query would not fit in a host, together with the answer.
@@ -52,21 +52,16 @@ impl Replica {
         let (Some(keys), ..=QUERY_LEN_MAX) = (keys, query.encoded_len()) else {
             return Some(LookupResult::new(LookupOutcome::Refused, ""));
         };
-        let (key, stored) = (
-            pending_key(&keys),
-            self.machine.answer(&keys).and_then(|host| host.answer()),
-        );
+        let key = pending_key(&keys);
+
         // While the lookup is pending, the reservations of a stored answer may not have started yet.
         if queue.waiters(&key).is_none() {
-            let own = stored.filter(|answer| answer.duid == query.duid);
-            if own.is_some_and(|answer| is_for_port(answer, &port_of_query(&query))) {
-                return Some(LookupResult::new(LookupOutcome::Accepted, ""));
-            }
-            // An acceptance is repeated only to the other routers of a line.
-            if let Some(result) = queue.recent_result(&key, clock::now())
-                && (result.outcome != LookupOutcome::Accepted || stored.is_some() && own.is_none())
+            if let Some(result) =
+                queue
+                    .results
+                    .result_for(&self.machine, &query, &keys, clock::now())
             {
-                return Some(result.clone());
+                return Some(result);
             }
         } else if let Some(reason) = queue.outage() {
             return failed(reason);

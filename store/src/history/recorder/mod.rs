@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use leasehold_model::network::Network;
 use leasehold_proto::v1::{self, HistoryMark};
 use leasehold_store_core::machine::Change;
+use leasehold_store_formats::history_record::{self, Clocks};
 use leasehold_store_formats::wall_clock::WallClock;
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::{DiskError, Space};
@@ -17,7 +18,6 @@ use leasehold_store_raft::rocks::{DiskError, Space};
 use super::config::{HistoryConfig, HistoryError};
 use super::disk::{Block, Database};
 use super::lines::LineWriter;
-use super::record::{self, Clocks};
 use super::spans::{self, span};
 
 /// Size of the queue at which applying entries blocks.
@@ -133,7 +133,7 @@ impl History {
             changes,
         } = entry;
         let blocks = Block::encode((0..).zip(&changes), |(place, change), into| {
-            record::fill(change, network.as_deref(), clocks, &wall_clock, into);
+            history_record::fill(change, network.as_deref(), clocks, &wall_clock, into);
             (into.index, into.place) = (position.1, place);
         });
         let mut queue = locked(&self.queue);

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, TimeSpan};
+use leasehold_store_formats::assignments::{Assignments, HistoryQuery};
 use leasehold_store_raft::rocks::DiskError;
 
 use super::{History, Summary, locked};
-use crate::history::assignments::{Assignments, HistoryQuery};
 use crate::history::disk::{ChangeId, Subject};
 use crate::history::spans::{self, span};
 

@@ -11,6 +11,7 @@ use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome, Warning, WarningCode};
+use leasehold_store_core::lookups::{LookupResult, answer, pending_key};
 use leasehold_store_core::machine::{Command, Machine, Outcome};
 use leasehold_store_formats::search::Needle;
 use tokio::sync::oneshot;
@@ -20,8 +21,7 @@ use super::matches::Matches;
 use super::search::TEXT_LEN_MAX;
 use super::{AdminService, errors, lease_loss};
 use crate::clock;
-use crate::lookups::answer;
-use crate::replica::lookups::{LookupQueue, LookupResult, pending_key};
+use crate::replica::lookups::LookupQueue;
 use crate::replica::{Replica, lock};
 use crate::search::Record;
 
@@ -225,7 +225,7 @@ impl AdminService {
         // A request that is in flight may return what the system knew before the operator's change.
         self.await_lookup(&client, None).await;
         if let Some(queue) = lock(&self.replica).lookups.get_mut(&client.lookup) {
-            queue.forget_result(&client.key);
+            queue.results.forget(&client.key);
         }
         let mut response = v1::LookupClientAnswer {
             link: client.link.clone(),

@@ -1,5 +1,7 @@
 //! Converts a state machine change into a history record, with names and wall-clock times.
 
+use crate::relay_path;
+use crate::wall_clock::WallClock;
 use leasehold_model::network::Network;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::registration::Registration;
@@ -7,8 +9,6 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1::{self, ChangeKind};
 use leasehold_store_core::machine::{Change, ChangedRecord};
-use leasehold_store_formats::relay_path;
-use leasehold_store_formats::wall_clock::WallClock;
 
 /// Times are not corrected for less. An event that is retried across an upgrade from 0.3.0 then stays the same, unless
 /// there was a real outage.
@@ -23,7 +23,7 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    pub(crate) fn unix_ms_at(self, time: ClusterTime) -> u64 {
+    pub fn unix_ms_at(self, time: ClusterTime) -> u64 {
         match time {
             ClusterTime::NEVER => u64::MAX,
             time => self
@@ -48,7 +48,7 @@ pub fn change(
 }
 
 /// Like [`change`], but reuses the buffers of an earlier record.
-pub(super) fn fill(
+pub fn fill(
     change: &Change,
     network: Option<&Network>,
     now: Clocks,

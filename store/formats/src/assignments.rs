@@ -9,7 +9,7 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{Change, ChangeKind, Holder, Holding, TimeSpan};
 
 /// Maximum assignments per response.
-pub(crate) const ASSIGNMENTS_MAX: usize = 10_000;
+pub const ASSIGNMENTS_MAX: usize = 10_000;
 /// Maximum open assignments of an address checked when another starts. A host has one per IAID.
 const OPEN_SCAN_MAX: usize = 16;
 
@@ -49,7 +49,7 @@ fn line_ids(holder: &Holder) -> Option<[&[u8]; 3]> {
 }
 
 /// Collects the assignments that overlap an interval.
-pub(super) struct Assignments {
+pub struct Assignments {
     during: TimeSpan,
     open: BTreeMap<Key, Holding>,
     ended: Vec<Holding>,
@@ -59,7 +59,7 @@ pub(super) struct Assignments {
 }
 
 impl Assignments {
-    pub(super) fn new(during: TimeSpan) -> Self {
+    pub fn new(during: TimeSpan) -> Self {
         Self {
             during,
             open: BTreeMap::new(),
@@ -70,7 +70,7 @@ impl Assignments {
     }
 
     /// Adds a change. Changes to one address must be added in order.
-    pub(super) fn push(&mut self, change: Change) {
+    pub fn push(&mut self, change: Change) {
         let kind = change.kind();
         let Some(holder) = change.holder else { return };
         let key = key(&holder);
@@ -178,7 +178,7 @@ impl Assignments {
     }
 
     /// Returns the assignments, oldest first, and whether the list was truncated.
-    pub(super) fn finish(mut self, now_unix_ms: u64) -> (Vec<Holding>, bool) {
+    pub fn finish(mut self, now_unix_ms: u64) -> (Vec<Holding>, bool) {
         for assignment in std::mem::take(&mut self.open).into_values() {
             let end = if assignment.until_unix_ms > now_unix_ms {
                 "held"

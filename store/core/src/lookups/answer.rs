@@ -1,6 +1,7 @@
 //! Turns a system's answer into a host, and tells whether a stored one is still in use.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use leasehold_model::host::{Host, HostKey, KeyField};
@@ -11,14 +12,20 @@ use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
-use leasehold_store_core::machine::Machine;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
-/// A hash follows, so that answers are spread evenly over the order of names.
-pub(crate) const NAME_PREFIX: &str = "lookup-";
+use crate::machine::Machine;
 
-pub(super) fn name_of(key: &HostKey) -> String {
+/// How long an answer is kept for a client that takes no lease. Anyone can invent such clients.
+const KEPT_WITHOUT_LEASE: Duration = Duration::from_secs(60);
+/// How long an answer is kept after the last lease, for a client that returns during an outage.
+const KEPT_AFTER_LEASE: Duration = Duration::from_secs(24 * 3600);
+
+/// A hash follows, so that answers are spread evenly over the order of names.
+pub const NAME_PREFIX: &str = "lookup-";
+
+fn name_of(key: &HostKey) -> String {
     format!(
         "{NAME_PREFIX}{}",
         HEXLOWER.encode(&Sha256::digest(key.as_bytes())[..12])
@@ -26,7 +33,7 @@ pub(super) fn name_of(key: &HostKey) -> String {
 }
 
 /// The answers after this name, in order. Other hosts whose names begin alike are included, to bound the search.
-pub(crate) fn after<'m>(
+pub fn after<'m>(
     machine: &'m Machine,
     name: &str,
 ) -> impl Iterator<Item = &'m Arc<Host>> + use<'m> {
@@ -85,7 +92,7 @@ pub(super) fn complete(
 }
 
 /// The query of a stored answer, and the keys that it has in this network.
-pub(crate) fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
+pub fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
     let query = v1::HostQuery::decode(&host.answer()?.query[..]).ok()?;
     let keys = AnswerKeys::of_client(
         network.link_named(&query.link)?,
@@ -96,7 +103,7 @@ pub(crate) fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery,
 }
 
 /// Like [`query_of`], if the answer's link uses this lookup.
-pub(super) fn query_for(
+pub fn query_for(
     lookup: &str,
     network: &Network,
     host: &Host,
@@ -109,7 +116,7 @@ pub(super) fn query_for(
 }
 
 /// The fixed leases of an answer, and its client's pool leases, including ended ones.
-pub(crate) fn leases_of(machine: &Machine, host: &Host) -> Vec<Arc<Lease>> {
+pub fn leases_of(machine: &Machine, host: &Host) -> Vec<Arc<Lease>> {
     let fixed = host
         .fixed
         .iter()
@@ -144,4 +151,33 @@ pub(super) enum LastUse {
     LeaseEnded(ClusterTime),
     /// The client has had no lease since.
     Stored(ClusterTime),
+}
+
+/// Whether an answer's client has been gone for long enough to remove it.
+#[must_use]
+pub fn is_unused(machine: &Machine, host: &Host, now: ClusterTime) -> bool {
+    // The store may not know the client's lease.
+    if machine.is_rolled_back() || machine.unconfirmed() != (0, 0) {
+        return false;
+    }
+
+    match last_use(machine, host) {
+        LastUse::Now => false,
+        LastUse::LeaseEnded(at) => at + KEPT_AFTER_LEASE < now,
+        LastUse::Stored(at) => at + KEPT_WITHOUT_LEASE < now,
+    }
+}
+
+/// Those of these answers that a new network has made invalid, or would store under another key.
+#[must_use]
+pub fn invalid_in(network: &Network, answers: Vec<Arc<Host>>) -> Vec<Arc<Host>> {
+    let raw: Vec<v1::Host> = answers.iter().map(|host| host.as_ref().into()).collect();
+    let mut invalid = Vec::new();
+    for (host, checked) in answers.into_iter().zip(network.check_hosts(&raw)) {
+        let has_same_key = query_of(network, &host).is_some_and(|(_, keys)| keys.key == host.key);
+        if checked.as_ref() != Ok(&host) || !has_same_key {
+            invalid.push(host);
+        }
+    }
+    invalid
 }

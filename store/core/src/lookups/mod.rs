@@ -1,0 +1,11 @@
+//! The leader's decisions about lookups (docs/guides/lookups.md). The caller queues the clients, talks to the outside
+//! system and commits.
+//!
+//! [`RecentResults`] decides whether a frontend's query needs a request. If so, a [`Resolution`] decides what to store.
+
+pub mod answer;
+mod resolution;
+mod results;
+
+pub use resolution::{Resolution, Verdict};
+pub use results::{LookupResult, RecentResults, pending_key};
