@@ -557,10 +557,15 @@ impl World {
         } else {
             0
         };
+        let pause = if self.reconnects_at_once(number) {
+            Duration::from_millis(100)
+        } else {
+            QUIET_PERIOD + Duration::from_secs(more)
+        };
         let client = &mut self.clients[number];
         client.exchange = None;
         client.hints.clear();
-        client.state = ClientState::Away(now + QUIET_PERIOD + Duration::from_secs(more));
+        client.state = ClientState::Away(now + pause);
     }
 
     /// The end of a lifetime that starts now on the client's clock, in local and in true time.

@@ -57,6 +57,7 @@ impl World {
             sent_at: self.now,
         };
         match self.clients[number].plan.attachment {
+            _ if self.plan.has_lines() => self.forward_from_line(transmission, &message),
             Attachment::Direct => self.send_to_frontends(transmission, message, address, true),
             Attachment::Relayed(levels) => {
                 let levels = usize::from(levels.clamp(1, 2));
@@ -387,6 +388,7 @@ impl World {
             "client {number} holds {prefix} for {valid_secs} s by frontend {slot}"
         );
         self.record_served(number, prefix, until_true);
+        self.check_router_lease(number, prefix);
         match self
             .oracle
             .record_promise(self.now, owner, prefix, until_true, by)

@@ -52,9 +52,17 @@ pub(super) struct Connections {
     pub(super) cuts: BTreeMap<(usize, usize), (u32, u32)>,
     /// The maximum delay of each frontend slot that has a slow connection.
     pub(super) slow: BTreeMap<usize, Nanos>,
+    /// The bytes per second of each frontend slot that has a narrow link.
+    pub(super) narrow: BTreeMap<usize, u64>,
 }
 
 impl Connections {
+    /// How long a message occupies a connection's link.
+    fn transmission_time(&self, id: u64, message: &[u8]) -> Nanos {
+        let rate = self.all.get(&id).and_then(|c| self.narrow.get(&c.slot));
+        rate.map_or(0, |rate| secs(message.len() as u64) / rate)
+    }
+
     fn is_cut_up(&self, slot: usize, node: usize) -> bool {
         self.cuts.get(&(slot, node)).is_some_and(|c| c.0 > 0)
     }
@@ -147,10 +155,11 @@ impl World {
             .is_some_and(|c| c.front_open && !c.broken)
         {
             let delay = self.pipe_delay(id);
+            let transmission = self.connections.transmission_time(id, &bytes);
             let Some(connection) = self.connections.all.get_mut(&id) else {
                 return;
             };
-            let at = (self.now + delay).max(connection.up.last_arrival + 1);
+            let at = (self.now + delay).max(connection.up.last_arrival + 1) + transmission;
             connection.up.last_arrival = at;
             self.at(
                 at,
@@ -206,10 +215,11 @@ impl World {
             .is_some_and(|c| c.node_open && !c.broken)
         {
             let delay = self.pipe_delay(id);
+            let transmission = self.connections.transmission_time(id, &bytes);
             let Some(connection) = self.connections.all.get_mut(&id) else {
                 return;
             };
-            let at = (self.now + delay).max(connection.down.last_arrival + 1);
+            let at = (self.now + delay).max(connection.down.last_arrival + 1) + transmission;
             connection.down.last_arrival = at;
             if let FromStore::Welcome(_) = message {
                 let slot = connection.slot;

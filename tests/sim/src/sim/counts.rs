@@ -328,6 +328,23 @@ counts! {
     fixed_promises,
     /// Fixed leases held by their hosts at the end.
     fixed_held_at_end,
+    routers_replaced,
+    routers_moved,
+    /// Routers that asked for a lease right after their Release.
+    routers_reconnected,
+    prefixes_ordered,
+    /// Replacement routers that had to get their predecessor's prefix.
+    prefixes_inherited,
+    /// Requests to the outside system.
+    lookups,
+    lookups_refused,
+    /// Clients that were looked up again because another was given their prefix.
+    lookups_of_rivals,
+    /// Accepted leases that were compared with the lease history.
+    history_checks,
+    commit_stalls,
+    narrow_links,
+    format_upgrades,
     /// Fixed leases that a frontend withdrew because it had not received them yet.
     fixed_withdrawn_unread,
     /// Reconfigures to a host that has no key for the sending server.

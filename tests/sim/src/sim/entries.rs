@@ -138,9 +138,9 @@ impl World {
                             lease.binding.duid
                         );
                     }
-                    let key = (
+                    let key = self.assignment_key(
                         lease.prefix,
-                        lease.binding.duid.as_bytes().to_vec(),
+                        lease.binding.duid.as_bytes(),
                         lease.binding.iaid.0,
                     );
                     let highest = self.acknowledged.entry(key).or_default();
@@ -204,11 +204,12 @@ impl World {
             .lease(update.prefix)
             .filter(|l| l.binding == update.binding);
         if let Some(record) = record {
-            let duid = update.binding.duid.as_bytes().to_vec();
-            let highest = self
-                .acknowledged
-                .entry((update.prefix, duid, update.binding.iaid.0))
-                .or_default();
+            let key = self.assignment_key(
+                update.prefix,
+                update.binding.duid.as_bytes(),
+                update.binding.iaid.0,
+            );
+            let highest = self.acknowledged.entry(key).or_default();
             *highest = (*highest).max(record.acked_until);
         }
     }

@@ -39,6 +39,10 @@ pub(super) enum Fault {
     /// Messages to and from the store are delayed by up to `duration`. They stay in order, and the connection stays
     /// up.
     StoreSlow { slot: usize, duration: Nanos },
+    /// A frontend's link to the store carries only this many bytes a second in each direction.
+    StoreNarrow { slot: usize, bytes_per_sec: u64 },
+    /// The store's disks stall, so nothing is committed. The leader stays.
+    CommitsStall { duration: Nanos },
     /// Drops a frontend's messages from (`deaf`) or to (`mute`) the clients on `path`.
     ClientCut {
         slot: usize,
@@ -282,6 +286,17 @@ impl World {
                 self.counts.frontend_store_partitions += 1;
                 self.change_cut(slot, node, true, true, true);
             }
+            Fault::StoreNarrow {
+                slot,
+                bytes_per_sec,
+            } => {
+                self.counts.narrow_links += 1;
+                self.connections.narrow.insert(slot, bytes_per_sec);
+            }
+            Fault::CommitsStall { duration } => {
+                self.counts.commit_stalls += 1;
+                self.store.stalled_until = self.now + duration;
+            }
             Fault::StoreSlow { slot, duration } => {
                 self.counts.frontend_store_delays += 1;
                 self.connections.slow.insert(slot, duration);
@@ -362,6 +377,9 @@ impl World {
                 self.change_cut(slot, node, true, true, false);
                 self.release_held();
             }
+            Fault::StoreNarrow { slot, .. } => {
+                self.connections.narrow.remove(&slot);
+            }
             Fault::StoreSlow { slot, .. } => {
                 self.connections.slow.remove(&slot);
             }
@@ -409,6 +427,7 @@ impl World {
             | Fault::FrontFreeze { .. }
             | Fault::FrontTwin { .. }
             | Fault::ConnectionReset { .. }
+            | Fault::CommitsStall { .. }
             | Fault::StoreLost
             | Fault::Disaster(_)
             | Fault::Depose => {}
@@ -483,6 +502,7 @@ impl World {
         self.conditions = NetworkConditions::PERFECT;
         self.connections.cuts.clear();
         self.connections.slow.clear();
+        self.connections.narrow.clear();
         self.release_held();
         for slot in 0..self.fronts.len() {
             self.fronts[slot].rx_blocked = [0; 2];

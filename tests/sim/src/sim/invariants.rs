@@ -37,6 +37,17 @@ pub(super) struct PromisedExpiry {
 }
 
 impl World {
+    /// Identifies an assignment for the checks of R3. On a line, it passes from one router to the next.
+    pub(super) fn assignment_key(
+        &self,
+        prefix: Prefix,
+        duid: &[u8],
+        iaid: u32,
+    ) -> (Prefix, Vec<u8>, u32) {
+        let duid = if self.plan.has_lines() { &[] } else { duid };
+        (prefix, duid.to_vec(), iaid)
+    }
+
     /// Checks a computed Reply: every lease must be in a configured pool (PD-11, SV-321) and within R3's limit.
     pub(super) fn check_reply(&mut self, slot: usize, bytes: &[u8]) {
         let payload = payload_of(bytes);
@@ -66,6 +77,9 @@ impl World {
                 if lease.valid_secs == 0 {
                     continue;
                 }
+                if self.plan.has_lines() {
+                    self.record_reply_time(slot, prefix, &duid);
+                }
                 violation =
                     violation.or_else(|| self.check_not_registered(slot, &duid, ia.iaid, prefix));
                 violation = violation.or_else(|| {
@@ -94,7 +108,7 @@ impl World {
         valid_secs: u32,
     ) -> Option<String> {
         let is_infinite = valid_secs == u32::MAX;
-        let key = (prefix, duid.to_vec(), iaid);
+        let key = self.assignment_key(prefix, duid, iaid);
         let until = if is_infinite {
             Nanos::MAX
         } else {
@@ -118,7 +132,7 @@ impl World {
             until: until.max(known.until),
             cluster_until: known.cluster_until.max(computed + valid),
         };
-        self.promised.insert(key, latest);
+        self.promised.insert(key.clone(), latest);
         if !self.shares_history(slot) {
             return None;
         }
@@ -139,17 +153,14 @@ impl World {
         }
         let record = machine.lease(prefix).filter(|l| {
             let binding = &l.binding;
-            binding.duid.as_bytes() == duid && binding.kind == kind && binding.iaid.0 == iaid
+            binding.kind == kind
+                && self.assignment_key(prefix, binding.duid.as_bytes(), binding.iaid.0) == key
         });
         // Remaining time according to the record, and according to the highest acknowledgement for this assignment.
         let left = record.as_ref().map_or(Duration::ZERO, |r| {
             r.valid_until.saturating_since(now_at_least)
         });
-        let highest_acked = self
-            .acknowledged
-            .get(&(prefix, duid.to_vec(), iaid))
-            .copied()
-            .unwrap_or_default();
+        let highest_acked = self.acknowledged.get(&key).copied().unwrap_or_default();
         // A handover can raise the acknowledged time without an update.
         let highest_acked = record
             .as_ref()
@@ -223,7 +234,7 @@ impl World {
                     // A later entry, or the lease's end in the same entry, may have changed the record again.
                     lease.version > index
                         || (lease.version == index && lease.state == LeaseState::Free)
-                        || (lease.binding == update.binding
+                        || ((lease.binding == update.binding || self.plan.has_lines())
                             && (update.kind != UpdateKind::Promise
                                 || lease.acked_until >= update.ack_until))
                 });
@@ -334,7 +345,10 @@ impl World {
         let settled = self
             .healed_at
             .is_some_and(|at| self.now > at + self.plan.settling_for);
-        if (settled || self.plan.never_silent) && !self.is_shared(client) {
+        if (settled || self.plan.never_silent)
+            && !self.is_shared(client)
+            && self.is_customer(client)
+        {
             self.fail_as(
                 Kind::Stability,
                 format!("client {client} renewed {lost:?} and nobody answered"),

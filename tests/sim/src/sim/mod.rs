@@ -45,6 +45,7 @@ mod sabotage;
 mod scripted;
 mod services;
 mod store;
+mod subscribers;
 mod waiting;
 mod world;
 

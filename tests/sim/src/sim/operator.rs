@@ -110,6 +110,7 @@ impl World {
             self.operator.revert_at = self.now + REVERT_INTERVAL;
             self.revert_changes();
         }
+        self.run_lookups(node);
         if self.now >= self.operator.spread_at {
             self.operator.spread_at = self.now + secs(1);
             if self.store.nodes[node].machine.needs_rebalance() {
@@ -215,6 +216,7 @@ impl World {
             (Command::ImportLeases(import), Outcome::Imported(results)) => {
                 self.record_imported(results, import)
             }
+            (Command::ChangeAnswers(change), _) => self.record_answers(change, outcome),
             (Command::Quarantine(request), Outcome::Quarantined(done)) => {
                 self.record_quarantine(request, *done)
             }

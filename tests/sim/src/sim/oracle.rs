@@ -7,6 +7,7 @@
 
 use super::clock::Nanos;
 use leasehold_proto::types::{IaKind, Prefix};
+use std::collections::BTreeMap;
 
 /// An IA of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,11 +59,31 @@ pub(super) struct Conflict {
 #[derive(Debug, Default)]
 pub(super) struct Oracle {
     assignments: Vec<Assignment>,
+    /// The line of each router in an access network. Those on one line may share a lease.
+    lines: BTreeMap<usize, usize>,
     /// For each such in-flight message: its latest arrival time, its IA and the leases it may end.
     exemptions: Vec<(Nanos, Owner, Exemption)>,
 }
 
 impl Oracle {
+    pub(super) fn connect(&mut self, router: usize, line: usize) {
+        self.lines.insert(router, line);
+    }
+
+    /// An unplugged router uses no lease. On another line, it holds only what it is promised there.
+    pub(super) fn disconnect(&mut self, router: usize) {
+        self.lines.remove(&router);
+        self.assignments.retain(|h| h.owner.client != router);
+    }
+
+    fn is_one_subscriber(&self, one: usize, other: usize) -> bool {
+        one == other
+            || self
+                .lines
+                .get(&one)
+                .is_some_and(|line| self.lines.get(&other) == Some(line))
+    }
+
     /// Records a lease that a client has accepted. Fails if another client holds an overlapping one.
     pub(super) fn record_promise(
         &mut self,
@@ -74,10 +95,9 @@ impl Oracle {
     ) -> Result<(), Conflict> {
         self.assignments.retain(|h| h.until > now);
         self.exemptions.retain(|d| d.0 > now);
-        let conflict = self
-            .assignments
-            .iter()
-            .find(|h| h.owner.client != owner.client && h.prefix.overlaps(prefix));
+        let conflict = self.assignments.iter().find(|h| {
+            h.prefix.overlaps(prefix) && !self.is_one_subscriber(h.owner.client, owner.client)
+        });
         if let Some(other) = conflict {
             let violation = format!(
                 "{prefix} was promised to client {} until {:.3} s while client {} holds {} until {:.3} s",

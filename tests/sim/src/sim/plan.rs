@@ -11,6 +11,7 @@ use super::networks::{Durations, draw_network, frontends};
 use super::quirks::Quirk;
 use super::sabotage::Sabotage;
 use super::services::Services;
+use super::subscribers::{AccessChange, AccessPlan};
 use super::waiting::WaitPlan;
 use leasehold_frontend_core::engine::Limits;
 use leasehold_proto::sabotage::Mechanism;
@@ -99,6 +100,8 @@ pub(super) enum Step {
     Leave { client: usize },
     /// An operator edits hosts.
     Host(HostEdit),
+    /// A subscriber or the provider changes something.
+    Access(AccessChange),
     /// An operator takes a backup and disk snapshots.
     Backup,
     /// An operator imports the old server's leases once more.
@@ -150,6 +153,9 @@ pub struct Plan {
     pub(super) ports: usize,
     /// Whether clients start with another server's leases.
     pub(super) migrates: bool,
+    pub(super) access: AccessPlan,
+    /// Until this time, the leader writes the format of release 0.4.0.
+    pub(super) upgrade_at: Nanos,
     pub(super) services: Services,
     pub(super) disasters: DisasterPlan,
     /// Set in the runs that measure waiting.
@@ -196,10 +202,20 @@ impl Plan {
             .with_caching()
             .with_migration()
             .with_journals()
+            .with_upgrade()
+    }
+
+    /// In one run in four, the log's format is raised during the faults.
+    fn with_upgrade(mut self) -> Self {
+        let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x7570_6772);
+        if rng.random_bool(0.25) {
+            self.upgrade_at = rng.random_range(0..self.faults_for);
+        }
+        self
     }
 
     /// In one run in four, a Renew at T1 is still within the pools' `cache_threshold`.
-    fn with_caching(mut self) -> Self {
+    pub(super) fn with_caching(mut self) -> Self {
         let threshold = SmallRng::seed_from_u64(self.seed ^ 0x6361_6368)
             .random_bool(0.25)
             .then_some(550);
@@ -210,7 +226,7 @@ impl Plan {
     }
 
     /// In half of the runs, pools keep only a few free leases.
-    fn with_free_lease_limit(mut self) -> Self {
+    pub(super) fn with_free_lease_limit(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x666f_7267);
         let kept = rng.random_bool(0.5).then(|| rng.random_range(1..6));
         for pool in &mut self.network.pools {
@@ -221,7 +237,7 @@ impl Plan {
 
     /// Adds a restore from a complete export to one run in six, and disasters to one in three. Skipped if autonomy or
     /// leases are unlimited, because the wait after a restore would be too.
-    fn with_store_loss(mut self) -> Self {
+    pub(super) fn with_store_loss(mut self) -> Self {
         let mut rng = SmallRng::seed_from_u64(self.seed ^ 0x6c6f_7373);
         let is_finite = !matches!(self.flavour, Flavour::Unlimited | Flavour::Infinite);
         if is_finite && rng.random_ratio(1, 6) {
@@ -236,9 +252,21 @@ impl Plan {
     /// Generates the plan for a seed, with the given flavour and sabotage.
     #[must_use]
     pub fn new(seed: u64, flavour: Flavour, sabotage: Sabotage) -> Self {
+        Self::with_clients(seed, flavour, sabotage, |rng| {
+            draw_clients(rng, flavour, sabotage)
+        })
+    }
+
+    /// Like [`Plan::new`], with pools that fit the clients that `draw` returns.
+    pub(super) fn with_clients(
+        seed: u64,
+        flavour: Flavour,
+        sabotage: Sabotage,
+        draw: impl FnOnce(&mut SmallRng) -> Vec<ClientPlan>,
+    ) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let durations = Durations::draw(&mut rng, flavour);
-        let clients = draw_clients(&mut rng, flavour, sabotage);
+        let clients = draw(&mut rng);
         let settling_for = nanos(durations.settling());
         let crowded = flavour == Flavour::Crowd;
         let mut plan = Self {
@@ -268,6 +296,8 @@ impl Plan {
             clients_from: secs(1),
             ports: 1,
             migrates: false,
+            access: AccessPlan::default(),
+            upgrade_at: 0,
             services: Services::default(),
             disasters: DisasterPlan::default(),
             waiting: None,

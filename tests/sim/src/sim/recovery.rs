@@ -77,7 +77,9 @@ impl World {
             problems.push(format!("{closed} ranges are still closed"));
         }
         let unserved: Vec<usize> = (0..self.clients.len())
-            .filter(|c| !self.clients[*c].has_all_leases() && !self.is_shared(*c))
+            .filter(|c| {
+                !self.clients[*c].has_all_leases() && !self.is_shared(*c) && self.is_customer(*c)
+            })
             .collect();
         self.counts.unserved_at_end += unserved.len() as u64;
         let has_room = self.plan.room_is_certain || self.all_pools_have_room();
@@ -88,6 +90,8 @@ impl World {
         }
         problems.extend(self.unrecorded_assignment());
         problems.extend(self.unserved_hosts());
+        problems.extend(self.unfulfilled_orders());
+        problems.extend(self.wrong_history());
         problems.extend(self.unreached());
         problems.extend(self.registration_mismatch());
         if !problems.is_empty() {
@@ -126,7 +130,10 @@ impl World {
         let machine = &self.store.reference;
         for client in self.clients.iter() {
             // The records of these clients may legitimately differ.
-            if self.is_shared(client.number) || client.plan.quirk == Quirk::ReleasesLate {
+            if self.is_shared(client.number)
+                || !self.is_customer(client.number)
+                || client.plan.quirk == Quirk::ReleasesLate
+            {
                 continue;
             }
             let now = client.clock.local(self.now);

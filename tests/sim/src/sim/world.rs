@@ -26,6 +26,7 @@ use super::responses::Responses;
 use super::sabotage::Sabotage;
 use super::services::services_rng;
 use super::store::Store;
+use super::subscribers::Subscribers;
 use super::waiting::{WaitTable, Waiting};
 use leasehold_model::session::SessionBatch;
 use leasehold_proto::time::ClusterTime;
@@ -214,6 +215,7 @@ pub(super) struct World {
     pub(super) oracle: Oracle,
     pub(super) operator: Operators,
     pub(super) hosts: Hosts,
+    pub(super) subscribers: Subscribers,
     pub(super) disasters: Disasters,
     pub(super) quarantines: Quarantines,
     pub(super) old_leases: Vec<OldLease>,
@@ -304,6 +306,7 @@ impl World {
             oracle: Oracle::default(),
             operator: Operators::new(&plan),
             hosts: Hosts::default(),
+            subscribers: Subscribers::default(),
             disasters: Disasters::default(),
             quarantines: Quarantines::default(),
             old_leases: Vec::new(),
@@ -388,6 +391,10 @@ impl World {
                 },
             );
         }
+        if self.plan.has_lines() {
+            self.wire_routers();
+            self.take_first_orders();
+        }
         self.schedule_arrivals();
         self.schedule_faults();
         self.schedule_reconfigures();
@@ -451,6 +458,7 @@ impl World {
             Step::Clients(action) => self.all_clients(action),
             Step::Leave { client } => self.client_leave(client),
             Step::Host(edit) => self.edit_hosts(edit),
+            Step::Access(change) => self.change_access(change),
             Step::Backup => self.take_backup(),
             Step::ImportAgain => self.import_again(),
             Step::Quarantine { seed } => self.request_quarantine(seed),

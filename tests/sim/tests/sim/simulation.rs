@@ -71,6 +71,38 @@ fn no_address_has_two_owners_with_more_seeds() {
     simulate(MORE_SEEDS);
 }
 
+#[test]
+fn no_address_has_two_subscribers() {
+    run_seeds("subscribers", 0..2, Plan::subscribers);
+}
+
+#[test]
+#[ignore = "suite: simulation"]
+fn no_address_has_two_subscribers_with_more_seeds() {
+    let (seeds, counts) = run_seeds("subscribers", 0..300, Plan::subscribers);
+    if seeds >= FULL_COVERAGE_SEEDS {
+        assert_all_nonzero(&[
+            ("routers replaced", counts.routers_replaced),
+            ("routers reconnected", counts.routers_reconnected),
+            ("routers moved", counts.routers_moved),
+            ("prefixes ordered", counts.prefixes_ordered),
+            ("prefixes inherited", counts.prefixes_inherited),
+            ("fixed held at end", counts.fixed_held_at_end),
+            ("leases ended", counts.leases_ended),
+            ("lookups refused", counts.lookups_refused),
+            ("lookups of rivals", counts.lookups_of_rivals),
+            ("history checks", counts.history_checks),
+            ("commit stalls", counts.commit_stalls),
+            ("narrow links", counts.narrow_links),
+            ("format upgrades", counts.format_upgrades),
+            ("auto steps", counts.auto_steps),
+            ("clusters restored", counts.clusters_restored),
+            ("frontend power cuts", counts.frontend_power_cuts),
+            ("journals applied", counts.journals_applied),
+        ]);
+    }
+}
+
 fn simulate(seeds: Range<u64>) {
     let (seeds, counts) = run_seeds("simulation", seeds, Plan::draw);
     if seeds >= FULL_COVERAGE_SEEDS {

@@ -25,6 +25,10 @@ impl World {
         self.known_to(slot)
             .filter(|r| r.prefix == prefix && valid <= r.bounds.valid.as_duration())
             .any(|r| {
+                // Whether a router is on the right line is for the oracle to say.
+                if self.plan.has_lines() {
+                    return matches!(r.access, Access::Open | Access::Only(_));
+                }
                 self.clients
                     .iter()
                     .any(|client| client.duid == duid && self.is_open_to(client.number, r))
@@ -39,6 +43,10 @@ impl World {
         client: usize,
         prefix: Prefix,
     ) -> bool {
+        if self.plan.has_lines() {
+            return self.line_explains(client, prefix);
+        }
+
         let is_own = |r: &Reservation| {
             r.prefix == prefix
                 && self.is_open_to(client, r)
@@ -173,6 +181,7 @@ impl World {
                     ));
                 }
             } else if age > RENEWED_WITHIN
+                && !self.plan.has_lines()
                 && let Some(key) = &reservation.host
             {
                 match self.is_served(reservation, key) {
@@ -185,6 +194,13 @@ impl World {
             }
         }
         violations
+    }
+
+    /// Whether every client has had time to renew since a prefix's reservation, if it has one, last waited.
+    pub(in crate::sim) fn is_long_settled(&self, prefix: Prefix) -> bool {
+        let changed_at = self.hosts.committed.get(&prefix).map_or(0, |(_, at)| *at);
+        !self.store.reference.is_reservation_waiting(prefix)
+            && self.now - changed_at > RENEWED_WITHIN
     }
 
     /// Whether a client matching the host holds its fixed lease. `None` if no client is expected to.

@@ -50,6 +50,7 @@ impl World {
         self.store.term += 1;
         self.counts.elections += 1;
         self.record_election();
+        self.reset_lookups();
         // Uncommitted entries survive only if the new leader has them.
         let kept = self.rng.random_range(0..=self.store.tail.len());
         let tail = std::mem::take(&mut self.store.tail);

@@ -5,7 +5,9 @@
 use super::Pending;
 use crate::sim::clock::ms;
 use crate::sim::world::{Event, World, trace};
+use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::LogIndex;
+use leasehold_store_core::machine::FORMAT_LINES;
 use leasehold_store_core::machine::{Command, CommandBatch, Outcome};
 use leasehold_store_core::manager::Token;
 use rand::Rng;
@@ -18,6 +20,15 @@ const UNFLUSHED_MAX: usize = 40;
 const CHECK_EVERY: u64 = 64;
 
 impl World {
+    /// An entry in the format that the leader writes now.
+    pub(super) fn new_entry(&self, stamp: ClusterTime, commands: Vec<Command>) -> CommandBatch {
+        let mut batch = CommandBatch::new(stamp, commands);
+        if self.now < self.plan.upgrade_at {
+            batch.format = FORMAT_LINES;
+        }
+        batch
+    }
+
     /// Appends the leader's queued proposals as one entry.
     pub(in crate::sim) fn flush(&mut self, node: usize, generation: u64) {
         let state = &mut self.store.nodes[node];
@@ -37,7 +48,7 @@ impl World {
         let entropy = Some(self.entropy());
         let payload = CommandBatch {
             entropy,
-            ..CommandBatch::new(stamp, commands)
+            ..self.new_entry(stamp, commands)
         }
         .encode()
         .into();
@@ -55,6 +66,9 @@ impl World {
 
     /// Commits the entries that a majority has.
     pub(in crate::sim) fn commit(&mut self, term: u64, upto: u64) {
+        if self.now < self.store.stalled_until {
+            return self.at(self.store.stalled_until, Event::Commit { term, upto });
+        }
         if term != self.store.term || !self.store.has_quorum() {
             return;
         }
@@ -77,7 +91,8 @@ impl World {
         let Some(leader) = self.store.leader.filter(is_idle) else {
             return false;
         };
-        let payload = CommandBatch::new(self.store.reference.time(), commands)
+        let payload = self
+            .new_entry(self.store.reference.time(), commands)
             .encode()
             .into();
         self.append_committed(payload, Some((leader, Vec::new())));
@@ -123,7 +138,12 @@ impl World {
         }
         let before = self.store.reference.time();
         let outside = self.ungranted_updates(&batch);
-        let applied = self.store.reference.apply(index, &batch);
+        self.counts.format_upgrades += u64::from(self.store.reference.format() < batch.format);
+        let (applied, changes) = self.store.reference.apply_with_changes(index, &batch);
+        if self.plan.has_lines() {
+            self.record_history(&changes);
+            self.check_routes(&applied);
+        }
         if self.store.reference.time() < before {
             self.fail("cluster time went back".to_owned());
         }
@@ -220,6 +240,7 @@ fn summarize(batch: &CommandBatch) -> String {
             let updates: Vec<String> = b
                 .updates
                 .iter()
+                .chain(&b.fixed)
                 .map(|u| {
                     format!(
                         "{:?} {} client {}",

@@ -19,7 +19,7 @@ use super::plan::Plan;
 use super::world::World;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::ClusterId;
-use leasehold_store_core::machine::{Bootstrap, Command, CommandBatch, Machine};
+use leasehold_store_core::machine::{Bootstrap, Command, Machine};
 use leasehold_store_core::manager::{LeaderClock, ManagerSettings, SessionManager, Token};
 use leasehold_store_core::row::Rows;
 use std::collections::{BTreeMap, VecDeque};
@@ -69,6 +69,8 @@ pub(super) struct Store {
     pub(super) leader: Option<usize>,
     term: u64,
     electing: bool,
+    /// Nothing is committed before this time.
+    pub(super) stalled_until: Nanos,
     pub(super) reference: Machine,
 }
 
@@ -102,6 +104,7 @@ impl Store {
             leader: None,
             term: 0,
             electing: false,
+            stalled_until: 0,
             reference: Machine::default(),
         }
     }
@@ -161,9 +164,7 @@ impl World {
                 ..Default::default()
             }));
         }
-        let payload = CommandBatch::new(ClusterTime::ZERO, commands)
-            .encode()
-            .into();
+        let payload = self.new_entry(ClusterTime::ZERO, commands).encode().into();
         self.append_committed(payload, None);
         for node in &mut self.store.nodes {
             node.log_len = 1;

@@ -7,7 +7,7 @@ use super::{Image, Pending, manager_settings, node_name};
 use crate::sim::clock::{Nanos, ms};
 use crate::sim::world::{Event, World, trace};
 use leasehold_model::session::ToStore;
-use leasehold_store_core::machine::{Command, CommandBatch, Machine};
+use leasehold_store_core::machine::{Command, Machine};
 use leasehold_store_core::manager::{ConnectionId, ManagerOutput, SessionManager, Token};
 use rand::Rng;
 
@@ -52,7 +52,7 @@ impl World {
             // Without commands, an empty entry is needed to advance cluster time.
             let stamp = clock.stamp(now);
             if state.proposed.is_empty() {
-                let payload = CommandBatch::new(stamp, Vec::new()).encode().into();
+                let payload = self.new_entry(stamp, Vec::new()).encode().into();
                 let number = self.store.next_number;
                 self.store.next_number += 1;
                 self.store.tail.push_back(Pending {
@@ -76,6 +76,19 @@ impl World {
         connection: u64,
         message: ToStore,
     ) {
+        if let ToStore::HostQueries(queries) = message {
+            if self.store.leader == Some(node)
+                && self.store.nodes[node]
+                    .manager
+                    .has_session(ConnectionId(connection))
+            {
+                for query in queries {
+                    self.receive_query(node, connection, query);
+                }
+            }
+            return;
+        }
+
         if let ToStore::Hello(hello) = &message {
             self.record_hello(node, slot, hello);
             let session = hello

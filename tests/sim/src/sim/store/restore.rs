@@ -4,9 +4,7 @@ use crate::sim::clock::{Nanos, ms, secs};
 use crate::sim::world::{World, trace};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, LogIndex};
-use leasehold_store_core::machine::{
-    Bootstrap, Command, CommandBatch, Machine, OldRows, RestoreOptions,
-};
+use leasehold_store_core::machine::{Bootstrap, Command, Machine, OldRows, RestoreOptions};
 use rand::Rng;
 use std::sync::Arc;
 
@@ -125,7 +123,8 @@ impl World {
 
     /// Commits an entry before there is a leader.
     pub(in crate::sim) fn append_without_leader(&mut self, command: Command) {
-        let payload = CommandBatch::new(ClusterTime::ZERO, vec![command])
+        let payload = self
+            .new_entry(ClusterTime::ZERO, vec![command])
             .encode()
             .into();
         self.append_committed(payload, None);

@@ -1,0 +1,228 @@
+//! What a provider expects beyond unique prefixes: a line keeps its prefix, the route follows its newest router, and a
+//! refused router gets nothing.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use leasehold_model::host::KeyField;
+use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::Prefix;
+use leasehold_store_core::machine::Applied;
+
+use super::changes::Source;
+use super::wiring::Line;
+use crate::sim::clock::Nanos;
+use crate::sim::report::Kind;
+use crate::sim::world::World;
+
+/// A prefix that a router's predecessor was using, and when its lease ends.
+#[derive(Clone, Copy)]
+pub(super) struct Inheritance {
+    prefix: Prefix,
+    until: Nanos,
+}
+
+#[derive(Default)]
+pub(super) struct Observed {
+    pub(super) inheritances: BTreeMap<usize, Inheritance>,
+    /// By prefix and DUID, the bounds on the cluster time of the first and the last Reply.
+    replies: BTreeMap<(Prefix, Vec<u8>), (ClusterTime, ClusterTime)>,
+    /// Every lease that a router has accepted, with the committed time.
+    pub(super) accepted: Vec<(Prefix, Line, ClusterTime)>,
+}
+
+impl World {
+    pub(super) fn inheritance_on(&self, line: Line) -> Option<Inheritance> {
+        let [router] = self.routers_on(line)[..] else {
+            return None;
+        };
+        let prefix = self.prefix_of(router)?;
+        let client = &self.clients[router];
+        let (_, until) = client
+            .associations
+            .iter()
+            .flat_map(|ia| &ia.leases)
+            .find(|lease| lease.0 == prefix)?;
+        Some(Inheritance {
+            prefix,
+            until: client.clock.when(*until),
+        })
+    }
+
+    /// Checks a lease that a router has accepted.
+    pub(in crate::sim) fn check_router_lease(&mut self, router: usize, prefix: Prefix) {
+        let Some(&line) = self.subscribers.plugged.get(&router) else {
+            return;
+        };
+        self.subscribers
+            .observed
+            .accepted
+            .push((prefix, line, self.store.reference.time()));
+
+        let access = self.plan.access;
+        if !access.is_calm || prefix.is_address() {
+            return;
+        }
+        if self.is_barred(&self.clients[router].duid) && !access.has_reservations {
+            self.fail(format!(
+                "client {router} is served, although the system refuses it"
+            ));
+        }
+
+        if let Some(kept) = self.subscribers.observed.inheritances.remove(&router)
+            && self.now < kept.until
+            && !self.orders_may_renumber(line, kept.prefix)
+        {
+            self.counts.prefixes_inherited += 1;
+            if prefix != kept.prefix {
+                self.fail_as(
+                    Kind::Stability,
+                    format!(
+                        "{line:?} is renumbered from {} to {prefix} by its new router",
+                        kept.prefix
+                    ),
+                );
+            }
+        }
+    }
+
+    /// Whether the provider has done anything to a line or a prefix, other than ordering the one for the other.
+    fn orders_may_renumber(&self, line: Line, prefix: Prefix) -> bool {
+        self.subscribers
+            .past_orders
+            .iter()
+            .any(|&(other, ordered)| {
+                (other, ordered) != (line, Some(prefix))
+                    && (self.look_alike(line, other) || ordered == Some(prefix))
+            })
+    }
+
+    /// Whether something that happened on a router's line justifies withdrawing its lease.
+    pub(in crate::sim) fn line_explains(&self, router: usize, prefix: Prefix) -> bool {
+        let Some(&line) = self.subscribers.plugged.get(&router) else {
+            return false;
+        };
+        let is_declined = self.clients.iter().any(|other| {
+            other.declined.contains(&prefix)
+                && self.subscribers.visited.contains(&(other.number, line))
+        });
+
+        // A frontend that has not yet received a reservation may withdraw its fixed lease (R10).
+        let may_be_unread = !self.plan.access.is_calm
+            && self.subscribers.past_orders.contains(&(line, Some(prefix)));
+        is_declined
+            || may_be_unread
+            || !prefix.is_address() && self.orders_may_renumber(line, prefix)
+    }
+
+    /// Whether a client is expected to have leases.
+    pub(in crate::sim) fn is_customer(&self, client: usize) -> bool {
+        !self.plan.has_lines()
+            || self.subscribers.plugged.contains_key(&client)
+                && !self.is_barred(&self.clients[client].duid)
+    }
+
+    /// Records a promise, with the frontend's upper bound on cluster time.
+    pub(in crate::sim) fn record_reply_time(&mut self, slot: usize, prefix: Prefix, duid: &[u8]) {
+        let front = &self.fronts[slot];
+        let bound = front
+            .engine
+            .cluster_time_at_most(front.clock.local(self.now));
+        let at_most = bound.max(front.bound_before).unwrap_or(ClusterTime::NEVER);
+
+        let times = self
+            .subscribers
+            .observed
+            .replies
+            .entry((prefix, duid.to_vec()));
+        let (_, last) = times.or_insert((self.store.reference.time(), at_most));
+        *last = at_most.max(*last);
+    }
+
+    /// A lease, and so its route, must not return to a router that was last served before its successor appeared.
+    pub(in crate::sim) fn check_routes(&mut self, applied: &Applied) {
+        // Times of different clusters cannot be compared.
+        if self.store.history > 0 {
+            return;
+        }
+
+        for change in &applied.held {
+            if let (Some(old), Some(new)) = (&change.old, &change.new)
+                && old.state == LeaseState::Active
+                && old.pool == new.pool
+                && let Some((first_of_old, _)) = self.reply_times(old)
+                && let Some((_, last_of_new)) = self.reply_times(new)
+                && last_of_new < first_of_old
+                // An adoption is committed before its Reply.
+                && new.client_last_contact <= last_of_new
+            {
+                self.fail(format!(
+                    "{} is routed to a replaced router again",
+                    new.prefix
+                ));
+            }
+        }
+    }
+
+    fn reply_times(&self, lease: &Lease) -> Option<(ClusterTime, ClusterTime)> {
+        self.subscribers
+            .observed
+            .replies
+            .get(&(lease.prefix, lease.binding.duid.as_bytes().to_vec()))
+            .copied()
+    }
+
+    /// Returns the orders that are not fulfilled, long after the faults have ended.
+    pub(in crate::sim) fn unfulfilled_orders(&mut self) -> Vec<String> {
+        let mut problems = Vec::new();
+        for (&line, order) in &self.subscribers.orders {
+            let routers = self.routers_on(line);
+            let is_wanted = routers.iter().any(|router| {
+                self.is_customer(*router)
+                    && self.is_entitled(*router, line, order.prefix, order.source)
+            });
+            if !is_wanted || !self.is_long_settled(order.prefix) {
+                continue;
+            }
+
+            let holder = self
+                .oracle
+                .owner_of(self.now, order.prefix)
+                .map(|(router, _)| self.subscribers.plugged[&router]);
+            if holder.is_some_and(|holder| {
+                holder == line || order.source == Source::Line && self.look_alike(holder, line)
+            }) {
+                self.counts.fixed_held_at_end += 1;
+            } else {
+                problems.push(format!("{line:?} does not have {}", order.prefix));
+            }
+        }
+        problems
+    }
+
+    /// Whether the operator's hosts, some of whose changes may have been lost, lead this router to its order.
+    fn is_entitled(&self, router: usize, line: Line, prefix: Prefix, source: Source) -> bool {
+        let machine = &self.store.reference;
+        // A reservation on a link without a pool has the default autonomy, so the wait after a restore outlasts the run.
+        if machine.old_promises_until() > machine.time() + Duration::from_secs(3 * 3600) {
+            return false;
+        }
+
+        let mut is_reserved = false;
+        for host in machine
+            .hosts_after("")
+            .filter(|host| host.answer().is_none())
+        {
+            let fields = host.key.fields();
+            let matches = fields[KeyField::Duid as usize] == self.clients[router].duid
+                || fields[KeyField::InterfaceId as usize] == line.port()
+                || fields[KeyField::SubscriberId as usize] == line.subscriber_id();
+            if matches != host.fixed.contains(&prefix) {
+                return false;
+            }
+            is_reserved |= matches;
+        }
+        is_reserved != (source == Source::Lookup)
+    }
+}

@@ -1,0 +1,183 @@
+//! Which router is plugged into which line, and what that line's relays forward.
+
+use std::net::Ipv6Addr;
+use std::time::Duration;
+
+use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
+use leasehold_frontend_core::codec::wire::opt;
+use leasehold_frontend_core::codec::{RawOption, RelayHeader, Writer, encode_relay_forward};
+use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1;
+use rand::Rng;
+
+use crate::sim::client::ClientState;
+use crate::sim::clock::ms;
+use crate::sim::network::client_address;
+use crate::sim::responses::Transmission;
+use crate::sim::world::{World, trace};
+
+pub(super) const FACTORY_DUID: [u8; 10] = [0, 3, 0, 1, 2, 0, 0, 0, 0xff, 0xff];
+
+/// A subscriber's line. Even and odd lines are on two access nodes, which name their ports alike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Line(pub(super) usize);
+
+impl Line {
+    pub(super) fn port(self) -> Vec<u8> {
+        format!("port-{}", self.0 / 2).into_bytes()
+    }
+
+    pub(super) fn subscriber_id(self) -> Vec<u8> {
+        format!("line-{}", self.0).into_bytes()
+    }
+
+    /// The address of the first or second relay of its access node.
+    fn relay(self, which: u16) -> Ipv6Addr {
+        let node = u16::from(self.0 % 2 == 1);
+        Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 0, 0xe, node, which)
+    }
+}
+
+impl World {
+    /// Plugs a router into each line, and leaves the others switched off.
+    pub(in crate::sim) fn wire_routers(&mut self) {
+        let access = self.plan.access;
+        for router in 0..self.clients.len() {
+            if access.has_factory_duids && router % 3 != 2 {
+                self.clients[router].duid = FACTORY_DUID.to_vec();
+            }
+            self.unplug(router);
+        }
+
+        // After a regional power cut, all routers start at once.
+        let spread = [0, 7][usize::from(self.plan.seed.is_multiple_of(2))];
+        for line in self.lines() {
+            self.plug_new_router(line, Duration::from_secs(6 + spread * line.0 as u64));
+        }
+    }
+
+    pub(super) fn lines(&self) -> impl Iterator<Item = Line> + use<> {
+        (0..self.plan.access.lines).map(Line)
+    }
+
+    /// The line that relay data really came from.
+    pub(super) fn line_of(&self, path: &v1::RelayPath) -> Option<Line> {
+        self.lines().find(|line| {
+            line.port() == path.interface_id
+                && (0..2).any(|which| path.relay == line.relay(which).octets())
+        })
+    }
+
+    /// Whether one reservation matches both lines.
+    pub(super) fn look_alike(&self, one: Line, other: Line) -> bool {
+        one == other || !self.plan.access.has_subscriber_ids && one.port() == other.port()
+    }
+
+    pub(super) fn routers_on(&self, line: Line) -> Vec<usize> {
+        let plugged = self.subscribers.plugged.iter();
+        plugged
+            .filter(|(_, on)| **on == line)
+            .map(|(router, _)| *router)
+            .collect()
+    }
+
+    /// Returns the router, unless there is none left.
+    pub(super) fn plug_new_router(&mut self, line: Line, delay: Duration) -> Option<usize> {
+        let router = self.subscribers.next_router;
+        self.clients.get(router)?;
+        self.subscribers.next_router += 1;
+
+        // Two running routers with one DUID on one line are clones, which other runs cover.
+        for other in self.routers_on(line) {
+            if self.clients[other].duid == self.clients[router].duid {
+                self.unplug(other);
+            }
+        }
+        self.plug(router, line, delay);
+        Some(router)
+    }
+
+    /// The router starts after `delay`, with the leases that it remembers.
+    pub(super) fn plug(&mut self, router: usize, line: Line, delay: Duration) {
+        trace!(
+            self,
+            "client {router} (DUID {}) is plugged into {line:?}", self.clients[router].duid[9]
+        );
+        self.subscribers.plugged.insert(router, line);
+        self.subscribers.visited.insert((router, line));
+        self.oracle.connect(router, line.0);
+
+        let now = self.clients[router].clock.local(self.now);
+        self.clients[router].state = ClientState::Away(now + delay);
+        self.client_schedule_wake(router);
+    }
+
+    pub(super) fn unplug(&mut self, router: usize) {
+        if self.subscribers.plugged.remove(&router).is_some() {
+            trace!(self, "client {router} is unplugged");
+        }
+        self.oracle.disconnect(router);
+        self.subscribers.observed.inheritances.remove(&router);
+
+        self.clients[router].exchange = None;
+        self.clients[router].state = ClientState::Away(LocalTime::NEVER);
+        self.client_schedule_wake(router);
+    }
+
+    /// Whether a router that has released its leases asks for new ones at once, as after a PPPoE reconnect. That is safe
+    /// only if every frontend gets both messages in order.
+    pub(in crate::sim) fn reconnects_at_once(&mut self, router: usize) -> bool {
+        let client = &self.clients[router];
+        let was_answered_at_once = client
+            .exchange
+            .as_ref()
+            .is_some_and(|exchange| self.now - exchange.first_sent_at < ms(50));
+        let is_in_order = self.conditions.loss == 0.0
+            && self.conditions.slow == 0.0
+            && self.fronts.iter().all(|front| !front.is_paused());
+
+        let reconnects = self.plan.has_lines()
+            && client.state == ClientState::Releasing
+            && was_answered_at_once
+            && is_in_order
+            && self.rng.random_bool(0.7);
+        self.counts.routers_reconnected += u64::from(reconnects);
+        reconnects
+    }
+
+    /// Relays a router's message from its line.
+    pub(in crate::sim) fn forward_from_line(&mut self, transmission: Transmission, message: &[u8]) {
+        let access = self.plan.access;
+        let line = self.subscribers.plugged[&transmission.client];
+        let port = line.port();
+        let subscriber_id = line.subscriber_id();
+        let mut options = vec![RawOption {
+            code: opt::INTERFACE_ID,
+            data: &port,
+        }];
+        if access.has_subscriber_ids {
+            options.push(RawOption {
+                code: opt::SUBSCRIBER_ID,
+                data: &subscriber_id,
+            });
+        }
+
+        for which in 0..=u16::from(access.has_redundant_relays) {
+            let header = RelayHeader {
+                hop_count: 0,
+                link_address: line.relay(which),
+                peer_address: client_address(transmission.client),
+            };
+            let level = ForwardLevel {
+                header,
+                options: &options,
+            };
+            let mut bytes = Vec::new();
+            encode_relay_forward(&[level], &mut Writer::new(&mut bytes, 1400), |w| {
+                w.raw(message)
+            })
+            .expect("the message is far below the limit");
+            self.send_to_frontends(transmission, bytes, line.relay(which), false);
+        }
+    }
+}
