@@ -183,20 +183,26 @@ impl NodeConfig {
     /// Builds the openraft configuration for a cluster of `nodes` nodes.
     pub(crate) fn raft(&self, nodes: usize) -> Result<openraft::Config, String> {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let heartbeat = millis(self.timing.heartbeat);
+        let slack = millis(self.timing.vote()).saturating_sub(heartbeat);
+
         openraft::Config {
             cluster_name: self.cluster.clone(),
-            heartbeat_interval: millis(self.timing.heartbeat),
+            heartbeat_interval: heartbeat,
+            // A follower that has just acknowledged an entry needs no heartbeat. Skipping one widens the gap by this
+            // much, and the gap must stay below the election timeout.
+            heartbeat_min_interval: Some(slack.min(heartbeat) / 2),
             // A follower starts an election after the lease (the maximum) *plus* a random time between minimum and
             // maximum.
             election_timeout_min: millis(self.timing.vote()),
             election_timeout_max: millis(self.timing.lease()),
-            // A leader that reaches some nodes but no quorum pauses its heartbeats for this long. Otherwise its
+            // A leader that reaches some nodes but no quorum sends nothing for this long. Otherwise its
             // remaining followers would never help elect a new leader. With up to three nodes, one follower is
             // already a quorum, so the pause is disabled and a short stall does not cost the leadership.
             quorum_loss_probe_interval: (nodes > 3)
                 .then(|| millis(self.timing.lease()).saturating_mul(2)),
             enable_pre_vote: Some(true),
-            // The state database lags behind the log, so a restarted leader must be re-elected.
+            // A restarted leader would campaign without a pre-vote, and its higher term could depose its successor.
             enable_leader_restore: Some(false),
             // A follower that returns with older data catches up. Until then, `election` restricts its vote.
             allow_log_reversion: Some(true),
@@ -206,14 +212,8 @@ impl NodeConfig {
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_every_entries),
             // Purging is done by `trim`.
             max_in_snapshot_log_to_keep: u64::MAX,
-            // Has no effect in this openraft version: a follower gets a snapshot once the entries it needs are
-            // purged.
-            replication_lag_threshold: self
-                .snapshot_every_entries
-                .saturating_mul(2)
-                .saturating_add(self.keep_entries),
             install_snapshot_timeout: 60_000,
-            backoff: "50ms 100ms 200ms ...500ms".into(),
+            backoff: Some("50ms 100ms 200ms ...500ms".into()),
             ..openraft::Config::default()
         }
         .validate()
@@ -224,6 +224,15 @@ impl NodeConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn silence_may_be_just_over_four_heartbeats() {
+        let mut config = NodeConfig::new("home", "s0", Vec::new(), "d".into());
+        for millis in 404..1000 {
+            config.timing.silence = Duration::from_millis(millis);
+            config.raft(3).unwrap();
+        }
+    }
 
     #[test]
     fn heartbeats_pause_on_quorum_loss_only_above_three_nodes() {

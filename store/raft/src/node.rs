@@ -36,7 +36,7 @@ use crate::service::RaftService;
 use crate::startup;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::stop::Stop;
-use crate::tasks::{maintenance, publish, timers, trim};
+use crate::tasks::{maintenance, publish, trim};
 use crate::types::{Payload, Types};
 
 /// The largest payload of an entry, in bytes.
@@ -436,13 +436,12 @@ fn start(
         maintenance::update_election(&inner, &metrics::current(&inner.raft));
         let forming = tokio::spawn(formation::run(Arc::clone(&inner)));
         let maintaining = tokio::spawn(maintenance::run(Arc::clone(&inner)));
-        let timing = tokio::spawn(timers::run(Arc::clone(&inner)));
         let trimming = tokio::spawn(trim::run(Arc::clone(&inner)));
         inner
             .tasks
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .extend([forming, maintaining, timing, trimming]);
+            .extend([forming, maintaining, trimming]);
         Ok(inner)
     })
 }

@@ -1,24 +1,22 @@
 //! The gRPC service that authorises RPCs from other store nodes and passes them to openraft.
 //!
 //! Input is never trusted. [`Gate`] requires a store certificate that matches the sender's name, and only listed
-//! nodes or members may take part in Raft. An RPC for another cluster or incarnation changes nothing. Heartbeats are
-//! answered without waiting for the disk.
+//! nodes or members may take part in Raft. An RPC for another cluster or incarnation changes nothing.
 
 use std::pin::Pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Poll;
 
 use futures::{FutureExt, Stream, StreamExt, stream};
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
+use leasehold_proto::v1::raft_append_answer::Result as WireResult;
 use leasehold_proto_grpc::identity::{Caller, Role, require_role};
 use leasehold_proto_grpc::process::unix_ms;
 use leasehold_proto_grpc::services::raft_server::Raft as RaftApi;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::storage::Snapshot;
 use tonic::{Request, Response, Status, Streaming};
@@ -30,7 +28,7 @@ use crate::metrics;
 use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
 use crate::state::snapshot::{Received, SnapshotData};
-use crate::types::Types;
+use crate::types::{Types, Vote};
 
 const OVERWRITTEN: &str = "it has committed entries that the leader has lost, because other nodes were started \
     from older data. Addresses may be assigned twice: see \"Reverted nodes\" in docs/guides/maintenance.md";
@@ -65,6 +63,33 @@ impl RaftService {
             .identity()
             .map_or("", |identity| identity.name());
         Ok(self.inner.slots.acquire(caller, kind))
+    }
+
+    async fn own_vote(&self) -> Result<Vote, Status> {
+        self.inner
+            .raft
+            .with_raft_state(|state| *state.vote_ref())
+            .await
+            .map_err(stopped)
+    }
+
+    /// The leader that asked a candidate to take over, if any. The candidate may override only that leader's lease.
+    async fn transferring_leader(
+        &self,
+        message: &v1::RaftVoteRequest,
+        candidate: &Vote,
+    ) -> Result<Option<Vote>, Status> {
+        if let Some(ballot) = &message.transfer_from {
+            return codec::vote_from(Some(ballot)).map(Some).map_err(malformed);
+        }
+        if !message.leadership_transfer {
+            return Ok(None);
+        }
+
+        // Releases up to 0.4.0 do not name the leader, but it can only be that of the term before the candidate's.
+        let own = self.own_vote().await?;
+        let is_previous = own.leader_id.term.checked_add(1) == Some(candidate.leader_id.term);
+        Ok(is_previous.then_some(own))
     }
 }
 
@@ -181,13 +206,15 @@ fn append_request(
     })
 }
 
-fn append_response(inner: &Inner, result: StreamAppendResult<Types>) -> v1::RaftAppendAnswer {
+fn append_response(inner: &Inner, result: AppendResult<Types>) -> v1::RaftAppendAnswer {
     let result = match result {
-        Ok(matched) => AppendResult::Matched(v1::RaftMatched {
+        Ok(matched) => WireResult::Matched(v1::RaftMatched {
             log_id: matched.as_ref().map(codec::log_id_to),
         }),
-        Err(StreamAppendError::Conflict(id)) => AppendResult::Conflict(codec::log_id_to(&id)),
-        Err(StreamAppendError::HigherVote(vote)) => AppendResult::Higher(codec::vote_to(&vote)),
+        Err(AppendError::Conflict { log_id, .. }) => {
+            WireResult::Conflict(codec::log_id_to(&log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => WireResult::Higher(codec::vote_to(&vote)),
     };
     // A hung disk delays the report, which would look like a wrong clock. Whole seconds spare the leader updates.
     let unix_ms = unix_ms() / 1000 * 1000;
@@ -230,7 +257,7 @@ fn appends(
     )
 }
 
-/// Hands a stream of entries to openraft.
+/// Hands a stream of entries or a heartbeat to openraft.
 fn entries(
     inner: &Arc<Inner>,
     gate: Gate,
@@ -255,47 +282,6 @@ fn entries(
     })
     .filter_map(|status| async move { status.map(Err) });
     responses.chain(end).boxed()
-}
-
-/// Answers a heartbeat without waiting for the disk. openraft would first sync everything accepted earlier, but a
-/// heartbeat only checks that this node follows the caller, which is known as soon as openraft has processed it.
-async fn heartbeat(
-    inner: Arc<Inner>,
-    gate: Gate,
-    message: v1::RaftAppendRequest,
-) -> Result<v1::RaftAppendAnswer, Status> {
-    let request = gate.check_append(message)?;
-    let (vote, previous) = (request.vote, request.prev_log_id);
-    let mut pending = Box::pin(inner.raft.append_entries(request));
-    // Poll once, so that openraft processes the heartbeat before the state query.
-    let response = match futures::poll!(&mut pending) {
-        Poll::Ready(response) => response,
-        Poll::Pending => {
-            let follows = inner
-                .raft
-                .with_raft_state(move |state| *state.vote_ref() == vote);
-            tokio::select! {
-                biased;
-                response = &mut pending => response,
-                follows = follows => match follows {
-                    Ok(true) => Ok(AppendEntriesResponse::Success),
-                    _ => pending.await,
-                },
-            }
-        }
-    };
-    let result = match response.map_err(stopped)? {
-        AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-            inner.leader_seen.store(true, Ordering::Relaxed);
-            Ok(previous)
-        }
-        AppendEntriesResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote)),
-        // This node was reverted to older data. The leader resends the missing entries.
-        AppendEntriesResponse::Conflict => {
-            previous.map_or(Ok(None), |id| Err(StreamAppendError::Conflict(id)))
-        }
-    };
-    Ok(append_response(&inner, result))
 }
 
 /// Loads a received snapshot in place of the current state, and hands it to openraft.
@@ -359,21 +345,9 @@ impl RaftApi for RaftService {
         let gate = self.gate(&request)?;
         let slot = self.slot(&gate, StreamKind::Append)?;
         let cancel = slot.cancel.clone();
-        let inner = Arc::clone(&self.inner);
-        let mut messages = request.into_inner();
-        // This is not awaited here, because the caller may open a stream before it has something to send.
-        let responses = async move {
-            match messages.next().await {
-                None => stream::empty().boxed(),
-                Some(Ok(message)) if message.heartbeat => {
-                    stream::once(heartbeat(inner, gate, message)).boxed()
-                }
-                Some(first) => entries(&inner, gate, stream::iter([first]).chain(messages)),
-            }
-        };
+
         // Hold the slot until the response stream is dropped.
-        let responses = responses
-            .flatten_stream()
+        let responses = entries(&self.inner, gate, request.into_inner())
             .take_until(cancel.cancelled_owned())
             .map(move |response| {
                 let _held = &slot;
@@ -393,7 +367,8 @@ impl RaftApi for RaftService {
             codec::vote_from(message.ballot.as_ref()).map_err(malformed)?,
             message.last.as_ref().map(codec::log_id_from),
         );
-        vote.leadership_transfer = message.leadership_transfer;
+        vote.leadership_transfer_from = self.transferring_leader(&message, &vote.vote).await?;
+
         let is_allowed = {
             let mut election = self.inner.channels.election();
             let candidate = message.call.as_ref().map_or(0, |call| call.from_raft_id);
@@ -402,12 +377,7 @@ impl RaftApi for RaftService {
         };
         let response = match message.pre_vote {
             _ if !is_allowed => {
-                let own = self
-                    .inner
-                    .raft
-                    .with_raft_state(|state| *state.vote_ref())
-                    .await
-                    .map_err(stopped)?;
+                let own = self.own_vote().await?;
                 Ok(VoteResponse::new(own, self.inner.log.last(), false))
             }
             true => self.inner.raft.pre_vote(vote).await,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use leasehold_proto::v1;
-use leasehold_proto::v1::raft_append_answer::Result as AppendResult;
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use leasehold_proto::v1::raft_append_answer::Result as WireResult;
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message;
 use tonic::Status;
 
@@ -100,15 +100,18 @@ pub(crate) fn messages(
     })
 }
 
-pub(crate) fn decode(response: v1::RaftAppendAnswer) -> Result<StreamAppendResult<Types>, Status> {
+pub(crate) fn decode(response: v1::RaftAppendAnswer) -> Result<AppendResult<Types>, Status> {
     let invalid = |error: codec::CodecError| Status::internal(format!("invalid response: {error}"));
     match response
         .result
         .ok_or_else(|| Status::internal("empty response"))?
     {
-        AppendResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
-        AppendResult::Conflict(id) => Ok(Err(StreamAppendError::Conflict(codec::log_id_from(&id)))),
-        AppendResult::Higher(ballot) => Ok(Err(StreamAppendError::HigherVote(
+        WireResult::Matched(matched) => Ok(Ok(matched.log_id.as_ref().map(codec::log_id_from))),
+        WireResult::Conflict(id) => Ok(Err(AppendError::Conflict {
+            log_id: codec::log_id_from(&id),
+            hint: None,
+        })),
+        WireResult::Higher(ballot) => Ok(Err(AppendError::HigherVote(
             codec::vote_from(Some(&ballot)).map_err(invalid)?,
         ))),
     }

@@ -16,8 +16,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
 use openraft::{OptionalSend, StorageError};
@@ -35,7 +35,7 @@ use super::transfer;
 use crate::config::NodeAddress;
 use crate::state::fetches::Fetch;
 use crate::state::snapshot::SnapshotData;
-use crate::types::{CommittedLeaderId, Types, Vote};
+use crate::types::{CommittedLeaderId, Membership, Types, Vote};
 use crate::{clock, codec};
 
 /// Timeout for opening a stream.
@@ -124,7 +124,11 @@ impl Peer {
             call: Some(self.call()),
             ballot: Some(codec::vote_to(&request.vote)),
             last: request.last_log_id.as_ref().map(codec::log_id_to),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
+            transfer_from: request
+                .leadership_transfer_from
+                .as_ref()
+                .map(codec::vote_to),
             pre_vote,
             committed: self.channels.election().committed(),
         };
@@ -153,7 +157,7 @@ impl Peer {
     }
 }
 
-type Responses<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type Responses<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
 
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = SnapshotData;
@@ -162,12 +166,12 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         // openraft 0.10 appends only through streams, so wrap the request in one.
         let mut responses =
             RaftNetworkV2::stream_append(self, Box::pin(stream::iter([rpc])), option).await?;
         match responses.next().await {
-            Some(response) => Ok(response?.into()),
+            Some(response) => response,
             None => Err(NetworkError::from_string("the stream ended without a response").into()),
         }
     }
@@ -280,7 +284,7 @@ impl RaftNetworkV2<Types> for Peer {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>,
+        snapshot: Snapshot<CommittedLeaderId, Membership, SnapshotData>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

@@ -20,15 +20,15 @@ use super::fetches::Fetches;
 use super::snapshot::{self, Checkpoint, Received, SnapshotData, StagingDb};
 use super::writer::StateWriter;
 use crate::codec::StateMark;
-use crate::config::NodeAddress;
 use crate::log::synced::Synced;
 use crate::replica::{AnyReplica, LoadError};
 use crate::rocks::{DataDir, DiskError, DiskLimits};
 use crate::types::{
-    ApplyResponse, CommittedLeaderId, EntryPayload, LogId, SnapshotMeta, StoredMembership, Types,
+    ApplyResponse, CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta,
+    StoredMembership, Types,
 };
 
-type OurSnapshot = Snapshot<CommittedLeaderId, u64, NodeAddress, SnapshotData>;
+type OurSnapshot = Snapshot<CommittedLeaderId, Membership, SnapshotData>;
 
 /// The part that the state machine shares with its snapshot builders.
 #[derive(Clone)]

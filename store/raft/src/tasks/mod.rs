@@ -3,5 +3,4 @@
 pub(crate) mod maintenance;
 pub(crate) mod publish;
 mod reachability;
-pub(crate) mod timers;
 pub(crate) mod trim;

@@ -54,7 +54,7 @@ pub(crate) async fn run(
     }
 }
 
-/// openraft reports after every tick and message, so the progress of replication alone wakes nobody.
+/// openraft reports after every message, so the progress of replication alone wakes nobody.
 fn wakes_subscribers(old: &NodeMetrics, new: &NodeMetrics) -> bool {
     let [old_members, new_members] = [old, new].map(|status| {
         status

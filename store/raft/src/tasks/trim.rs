@@ -2,7 +2,7 @@
 //!
 //! The log is divided into segments of [`NodeConfig::keep_bytes`](crate::NodeConfig). The last full segment is kept
 //! for lagging followers, up to `keep_entries` before the snapshot. The rest is purged, after a snapshot if
-//! necessary. openraft's own purging is disabled, because it expects that the purge index never decreases.
+//! necessary. openraft's own purging is disabled, because it would move a pending target (see `next_purge`).
 //!
 //! A follower that is still receiving older entries or a snapshot delays the purge, but only until the log is full.
 

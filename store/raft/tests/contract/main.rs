@@ -8,6 +8,7 @@ mod counter;
 mod durability;
 mod interrupted;
 mod joining;
+mod leadership;
 mod members;
 mod network;
 mod reverted;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use leasehold_proto::v1;
 use leasehold_store_raft::NodeRole;
 
+use super::leadership::grants_transfer;
 use super::members::{call, until_connected};
 use super::support::{Cluster, copy_dir, until};
 
@@ -98,6 +99,32 @@ async fn r11_the_election_waits_for_the_node_with_the_committed_entries() {
             .values()
             .all(|running| running.node.metrics_now().blocked.is_none())
     );
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn r11_neither_timeouts_nor_a_transfer_end_a_blocked_election() {
+    let (mut cluster, committed) = only_a_is_current().await;
+    block(&mut cluster, committed).await;
+    let highest_term = || {
+        cluster
+            .nodes
+            .values()
+            .map(|node| node.metrics().term)
+            .max()
+            .unwrap()
+    };
+    let term = highest_term();
+
+    // The election timers keep running, but no pre-vote succeeds.
+    tokio::time::sleep(cluster.timing.silence * 5).await;
+    assert_eq!(highest_term(), term);
+
+    // Raft alone would grant this vote, because `c` has the longer log.
+    assert!(!grants_transfer(&cluster, "b", "c", term + 1, None).await);
+
+    cluster.launch("a").await;
+    cluster.converged(20).await;
     cluster.stop().await;
 }
 
