@@ -11,7 +11,6 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures::{Stream, stream};
 use leasehold_proto::v1;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
@@ -342,33 +341,6 @@ impl RaftLogReader<Types> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
         self.read(start, end, READ_BYTES).await
-    }
-
-    async fn entries_stream<RB>(
-        &mut self,
-        range: RB,
-    ) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        // Read in chunks, since a restart may replay much of the log.
-        let (from, to) = bounds(&range);
-        let state = (self.clone(), from, to, Vec::new().into_iter());
-        stream::unfold(Some(state), |state| async move {
-            let (store, from, to, mut chunk): (Self, u64, u64, std::vec::IntoIter<Entry>) = state?;
-            if let Some(entry) = chunk.next() {
-                return Some((Ok(entry), Some((store, from, to, chunk))));
-            }
-            match store.read(from, to, READ_BYTES).await {
-                Ok(entries) => {
-                    let next = entries.last()?.log_id.index.saturating_add(1);
-                    let mut chunk = entries.into_iter();
-                    let first = chunk.next()?;
-                    Some((Ok(first), Some((store, next, to, chunk))))
-                }
-                Err(error) => Some((Err(error), None)),
-            }
-        })
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {

@@ -55,6 +55,24 @@ async fn committed_entries_survive_leader_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn fo_913_a_node_that_is_down_is_not_dialled_in_a_loop() {
+    let mut cluster = Cluster::start(&["a", "b", "c"]).await;
+    let down = cluster.follower(&cluster.leader().await);
+    cluster.halt(&down).await;
+    cluster.propose(0).await;
+
+    let since = Instant::now();
+    let before = cluster.network.dialled();
+    tokio::time::sleep(Duration::from_secs(2)).await;
+
+    // Ten attempts a second each for entries and heartbeats, and a few for probes.
+    let dialled = cluster.network.dialled() - before;
+    let limit = 30 * since.elapsed().as_secs();
+    assert!((1..=limit).contains(&dialled), "{dialled} attempts");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn wiped_node_rejoins_under_a_new_id_replacing_the_old() {
     let mut cluster = Cluster::start(&["a", "b", "c"]).await;
     for n in 0..300 {

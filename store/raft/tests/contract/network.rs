@@ -25,6 +25,8 @@ pub(crate) struct TestNetwork {
     slow: Arc<Mutex<Option<String>>>,
     /// How many connections broke at their limit.
     exhausted: Arc<AtomicU64>,
+    /// How many connections were attempted.
+    dialled: Arc<AtomicU64>,
 }
 
 impl TestNetwork {
@@ -55,6 +57,10 @@ impl TestNetwork {
         self.exhausted.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn dialled(&self) -> u64 {
+        self.dialled.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn connector(&self, from: &str) -> Connector {
         let (network, from) = (self.clone(), from.to_owned());
         Arc::new(move |node: &NodeAddress| {
@@ -68,6 +74,7 @@ impl TestNetwork {
             let (network, address) = (network.clone(), node.address.clone());
             let route = (from.clone(), node.name.clone());
             let connect = tower::service_fn(move |_| {
+                network.dialled.fetch_add(1, Ordering::Relaxed);
                 let (mut cut, address, route) =
                     (network.cut.subscribe(), address.clone(), route.clone());
                 let limit = network
