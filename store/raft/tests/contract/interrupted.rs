@@ -9,6 +9,7 @@ use leasehold_store_raft::{Change, ChangeError, NodeRole, ProposeError};
 use tokio::task::JoinHandle;
 
 use super::counter::payload;
+use super::members::{call, until_connected};
 use super::support::{Cluster, TIMEOUT, TestNode, until};
 
 const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -36,8 +37,8 @@ fn spawn_change(cluster: &Cluster, name: &str, change: &Change) -> JoinHandle<()
     })
 }
 
-/// The number of voter sets in a node's membership: 2 during joint consensus.
-async fn voter_sets(cluster: &Cluster, name: &str) -> usize {
+/// A node's membership. It has two sets of voters during joint consensus, which adding or removing one does not need.
+async fn membership(cluster: &Cluster, name: &str) -> v1::RaftMembership {
     let address = cluster.config(name).own_address().unwrap().address.clone();
     let mut client = RaftClient::connect(format!("http://{address}"))
         .await
@@ -54,8 +55,6 @@ async fn voter_sets(cluster: &Cluster, name: &str) -> usize {
         .into_inner()
         .membership
         .unwrap()
-        .configs
-        .len()
 }
 
 /// Makes the leader commit payload `n` and the first entry of a change, then die before responding to either. A
@@ -97,7 +96,7 @@ async fn kill_leader_during(
         is_disturbed() || others().all(has_committed)
     })
     .await;
-    let sets = voter_sets(cluster, &names[0]).await;
+    let sets = membership(cluster, &names[0]).await.configs.len();
     if is_disturbed() {
         call.abort();
         return None;
@@ -114,6 +113,69 @@ async fn kill_leader_during(
     call.abort();
     cluster.halt(leader).await;
     Some(sets)
+}
+
+/// Stops the leader, and sends the others the joint configuration with which releases up to 0.4.0 begin a removal.
+/// Returns `None` if the leader was deposed too early.
+async fn kill_released_leader_during_removal(
+    cluster: &mut Cluster,
+    leader: &str,
+    leaving: &str,
+) -> Option<()> {
+    let own = cluster.nodes[leader].metrics();
+    let previous = v1::RaftLogId {
+        term: own.term,
+        index: own.last_log.unwrap(),
+    };
+
+    let mut joint = membership(cluster, leader).await;
+    let mut remaining = joint.configs[0].clone();
+    remaining
+        .raft_ids
+        .retain(|id| *id != cluster.nodes[leaving].node.raft_id());
+    joint.configs.push(remaining);
+
+    let mut entry = v1::RaftEntry {
+        format: 1,
+        term: own.term,
+        index: previous.index + 1,
+        kind: Some(v1::raft_entry::Kind::Membership(joint)),
+        checksum: 0,
+    };
+    entry.checksum = crc32fast::hash(&prost::Message::encode_to_vec(&entry));
+
+    cluster.halt(leader).await;
+    for member in own
+        .members
+        .iter()
+        .filter(|member| member.node.name != leader)
+    {
+        let request = v1::RaftAppendRequest {
+            call: Some(call(member.raft_id, leader)),
+            ballot: Some(v1::RaftBallot {
+                term: own.term,
+                raft_id: own.raft_id,
+                committed: true,
+            }),
+            previous: Some(previous),
+            entries: vec![entry.clone()],
+            ..Default::default()
+        };
+
+        let mut client = until_connected(&member.node.address).await;
+        let responses = client
+            .append(futures::stream::iter([request]))
+            .await
+            .unwrap();
+        let response = responses.into_inner().message().await.unwrap().unwrap();
+        if !matches!(
+            response.result,
+            Some(v1::raft_append_answer::Result::Matched(_))
+        ) {
+            return None;
+        }
+    }
+    Some(())
 }
 
 /// Runs a scenario, passing it a cluster that has applied payload 0 and the leader's name. On a busy machine the
@@ -162,7 +224,7 @@ async fn a_node_is_added_and_promoted_though_a_leader_dies_in_each_step() {
         cluster.converged(2).await;
 
         let (second, promote) = (cluster.leader().await, Change::Promote("d".into()));
-        assert_eq!(kill_leader_during(cluster, &second, &promote, 2).await?, 2);
+        assert_eq!(kill_leader_during(cluster, &second, &promote, 2).await?, 1);
         cluster.complete(&promote).await;
         // Three of four are a quorum only if `d` votes.
         cluster.wait_for_voters(&["a", "b", "c", "d"]).await;
@@ -203,6 +265,24 @@ async fn a_node_that_only_the_dead_leader_had_added_is_added_again() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_node_is_removed_though_the_leader_dies_before_it_responds() {
+    run_scenario(&["a", "b", "c", "d"], async |cluster, leader| {
+        let leaving = cluster.follower(&leader);
+        cluster.halt(&leaving).await;
+
+        let remove = Change::Remove(leaving);
+        assert_eq!(kill_leader_during(cluster, &leader, &remove, 1).await?, 1);
+
+        // Two nodes are a quorum only if the removal is complete.
+        cluster.propose(2).await;
+        heal_and_restart(cluster, &leader).await;
+        check_complete(cluster, &remove, 3).await;
+        Some(())
+    })
+    .await;
+}
+
 /// The node being removed may be elected and complete its own removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_is_removed_though_the_leader_dies_in_the_joint_configuration() {
@@ -216,7 +296,10 @@ async fn a_node_is_removed_though_the_leader_dies_in_the_joint_configuration() {
             cluster
                 .network
                 .cut(two, if leaving_leads { one } else { leaving });
-            assert_eq!(kill_leader_during(cluster, &leader, &remove, 1).await?, 2);
+            cluster.propose(1).await;
+            cluster.converged(2).await;
+            kill_released_leader_during_removal(cluster, &leader, leaving).await?;
+
             if leaving_leads {
                 let id = cluster.nodes[leaving].node.raft_id();
                 let has_led = |node: &TestNode| {
