@@ -112,6 +112,10 @@ pub(crate) fn membership_from(message: &v1::RaftMembership) -> Result<Membership
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
     }
+    if configs.iter().any(BTreeSet::is_empty) {
+        return Err(CodecError::Membership("a set of voters is empty".into()));
+    }
+
     Membership::new(configs, nodes).map_err(|error| CodecError::Membership(error.to_string()))
 }
 
@@ -310,6 +314,18 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn an_empty_set_of_voters_is_refused() {
+        let message = v1::RaftMembership {
+            configs: vec![v1::RaftVoters::default()],
+            members: Vec::new(),
+        };
+        assert!(matches!(
+            membership_from(&message),
+            Err(CodecError::Membership(_))
+        ));
     }
 
     #[test]
