@@ -4,11 +4,13 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use leasehold_proto::v1;
 use leasehold_proto::v1::raft_append_answer::Result as WireResult;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use prost::Message;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::scaling::TimeoutScaler;
@@ -75,14 +77,41 @@ impl InFlight {
     }
 }
 
+/// Polls `requests` from a task, one item ahead. A stalled connection could stop polling in the middle of a log read,
+/// and openraft waits for that read before it purges the log or restarts replication.
+fn read_in_task<T: Send + 'static>(
+    mut requests: impl Stream<Item = T> + Send + Unpin + 'static,
+) -> ReceiverStream<T> {
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        while let Ok(permit) = sender.reserve().await {
+            let request = tokio::select! {
+                request = requests.next() => request,
+                () = sender.closed() => None,
+            };
+            let Some(request) = request else { return };
+            permit.send(request);
+        }
+    });
+
+    ReceiverStream::new(receiver)
+}
+
 /// Encodes requests. Each message carries the current disk latency, because a stream lasts as long as the leadership.
 pub(crate) fn messages(
-    requests: impl Stream<Item = AppendEntriesRequest<Types>>,
+    requests: impl Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     call: v1::RaftCall,
     scaler: Arc<TimeoutScaler>,
     heartbeat: bool,
     in_flight: Arc<InFlight>,
 ) -> impl Stream<Item = v1::RaftAppendRequest> {
+    let requests = if heartbeat {
+        requests.boxed()
+    } else {
+        // The task starts on the first poll, so nothing is read for a node that is down.
+        async { read_in_task(requests) }.flatten_stream().boxed()
+    };
+
     requests.map(move |request| {
         let message = v1::RaftAppendRequest {
             call: Some(v1::RaftCall {
@@ -120,8 +149,6 @@ pub(crate) fn decode(response: v1::RaftAppendAnswer) -> Result<AppendResult<Type
 #[cfg(test)]
 mod tests {
     use futures::stream;
-    use tokio::sync::mpsc;
-    use tokio_stream::wrappers::ReceiverStream;
 
     use super::*;
     use crate::config::Timing;
@@ -180,6 +207,24 @@ mod tests {
         in_flight.sent(0);
         let response = in_flight.next_response(&mut responses, limit).await;
         assert!(matches!(response, Some(Err(_))), "{response:?}");
+    }
+
+    #[tokio::test]
+    async fn a_log_read_completes_although_the_connection_has_stalled() {
+        let (finished, has_finished) = tokio::sync::oneshot::channel();
+        let read = stream::once(Box::pin(async {
+            tokio::task::yield_now().await;
+            finished.send(()).unwrap();
+            request()
+        }));
+        let scaler = Arc::new(TimeoutScaler::new(Timing::default()));
+        let mut sent = messages(read, v1::RaftCall::default(), scaler, false, Arc::default());
+
+        // The connection asks for a message once, and then has no room for it.
+        assert!(futures::poll!(sent.next()).is_pending());
+
+        let outcome = tokio::time::timeout(Duration::from_secs(10), has_finished).await;
+        assert_eq!(outcome, Ok(Ok(())));
     }
 
     #[tokio::test]
