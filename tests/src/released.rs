@@ -9,14 +9,27 @@ use serde_json::Value;
 /// A release that a cluster can be upgraded from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
-    /// The first one, with format 2.
+    /// The first one.
     First,
-    /// Release 0.2.0, with format 3.
+    /// Release 0.2.0.
     Second,
-    /// Release 0.3.0, with format 4.
+    /// Release 0.3.0.
     Third,
-    /// Release 0.4.0, with format 5.
+    /// Release 0.4.0.
     Latest,
+}
+
+impl Release {
+    /// The newest log format that the release supports.
+    #[must_use]
+    pub const fn format(self) -> u32 {
+        match self {
+            Self::First => 2,
+            Self::Second => 3,
+            Self::Third => 4,
+            Self::Latest => 5,
+        }
+    }
 }
 
 /// The binary of a release. The first call builds it, which takes minutes.

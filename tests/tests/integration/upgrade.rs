@@ -7,9 +7,11 @@ use std::time::Duration;
 use leasehold_load::local::LocalCluster;
 use leasehold_load::{Plan, Run};
 use leasehold_proto::v1;
+use leasehold_store_core::machine::FORMAT_VERSION;
 use leasehold_tests::cluster::{
-    LINK_ADDRESS, NETWORK, TIMEOUT, binary, configure, expect_all_committed, expect_clean, lay_out,
-    new_client_plan, renewal_plan, servers, under_load, wait_for_elapsed, wait_for_renewals,
+    LINK_ADDRESS, NETWORK, TIMEOUT, Timeouts, binary, configure, expect_all_committed,
+    expect_clean, lay_out_with, new_client_plan, renewal_plan, servers, under_load,
+    wait_for_elapsed, wait_for_leases, wait_for_renewals,
 };
 use leasehold_tests::disasters::{Disaster, Stores};
 use leasehold_tests::released::{Release, admin, expect_fields, json, program, strip_volatile};
@@ -30,8 +32,8 @@ const ADD_HOST: [&str; 7] = [
 ];
 
 /// A cluster whose processes all run the released binary.
-fn released_cluster(old: &Path) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = lay_out(3, &FRONTENDS);
+fn released_cluster(old: &Path, timeouts: Timeouts) -> (LocalCluster, tempfile::TempDir) {
+    let (mut cluster, dir) = lay_out_with(timeouts, 3, &FRONTENDS);
     for name in STORES.iter().chain(&FRONTENDS) {
         cluster.set_program(name, old).unwrap();
     }
@@ -79,6 +81,25 @@ fn wait_for_store(cluster: &mut LocalCluster, name: &str) {
                 .then_some(()))
         })
         .unwrap();
+}
+
+/// Makes a node the leader, unless it already is.
+fn transfer_leadership(cluster: &mut LocalCluster, name: &str) {
+    let before = cluster.status().unwrap();
+    if before.leader == name {
+        return;
+    }
+
+    admin_json(cluster, &["nodes", "lead", name]);
+
+    // The command retries, so only the term shows whether the node won at once or in a later, ordinary election.
+    let after = cluster.status().unwrap();
+    assert_eq!(
+        (after.leader.as_str(), after.term),
+        (name, before.term + 1),
+        "transfer from {}",
+        before.leader
+    );
 }
 
 /// Waits until a stopped frontend has returned all its ranges.
@@ -222,36 +243,57 @@ fn frontend_status(cluster: &mut LocalCluster, program: &Path, name: &str) -> Va
 #[test]
 #[ignore = "suite: system"]
 fn rolling_upgrade_from_latest_release_does_not_affect_clients() {
-    rolling_upgrade(Release::Latest);
+    rolling_upgrade(Release::Latest, Timeouts::Generous);
 }
 
 #[test]
 #[ignore = "suite: upgrades"]
 fn a_cluster_of_the_first_release_is_upgraded_node_by_node() {
-    rolling_upgrade(Release::First);
+    rolling_upgrade(Release::First, Timeouts::Generous);
 }
 
 #[test]
 #[ignore = "suite: upgrades"]
 fn a_cluster_of_the_second_release_is_upgraded_node_by_node() {
-    rolling_upgrade(Release::Second);
+    rolling_upgrade(Release::Second, Timeouts::Generous);
 }
 
 #[test]
 #[ignore = "suite: upgrades"]
 fn a_cluster_of_the_third_release_is_upgraded_node_by_node() {
-    rolling_upgrade(Release::Third);
+    rolling_upgrade(Release::Third, Timeouts::Generous);
 }
 
-fn rolling_upgrade(from: Release) {
+mod durability {
+    use super::{Release, Timeouts, rolling_upgrade};
+
+    #[test]
+    #[ignore = "suite: system"]
+    fn rolling_upgrade_from_latest_release_with_default_timeouts() {
+        rolling_upgrade(Release::Latest, Timeouts::Default);
+    }
+}
+
+fn rolling_upgrade(from: Release, timeouts: Timeouts) {
     let old = program(from);
-    let (mut cluster, _dir) = released_cluster(&old);
+    let (mut cluster, _dir) = released_cluster(&old, timeouts);
     under_load(&mut cluster, "upgrade", |cluster, run| {
         let leader = cluster.leader().unwrap();
         let followers = STORES.into_iter().filter(|name| *name != leader);
-        for name in followers.chain([leader.as_str()]) {
+        for name in followers {
             replace_binary(cluster, name, &binary());
+
+            // The third voter runs the released binary in the first round, and the current one in the second. The
+            // first release has no command for a transfer.
+            if from > Release::First {
+                for target in [&leader, name, &leader] {
+                    transfer_leadership(cluster, target);
+                    wait_for_leases(run, 25);
+                }
+            }
         }
+        replace_binary(cluster, &leader, &binary());
+
         // Released frontends can still report leases and obtain ranges.
         wait_for_elapsed(run, run.snapshot().elapsed_ms + 3000);
         compare_output(cluster, &old);
@@ -335,7 +377,7 @@ fn frontends_of_the_third_release_keep_their_clients_when_its_backup_is_recovere
 
 /// A released cluster loses its store, which is recovered with the current binary while the frontends keep running.
 fn recover_released(from: Release, disaster: Disaster) {
-    let (mut cluster, _dir) = released_cluster(&program(from));
+    let (mut cluster, _dir) = released_cluster(&program(from), Timeouts::Generous);
     let renewers = Run::start(renewal_plan(&cluster, 50, Duration::from_secs(300))).unwrap();
     wait_for_renewals(&renewers, 100);
     disaster.prepare(&mut cluster).unwrap();
@@ -395,7 +437,7 @@ fn recover_released(from: Release, disaster: Disaster) {
 
 /// A released cluster that has served clients while `store-1`, its only upgraded node, was the leader.
 fn led_by_an_upgraded_node(old: &Path) -> (LocalCluster, tempfile::TempDir) {
-    let (mut cluster, dir) = released_cluster(old);
+    let (mut cluster, dir) = released_cluster(old, Timeouts::Generous);
     // The first release cannot transfer leadership, so force elections. A follower keeps its random election timeout
     // until it campaigns or restarts, so store-1 must restart each time or it could lose them all.
     for _ in 0..20 {
@@ -457,8 +499,8 @@ fn lead_and_downgrade(from: Release) {
         admin_json(&cluster, args);
     }
     let warnings = admin_json(&cluster, &["status"])["warnings"].to_string();
-    // The latest release has the current format, so its nodes hold back no feature.
-    let has_older_format = from < Release::Latest;
+    // Nodes that have the current format hold back no feature.
+    let has_older_format = from.format() < FORMAT_VERSION;
     assert_eq!(
         warnings.contains("store-2, store-3 are not upgraded"),
         has_older_format,
