@@ -384,6 +384,8 @@ pub fn under_load_with(
 ) {
     let mut arriving = Plan {
         renews_when_due: renew_after.is_some(),
+        // Renewals grow with the number of clients, and would otherwise overwhelm a slow machine.
+        in_flight: renew_after.and(Some(32)),
         ..new_client_plan(cluster, 50, LOAD_MAX)
     };
     arriving.behaviour.renew_after = renew_after;

@@ -1,6 +1,6 @@
 //! Tests of the `Admin` service.
 
-use super::cluster::{Cluster, address_bytes, network, redirect_address, until};
+use super::cluster::{Cluster, TIMEOUT, address_bytes, network, redirect_address, until};
 use super::frontend::Frontend;
 use leasehold_proto::v1;
 use tonic::Code;
@@ -607,12 +607,24 @@ async fn fo_704_sec_12_only_a_disconnected_frontend_can_be_declared_down() {
         declared = admin.declare_frontend_down(declare("fe-b", false)).await;
     }
     assert_eq!(declared.unwrap().into_inner().epochs, [epoch]);
-    let status = admin
-        .status(v1::StatusRequest { stale: false })
+
+    // The state also depends on fe-a, which counts as down a second after each heartbeat.
+    let partner_down = async {
+        loop {
+            a.heartbeat().await;
+            let status = admin
+                .status(v1::StatusRequest { stale: false })
+                .await
+                .unwrap()
+                .into_inner();
+            if status.relationships[0].state == "PARTNER-DOWN" {
+                return status;
+            }
+        }
+    };
+    let status = tokio::time::timeout(TIMEOUT, partner_down)
         .await
-        .unwrap()
-        .into_inner();
-    assert_eq!(status.relationships[0].state, "PARTNER-DOWN");
+        .expect("PARTNER-DOWN");
     assert!(status.relationships[0].reason.contains("declared down"));
     let states =
         |events: &[v1::EventInfo]| events.iter().map(|e| e.what.clone()).collect::<Vec<_>>();
