@@ -48,6 +48,13 @@ fn line_ids(holder: &Holder) -> Option<[&[u8]; 3]> {
     Some([&path.interface_id, &path.remote_id, &path.subscriber_id])
 }
 
+fn is_from_pool(holding: &Holding) -> bool {
+    holding
+        .holder
+        .as_ref()
+        .is_some_and(|holder| !holder.pool.is_empty())
+}
+
 /// Collects the assignments that overlap an interval.
 pub struct Assignments {
     during: TimeSpan,
@@ -55,6 +62,8 @@ pub struct Assignments {
     ended: Vec<Holding>,
     /// Keys for which an end has been recorded.
     ended_keys: BTreeSet<Key>,
+    /// Keys whose pool lease has become a fixed lease.
+    reserved_keys: BTreeSet<Key>,
     truncated: bool,
 }
 
@@ -65,6 +74,7 @@ impl Assignments {
             open: BTreeMap::new(),
             ended: Vec::new(),
             ended_keys: BTreeSet::new(),
+            reserved_keys: BTreeSet::new(),
             truncated: false,
         }
     }
@@ -80,6 +90,21 @@ impl Assignments {
             && (kind == ChangeKind::Renewed && maybe_restored
                 || kind == ChangeKind::Expired && change.is_inherited);
         let starts = matches!(kind, ChangeKind::Leased | ChangeKind::Registered);
+
+        // The pool's record of a lease that has since been reserved runs out, but the client keeps the lease.
+        let is_fixed = holder.pool.is_empty() && holder.kind != 0;
+        if is_fixed && self.open.get(&key).is_some_and(is_from_pool) {
+            self.reserved_keys.insert(key.clone());
+        } else if !is_fixed && starts {
+            self.reserved_keys.remove(&key);
+        } else if !is_fixed && self.reserved_keys.contains(&key) {
+            return;
+        }
+
+        if is_fixed && kind == ChangeKind::Ended {
+            self.end_other_bindings(&key, change.at_unix_ms);
+        }
+
         let mut new = Holding {
             holder: None,
             from_unix_ms: change.since_unix_ms,
@@ -145,21 +170,46 @@ impl Assignments {
     /// Closes an address's assignments that expired before a new one started. No end is recorded if a fixed lease ran
     /// out or the end fell into a gap.
     fn end_earlier(&mut self, new: &Key, from_unix_ms: u64) {
+        for (key, old) in self.open_at(new) {
+            if old.until_unix_ms < from_unix_ms {
+                self.open.remove(&key);
+                self.record_end(key);
+                self.end(old, "expired");
+            }
+        }
+    }
+
+    /// Ending a fixed lease ends it for all the DUIDs and IAIDs that have had it, but only the last is recorded.
+    fn end_other_bindings(&mut self, last: &Key, at_unix_ms: u64) {
+        for (key, old) in self.open_at(last) {
+            if key != *last && at_unix_ms < old.until_unix_ms {
+                self.open.remove(&key);
+                if is_from_pool(&old) {
+                    self.reserved_keys.insert(key.clone());
+                }
+                self.record_end(key);
+                self.end(
+                    Holding {
+                        until_unix_ms: at_unix_ms,
+                        ..old
+                    },
+                    "ended",
+                );
+            }
+        }
+    }
+
+    /// The open assignments with the same address.
+    fn open_at(&self, key: &Key) -> Vec<(Key, Holding)> {
+        let first = first_key(key);
         let same_address = self
             .open
-            .range(first_key(new)..)
-            .take_while(|(key, _)| first_key(key) == first_key(new));
-        let expired = same_address
+            .range(&first..)
+            .take_while(|(key, _)| first_key(key) == first);
+        same_address
             .take(OPEN_SCAN_MAX)
-            .filter(|(_, old)| old.until_unix_ms < from_unix_ms);
-        for (key, old) in expired
             .map(|(key, old)| (key.clone(), old.clone()))
-            .collect::<Vec<_>>()
-        {
-            self.open.remove(&key);
-            self.record_end(key);
-            self.end(old, "expired");
-        }
+            .collect()
     }
 
     fn record_end(&mut self, key: Key) {
@@ -209,5 +259,62 @@ impl Assignments {
         self.ended.sort_by_key(|assignment| assignment.from_unix_ms);
         self.truncated |= self.ended.len() > ASSIGNMENTS_MAX;
         self.ended.truncate(ASSIGNMENTS_MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A change of one address at time `at`, for an assignment that began at 0.
+    fn change(kind: ChangeKind, duid: u8, pool: &str, at: u64, until: u64) -> Change {
+        let holder = Holder {
+            duid: vec![duid],
+            kind: 1,
+            pool: pool.into(),
+            ..Default::default()
+        };
+        Change {
+            kind: kind.into(),
+            holder: Some(holder),
+            frontend: "fe-a".into(),
+            at_unix_ms: at,
+            until_unix_ms: until,
+            ..Default::default()
+        }
+    }
+
+    fn holders_at(time: u64, changes: &[Change]) -> usize {
+        let mut assignments = Assignments::new(TimeSpan {
+            from_unix_ms: time,
+            until_unix_ms: time,
+        });
+        for change in changes {
+            assignments.push(change.clone());
+        }
+        assignments.finish(1000).0.len()
+    }
+
+    #[test]
+    fn freeing_a_fixed_lease_ends_it_for_its_earlier_routers_too() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "", 0, 100),
+            change(ChangeKind::Leased, 2, "", 10, 110),
+            change(ChangeKind::Ended, 2, "", 20, 20),
+        ];
+        assert_eq!([15, 25].map(|time| holders_at(time, &changes)), [2, 0]);
+    }
+
+    #[test]
+    fn a_lease_that_was_reserved_outlasts_the_record_in_its_pool() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "pool", 0, 100),
+            change(ChangeKind::Leased, 1, "", 50, 150),
+            change(ChangeKind::Expired, 1, "pool", 100, 100),
+        ];
+        assert_eq!(
+            [75, 125, 175].map(|time| holders_at(time, &changes)),
+            [1, 1, 0]
+        );
     }
 }
