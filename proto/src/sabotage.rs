@@ -114,6 +114,8 @@ pub enum Mechanism {
     ReleaseAfterTermination,
     /// Ordering: a frontend whose machine was reverted gives up its session.
     RevertedFrontend,
+    /// Ordering: a held Release is dropped once its client has asked for the lease again.
+    ObsoleteRelease,
 }
 
 #[cfg(sabotage)]

@@ -175,6 +175,7 @@ fn engine_with(classes: Vec<v1::Class>) -> Engine {
             events.push(StoreEvent::Batch(BatchOutcome {
                 sequence: batch.sequence,
                 unseen: Default::default(),
+                decides_lines: true,
                 stamp: ClusterTime::from_millis(100_000),
                 extended: true,
                 refused: vec![],
@@ -309,6 +310,7 @@ fn with_hosts(c: &mut Criterion) {
             FixedBounds::from_wire(86_400_000, 172_800),
         );
         let reservation = Reservation {
+            holder: None,
             prefix,
             host: key,
             access: Access::Open,

@@ -400,6 +400,7 @@ mod tests {
         let outcome = BatchOutcome {
             sequence: UpdateSeq(sequence),
             unseen: Default::default(),
+            decides_lines: true,
             stamp,
             extended: true,
             refused: Vec::new(),

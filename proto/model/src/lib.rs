@@ -11,6 +11,7 @@
 
 pub mod expression;
 pub mod host;
+pub mod identity;
 pub mod line;
 pub mod lookup;
 pub mod network;

@@ -125,6 +125,13 @@ impl IdentifyBy {
         key.is_port() && self.inputs.iter().all(is_in_key)
     }
 
+    /// Whether a value names a line only together with its relay. An Interface-Id means something only to the relay that
+    /// added it (RFC 9915 §21.18).
+    #[must_use]
+    pub fn is_per_relay(&self) -> bool {
+        self.inputs.iter().eq(&[Input::RelayOption(INTERFACE_ID)])
+    }
+
     /// The line of a lease with this relay data, if it has any, and this DUID.
     #[must_use]
     pub fn line_of_lease(&self, relay: Option<RelayData<'_>>, duid: &[u8]) -> Option<Line> {
@@ -150,8 +157,7 @@ impl IdentifyBy {
             return None;
         }
         let mut scope = SmallVec::new();
-        // An Interface-Id means something only to the relay that added it (RFC 9915 §21.18).
-        if self.inputs.iter().eq(&[Input::RelayOption(INTERFACE_ID)]) {
+        if self.is_per_relay() {
             scope.extend_from_slice(
                 &relay
                     .relay_source
@@ -214,6 +220,28 @@ impl IdentifyBy {
         }
         evaluator.value_of(expression)
     }
+}
+
+/// Whether a host's key has a pseudo-DUID, which stands for a value of the link's `identify_by`.
+#[must_use]
+pub fn has_pseudo_duid(key: &HostKey) -> bool {
+    key.fields()[KeyField::Duid as usize].starts_with(&PSEUDO_DUID_TYPE)
+}
+
+/// The identifiers with which the relays of a chain name the client's port.
+#[must_use]
+pub fn port_of(relay_chain: &[u8]) -> Vec<u8> {
+    let mut port = Vec::new();
+    for level in levels_of(relay_chain) {
+        for value in IDENTIFIERS
+            .iter()
+            .filter_map(|(_, code, _)| level.option(*code))
+        {
+            port.extend(value);
+            port.push(0);
+        }
+    }
+    port
 }
 
 /// The levels of a stored relay chain, from the server towards the client.

@@ -3,20 +3,19 @@
 
 use prost::Message;
 use siphasher::sip128::SipHasher13;
+use std::net::Ipv6Addr;
 
 use crate::expression::{Evaluator, Facts, ValueExpression};
 use crate::host::{HostKey, KeyField, KeyFields};
-use crate::line::{Line, PSEUDO_DUID_TYPE, levels_of};
+use crate::line::{Line, PSEUDO_DUID_TYPE, levels_of, port_of};
 use crate::network::Link;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 
 /// A longer line value would not fit in a DUID, together with a hash.
-const VALUE_LEN_MAX: usize = 96;
+pub const VALUE_LEN_MAX: usize = 96;
 const CLIENT_ID: u16 = 1;
-/// Interface-Id, Remote-Id and Subscriber-Id.
-const PORT_OPTIONS: [u16; 3] = [18, 37, 38];
 
 /// A link's lookup settings. Each list has at most one class, and is empty if those clients are not served.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,25 +32,32 @@ pub struct LinkLookup {
 pub struct AnswerKeys {
     /// The link with the client's DUID, or with a pseudo-DUID for its line.
     pub key: HostKey,
-    /// For a line whose identifier is unique only behind one relay: a key that is the same behind all of them.
+    /// For a line whose identifier is unique only behind one relay: a key that the
+    /// [same router](crate::identity::Identity::is_same_router) has behind all of them.
     pub alias: Option<HostKey>,
 }
 
 impl AnswerKeys {
     /// `None` for a client that could claim another's line with its DUID.
     #[must_use]
-    pub fn new(link: &Link, duid: &[u8], line: Option<&Line>) -> Option<Self> {
-        let key_of = |duid: &[u8], value: &[u8]| {
+    pub fn new(
+        link: &Link,
+        duid: &[u8],
+        peer_address: Ipv6Addr,
+        line: Option<&Line>,
+    ) -> Option<Self> {
+        let key_of = |duid: &[u8], value: &[u8], peer: &[u8]| {
             let mut fields: KeyFields<'_> = Default::default();
             fields[KeyField::Link as usize] = link.name.as_bytes();
             fields[KeyField::InterfaceId as usize] = value;
             fields[KeyField::Duid as usize] = duid;
+            fields[KeyField::LinkLayer as usize] = peer;
             HostKey::new(&fields)
         };
         let Some(Line { value, scope }) = line else {
             let is_forged = link.identify_by.is_some() && duid.starts_with(&PSEUDO_DUID_TYPE);
             return (!is_forged).then(|| Self {
-                key: key_of(duid, &[]),
+                key: key_of(duid, &[], &[]),
                 alias: None,
             });
         };
@@ -66,8 +72,8 @@ impl AnswerKeys {
         }
         let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
         Some(Self {
-            key: key_of(&pseudo_duid, &[]),
-            alias: has_alias.then(|| key_of(duid, value)),
+            key: key_of(&pseudo_duid, &[], &[]),
+            alias: has_alias.then(|| key_of(duid, value, &peer_address.octets())),
         })
     }
 
@@ -75,31 +81,43 @@ impl AnswerKeys {
     #[must_use]
     pub fn of_client(link: &Link, duid: &[u8], relay: Option<RelayData<'_>>) -> Option<Self> {
         Duid::new(duid).ok()?;
+        let relay = relay.unwrap_or(RelayData::NONE);
         let line = link
             .identify_by
             .as_ref()
-            .and_then(|setting| setting.line(relay.unwrap_or(RelayData::NONE), duid));
-        Self::new(link, duid, line.as_ref())
+            .and_then(|setting| setting.line(relay, duid));
+        Self::new(link, duid, relay.peer_address, line.as_ref())
     }
-}
 
-/// The identifiers with which the relays of a chain name the client's port.
-#[must_use]
-pub fn port_of(relay_chain: &[u8]) -> Vec<u8> {
-    let mut port = Vec::new();
-    for level in levels_of(relay_chain) {
-        for value in PORT_OPTIONS.iter().filter_map(|code| level.option(*code)) {
-            port.extend(value);
-            port.push(0);
+    /// The keys as log format 5 has them, in which routers with one DUID share an alias.
+    #[must_use]
+    pub fn in_format_5(mut self) -> Self {
+        if let Some(alias) = &mut self.alias {
+            let mut fields = alias.fields();
+            fields[KeyField::LinkLayer as usize] = &[];
+            *alias = HostKey::new(&fields);
         }
+        self
     }
-    port
-}
 
-/// Whether the client was on this [port](port_of) when the system was asked.
-#[must_use]
-pub fn is_for_port(answer: &v1::HostAnswer, port: &[u8]) -> bool {
-    v1::HostQuery::decode(&answer.query[..]).is_ok_and(|query| port_of_query(&query) == port)
+    /// Identifies the pending lookup of the client with this DUID. Copies of a message from redundant relays share it, but
+    /// two routers on one line do not.
+    #[must_use]
+    pub fn pending(&self, duid: &[u8]) -> HostKey {
+        let mut fields = self.alias.as_ref().unwrap_or(&self.key).fields();
+        fields[KeyField::SubscriberId as usize] = duid;
+        HostKey::new(&fields)
+    }
+
+    /// Whether the client had these keys and this [port](port_of) when the system was asked.
+    #[must_use]
+    pub fn were_asked_for(&self, answer: &v1::HostAnswer, port: &[u8]) -> bool {
+        self.alias
+            .as_ref()
+            .is_none_or(|alias| alias.as_bytes() == answer.alias)
+            && v1::HostQuery::decode(&answer.query[..])
+                .is_ok_and(|query| port_of_query(&query) == port)
+    }
 }
 
 #[must_use]

@@ -9,7 +9,7 @@ use leasehold_model::host::{Host, HostKey};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::v1::{self, LookupOutcome};
-use leasehold_store_core::lookups::{LookupResult, answer, pending_key};
+use leasehold_store_core::lookups::{LookupResult, answer};
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
@@ -215,9 +215,9 @@ impl Worker<'_> {
             && replica
                 .lookups
                 .get_mut(&config.name)
-                .is_some_and(|queue| queue.begin(&pending_key(&keys)))
+                .is_some_and(|queue| queue.begin(&keys.pending(&query.duid)))
         {
-            return Step::Ask(pending_key(&keys), Box::new(query));
+            return Step::Ask(keys.pending(&query.duid), Box::new(query));
         }
         Step::Skipped
     }

@@ -164,22 +164,5 @@ mod tests {
             [queue.pop().unwrap().0, queue.pop().unwrap().0],
             [client("flooded", 0).0, key]
         );
-        let refused = LookupResult::new(LookupOutcome::Refused, "");
-        while let Some((key, _)) = queue.pop() {
-            queue.finish(key, &refused, LocalTime::ZERO);
-        }
-        assert!(
-            queue
-                .results
-                .iter()
-                .all(|results| results.len() <= RESULTS_PER_GENERATION)
-        );
-        let (last, _) = client("flooded", PENDING_MAX - 1);
-        assert!(queue.recent_result(&last, LocalTime::ZERO).is_some());
-        assert!(
-            queue
-                .recent_result(&last, LocalTime::ZERO + RESULT_LIFETIME)
-                .is_none()
-        );
     }
 }

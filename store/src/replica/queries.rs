@@ -6,7 +6,7 @@ use leasehold_model::host::HostKey;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
 use leasehold_proto::v1::{self, LookupOutcome};
-use leasehold_store_core::lookups::{LookupResult, pending_key};
+use leasehold_store_core::lookups::LookupResult;
 use leasehold_store_core::manager::ConnectionId;
 use prost::Message;
 
@@ -52,7 +52,7 @@ impl Replica {
         let (Some(keys), ..=QUERY_LEN_MAX) = (keys, query.encoded_len()) else {
             return Some(LookupResult::new(LookupOutcome::Refused, ""));
         };
-        let key = pending_key(&keys);
+        let key = keys.pending(&query.duid);
 
         // While the lookup is pending, the reservations of a stored answer may not have started yet.
         if queue.waiters(&key).is_none() {

@@ -367,7 +367,7 @@ impl Fixture {
             let stamp = self.cluster_now();
             self.event(StoreEvent::Batch(BatchOutcome {
                 sequence,
-                unseen: Default::default(),
+                unseen: Default::default(), decides_lines: true,
                 stamp,
                 extended,
                 refused,

@@ -2,12 +2,14 @@
 //! (docs/design/safety.md).
 
 mod direct;
+mod holder;
 mod index;
 mod key;
 mod overlap;
 mod record;
 mod reservation;
 
+pub use holder::Holder;
 pub use index::HostIndex;
 pub use key::{HostKey, KeyField, KeyFields};
 pub use overlap::PrefixLengths;

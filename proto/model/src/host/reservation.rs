@@ -1,5 +1,6 @@
 //! Reservations and host events, as sent to frontends.
 
+use super::holder::Holder;
 use super::key::HostKey;
 use super::record::Host;
 use leasehold_proto::convert::{self, ConvertError, required};
@@ -24,6 +25,9 @@ pub struct Reservation {
     /// The most recently promised fixed lease. Its pool is 0, and `created` is the latest `since` under which it was
     /// promised. Plain renewals are not sent to frontends.
     pub lease: Option<Arc<Lease>>,
+    /// If set, only this line may use the reservation, and the DUID in `access` stands for any router on it. It is set
+    /// during a wait, and from a claim until `lease` shows the line.
+    pub holder: Option<Arc<Holder>>,
 }
 
 impl Reservation {
@@ -157,6 +161,7 @@ impl From<&Reservation> for v1::Reservation {
             since: reservation.since.0,
             autonomy_ms,
             valid_secs_max,
+            holder: reservation.holder.as_deref().map(Into::into),
             lease: reservation.lease.as_deref().map(Into::into),
         }
     }
@@ -178,6 +183,12 @@ impl TryFrom<&v1::Reservation> for Reservation {
             confirmation: raw.confirmation.try_into()?,
             since: LogIndex(raw.since),
             bounds: FixedBounds::from_wire(raw.autonomy_ms, raw.valid_secs_max),
+            holder: raw
+                .holder
+                .as_ref()
+                .map(Holder::try_from)
+                .transpose()?
+                .map(Arc::new),
             lease: raw
                 .lease
                 .as_ref()

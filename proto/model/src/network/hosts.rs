@@ -3,7 +3,8 @@
 use super::auto::configured_name;
 use super::defaults;
 use super::model::{Link, Network};
-use crate::host::{FixedBounds, Host, HostKey};
+use crate::host::{FixedBounds, Host, HostKey, KeyField};
+use crate::line::{IdentifyBy, has_pseudo_duid};
 use crate::options::Options;
 use crate::options::grammar::Type;
 use crate::pool::Pool;
@@ -40,6 +41,22 @@ pub fn resolved_hosts(wire: &v1::Network) -> Cow<'_, [v1::Host]> {
             .map(|host| v1::Host::from(host.as_ref()))
             .collect(),
         _ => Cow::Borrowed(&wire.hosts),
+    }
+}
+
+impl Link {
+    /// What identifies the line to which a host's fixed leases belong. `None` if they belong to one client.
+    #[must_use]
+    pub fn line_setting_of(&self, host: &Host) -> Option<Cow<'_, IdentifyBy>> {
+        let of_link = self.identify_by.as_deref();
+        if of_link.is_some() && has_pseudo_duid(&host.key) {
+            return of_link.map(Cow::Borrowed);
+        }
+        host.identified_by(if KeyField::Link.is_in(host.key.shape()) {
+            of_link
+        } else {
+            None
+        })
     }
 }
 
@@ -251,7 +268,7 @@ impl Network {
         self.link(link).is_some() && self.pools_on(link).next().is_none()
     }
 
-    /// Whether the host's reservations belong to a line, so that its clients need not claim them (R10). A host without
+    /// Whether the host's reservations belong to a line rather than to one client on it (R10). A host without
     /// a link needs its own setting.
     #[must_use]
     pub fn is_identified_by_line(&self, host: &Host) -> bool {

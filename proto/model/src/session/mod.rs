@@ -15,7 +15,7 @@ pub use previous::PreviousSession;
 use crate::host::{HostEvent, HostKey};
 use crate::network::Network;
 use leasehold_proto::frontend_level::FrontendLevel;
-use leasehold_proto::lease::{Lease, LeaseUpdate};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseUpdate};
 use leasehold_proto::reconfigure::{ReconfigureCommand, ReconfigureSecret};
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
@@ -76,6 +76,8 @@ pub struct Inquiry {
     pub may_assign: bool,
     /// The address is kept for this client or its line.
     pub is_returning: bool,
+    /// The client's relay data. Without it, the new lease would belong to every router with this DUID.
+    pub extra: Option<LeaseExtra>,
     /// Filled in by the store.
     pub requester: Epoch,
 }
@@ -426,6 +428,8 @@ pub struct BatchOutcome {
     /// Updates that had no effect. All others were applied, and acknowledged up to their `ack_until`.
     pub refused: Vec<UpdateOutcome>,
     pub unseen: Unseen,
+    /// Whether the store decides which line gets a reservation that several relays match (R10). Release 0.4.0 does not.
+    pub decides_lines: bool,
 }
 
 /// A refused update.

@@ -11,7 +11,7 @@ use crate::session::{
 use leasehold_proto::convert::{ConvertError, address, convert_enum, prefix, required};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::lease::direct::{decode_each, encode_each};
-use leasehold_proto::lease::{Lease, LeaseUpdate};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseUpdate, RelayData};
 use leasehold_proto::registration::{Registration, RegistrationUpdate};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::trace::TraceFilter;
@@ -206,6 +206,11 @@ fn inquiry_to_wire(inquiry: &Inquiry, denied: bool) -> v1::Inquiry {
         pool: inquiry.pool.0,
         may_give: inquiry.may_assign,
         returning: inquiry.is_returning,
+        relay: inquiry
+            .extra
+            .as_ref()
+            .and_then(LeaseExtra::relay)
+            .map(Into::into),
         asker: inquiry.requester.0,
         denied,
     }
@@ -215,12 +220,14 @@ impl TryFrom<&v1::Inquiry> for Inquiry {
     type Error = ConvertError;
 
     fn try_from(raw: &v1::Inquiry) -> Result<Self, ConvertError> {
+        let relay = raw.relay.as_ref().map(RelayData::try_from).transpose()?;
         Ok(Self {
             binding: required(raw.binding.as_ref(), "inquiry.binding")?.try_into()?,
             prefix: prefix(required(raw.prefix.as_ref(), "inquiry.prefix")?)?,
             pool: PoolId(raw.pool),
             may_assign: raw.may_give,
             is_returning: raw.returning,
+            extra: relay.map(|relay| LeaseExtra::new(Some(relay), false, None)),
             requester: Epoch(raw.asker),
         })
     }
@@ -375,6 +382,7 @@ impl From<&StoreEvent> for v1::StoreEvent {
     fn from(event: &StoreEvent) -> Self {
         let body = match event {
             StoreEvent::Batch(b) => store_event::Body::Batch(v1::BatchOutcome {
+                decides_lines: b.decides_lines,
                 unseen: Some(Box::new(b.unseen.into())),
                 sequence: b.sequence.0,
                 stamp_ms: b.stamp.as_millis(),
@@ -443,6 +451,7 @@ impl TryFrom<&v1::StoreEvent> for StoreEvent {
                     })
                 });
                 Self::Batch(BatchOutcome {
+                    decides_lines: b.decides_lines,
                     unseen: b
                         .unseen
                         .as_deref()
@@ -743,6 +752,7 @@ mod tests {
             pool: PoolId(2),
             may_assign: true,
             is_returning: true,
+            extra: Some(LeaseExtra::new(Some(RelayData::NONE), false, None)),
             requester: Epoch(9),
         };
         for message in [

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use leasehold_model::host::{Host, HostKey, KeyField};
+use leasehold_model::identity::Identity;
+use leasehold_model::line::has_pseudo_duid;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Network;
 use leasehold_model::network::names::check_hostname;
@@ -91,9 +93,42 @@ pub(super) fn complete(
     checked.map_err(|errors| Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
 }
 
+fn stored_query(host: &Host) -> Option<v1::HostQuery> {
+    v1::HostQuery::decode(&host.answer()?.query[..]).ok()
+}
+
+/// Whether an answer under another key is this client's own: it has moved, or is now heard through another relay.
+pub(super) fn is_for(machine: &Machine, host: &Host, query: &v1::HostQuery) -> bool {
+    let client = Identity::of_query(query);
+    let Some(asked) = stored_query(host) else {
+        return false;
+    };
+    if !has_pseudo_duid(&host.key) {
+        return asked.duid == query.duid;
+    }
+    if client.is_same_router(Identity::of_query(&asked)) {
+        return true;
+    }
+
+    // With redundant relays, the answer may name one of them and its router's lease the other.
+    let Some(link) = machine
+        .network()
+        .and_then(|network| network.link_named(&query.link))
+    else {
+        return false;
+    };
+    let setting = link.identify_by.as_deref();
+    leases_of(machine, host).iter().any(|lease| {
+        let holder = Identity::of(&lease.binding, lease.extra.as_ref());
+        lease.binding.link == link.id
+            && holder.is_same_subscriber(client, setting)
+            && holder.is_same_subscriber(Identity::of_query(&asked), setting)
+    })
+}
+
 /// The query of a stored answer, and the keys that it has in this network.
 pub fn query_of(network: &Network, host: &Host) -> Option<(v1::HostQuery, AnswerKeys)> {
-    let query = v1::HostQuery::decode(&host.answer()?.query[..]).ok()?;
+    let query = stored_query(host)?;
     let keys = AnswerKeys::of_client(
         network.link_named(&query.link)?,
         &query.duid,
@@ -127,7 +162,17 @@ pub fn leases_of(machine: &Machine, host: &Host) -> Vec<Arc<Lease>> {
         .and_then(|network| network.link_named(host.key.link()))
         && let Some(Ok(duid)) = host.answer().map(|answer| Duid::new(&answer.duid))
     {
-        leases.extend(machine.leases_of_client(link.id, &duid));
+        // Routers on other lines may have the same DUID.
+        let query = stored_query(host).unwrap_or_default();
+        let client = Identity::of_query(&query);
+        for lease in machine.leases_of_client(link.id, &duid) {
+            if client.is_same_subscriber(
+                Identity::of(&lease.binding, lease.extra.as_ref()),
+                link.identify_by.as_deref(),
+            ) {
+                leases.push(lease);
+            }
+        }
     }
     leases
 }

@@ -8,4 +8,4 @@ mod resolution;
 mod results;
 
 pub use resolution::{Resolution, Verdict};
-pub use results::{LookupResult, RecentResults, pending_key};
+pub use results::{LookupResult, RecentResults};

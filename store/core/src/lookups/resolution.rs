@@ -13,7 +13,7 @@ use leasehold_proto::v1::{self, HostChange, LookupOutcome};
 
 use super::answer::{self, LastUse};
 use super::results::LookupResult;
-use crate::machine::Machine;
+use crate::machine::{Machine, Obstacle};
 
 /// An answer this new is in use although its client has no lease yet.
 const EXCHANGE_TIME: Duration = Duration::from_secs(10);
@@ -84,7 +84,17 @@ impl Resolution {
         Some(match verdict {
             Verdict::Accepted(host) => {
                 match answer::complete(*host, network, (query, &keys), old, now) {
-                    Ok(host) => self.accept(machine, now, host),
+                    Ok(host) => {
+                        // A second answer for the same router, behind a redundant relay, would be outdated by this one.
+                        let other = keys
+                            .alias
+                            .as_ref()
+                            .and_then(|alias| machine.answer_with_alias(alias))
+                            .filter(|other| other.name != host.name);
+                        self.remove
+                            .extend(other.map(|other| other.name.to_string()));
+                        self.accept(machine, now, host)
+                    }
                     Err(why) => LookupResult::new(LookupOutcome::Invalid, why),
                 }
             }
@@ -151,8 +161,7 @@ impl Resolution {
             }
 
             let is_obsolete = match answer::last_use(machine, other) {
-                // The client has moved to another link or line.
-                _ if duid_of(other) == duid_of(host) => true,
+                _ if answer::is_for(machine, other, &self.queries[0]) => true,
                 LastUse::Now => false,
                 LastUse::LeaseEnded(_) => true,
                 LastUse::Stored(at) => at + EXCHANGE_TIME < now,
@@ -182,11 +191,23 @@ impl Resolution {
     /// Whether a new reservation has yet to start. A client that was answered now would get a pool lease.
     #[must_use]
     pub fn is_starting(&self, machine: &Machine) -> bool {
-        self.prefixes().any(|prefix| {
-            machine
-                .reservation(prefix)
-                .is_some_and(|reserved| reserved.access == Access::Nobody)
-        })
+        self.prefixes()
+            .any(|prefix| match machine.reservation(prefix) {
+                Some(reserved) if reserved.access == Access::Nobody => true,
+                // A prefix follows its router once the frontends have stopped serving the old line.
+                Some(reserved) if reserved.holder.is_some() => {
+                    machine.obstacles_of(prefix).any(|(obstacle, _)| {
+                        matches!(
+                            obstacle,
+                            Obstacle::Session {
+                                is_terminated: false,
+                                ..
+                            }
+                        )
+                    })
+                }
+                _ => false,
+            })
     }
 
     /// The result of each query, starting with the client's own. `committed` has the store's result for each new answer,

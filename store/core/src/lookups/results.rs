@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leasehold_model::host::HostKey;
-use leasehold_model::lookup::{AnswerKeys, is_for_port, port_of_query};
+use leasehold_model::lookup::{AnswerKeys, port_of_query};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1::{self, LookupOutcome};
 
@@ -42,12 +42,6 @@ impl LookupResult {
     }
 }
 
-/// Identifies a client's pending lookup. Copies of a message from redundant relays share it.
-#[must_use]
-pub fn pending_key(keys: &AnswerKeys) -> HostKey {
-    keys.alias.as_ref().unwrap_or(&keys.key).clone()
-}
-
 /// The latest results of one lookup.
 #[derive(Default)]
 pub struct RecentResults {
@@ -67,23 +61,24 @@ impl RecentResults {
     ) -> Option<LookupResult> {
         let stored = machine.answer(keys).and_then(|host| host.answer());
         let own = stored.filter(|answer| answer.duid == query.duid);
-        if own.is_some_and(|answer| is_for_port(answer, &port_of_query(query))) {
+        if own.is_some_and(|answer| keys.were_asked_for(answer, &port_of_query(query))) {
             return Some(LookupResult::new(LookupOutcome::Accepted, ""));
         }
 
-        let key = pending_key(keys);
-        let (at, result) = self
-            .generations
-            .iter()
-            .find_map(|results| results.get(&key))?;
-        if *at + RESULT_LIFETIME <= now {
-            return None;
-        }
+        let result = self.get(&keys.pending(&query.duid), now)?;
 
         // An acceptance is repeated only while another router on the line has the stored answer.
         let is_repeated =
             result.outcome != LookupOutcome::Accepted || stored.is_some() && own.is_none();
         is_repeated.then(|| result.clone())
+    }
+
+    fn get(&self, key: &HostKey, now: LocalTime) -> Option<&LookupResult> {
+        let (at, result) = self
+            .generations
+            .iter()
+            .find_map(|results| results.get(key))?;
+        (now < *at + RESULT_LIFETIME).then_some(result)
     }
 
     pub fn record(&mut self, key: HostKey, result: &LookupResult, now: LocalTime) {
@@ -102,5 +97,34 @@ impl RecentResults {
         for results in &mut self.generations {
             results.remove(key);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_are_bounded_in_number_and_age() {
+        let key = |client: usize| HostKey::from_bytes(&client.to_be_bytes()).unwrap();
+        let refused = LookupResult::new(LookupOutcome::Refused, "");
+        let last = 2 * RESULTS_PER_GENERATION;
+        let mut recent = RecentResults::default();
+        for client in 0..=last {
+            recent.record(key(client), &refused, LocalTime::ZERO);
+        }
+
+        assert!(
+            recent
+                .generations
+                .iter()
+                .all(|results| results.len() <= RESULTS_PER_GENERATION)
+        );
+        assert!(recent.get(&key(last), LocalTime::ZERO).is_some());
+        assert!(
+            recent
+                .get(&key(last), LocalTime::ZERO + RESULT_LIFETIME)
+                .is_none()
+        );
     }
 }

@@ -6,7 +6,8 @@
 /// Version 3 adds per-pool T1 and T2, links shared with other servers, per-link lease limits, requests for a specific
 /// range, and most `FORMAT_*` changes below. Version 4 adds fields to networks and hosts that older nodes would drop.
 /// Version 5 shortens the waits after crashes and restores, keeps subscribers' prefixes, and adds lookups.
-pub const FORMAT_VERSION: u32 = 5;
+/// Version 6 keeps the subscribers of a reservation apart.
+pub const FORMAT_VERSION: u32 = 6;
 
 /// The format of the first release, and the oldest supported one.
 pub const FORMAT_FIRST: u32 = 2;
@@ -101,6 +102,10 @@ pub(crate) const FORMAT_GRADUAL_RELEASE: u32 = 5;
 
 /// Since this format, a handover never lowers the `acked_until` of a lease that a renewal could confirm.
 pub(crate) const FORMAT_HANDOVER_KEEPS_ACKS: u32 = 5;
+
+/// Since this format, a reservation belongs to one line at a time, and a lease shows the router that was heard last.
+/// Routers with one DUID are told apart, and a Release on a line does not override a crashed session.
+pub(crate) const FORMAT_SUBSCRIBERS: u32 = 6;
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.

@@ -11,7 +11,7 @@ use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome, Warning, WarningCode};
-use leasehold_store_core::lookups::{LookupResult, answer, pending_key};
+use leasehold_store_core::lookups::{LookupResult, answer};
 use leasehold_store_core::machine::{Command, Machine, Outcome};
 use leasehold_store_formats::search::Needle;
 use tokio::sync::oneshot;
@@ -180,7 +180,7 @@ impl Client {
                 .clone(),
             link: query.link.clone(),
             duid: query.duid.clone(),
-            key: pending_key(&keys),
+            key: keys.pending(&query.duid),
             accepts_reconfigure: answer::leases_of(machine, host)
                 .iter()
                 .any(|lease| accepts_reconfigure(lease)),
@@ -207,7 +207,7 @@ impl Client {
             lookup: link.lookup.as_ref()?.name.clone(),
             link: link.name.clone(),
             duid: duid.to_vec(),
-            key: pending_key(&keys),
+            key: keys.pending(duid),
             answer: None,
             accepts_reconfigure: accepts_reconfigure(lease),
         })

@@ -40,6 +40,9 @@ const SHORTER_AUTONOMY: Scenario = ("shorter autonomy", Plan::shorter_autonomy);
 const RESERVED_IN_USE: Scenario = ("reserved in use", Plan::reserved_in_use);
 const RESERVATION_MOVED: Scenario = ("reservation moved", Plan::reservation_moved);
 const SHARED_PORT: Scenario = ("shared port", Plan::shared_port);
+const SUBSCRIBERS: Scenario = ("subscribers", Plan::subscribers);
+const RECONNECTS: Scenario = ("reconnects", Plan::routers_reconnect);
+const POWER_CUTS: Scenario = ("power cuts", Plan::replacements_in_power_cuts);
 const EMPTY_CLUSTER: Scenario = ("empty cluster", Plan::empty_cluster);
 const STORE_REVERTED: Scenario = ("store reverted", Plan::store_reverted);
 const NODE_REVERTED: Scenario = ("node reverted", Plan::node_reverted);
@@ -50,7 +53,9 @@ const EXPIRED_SURVIVOR: Scenario = ("expired survivor", Plan::expired_survivor);
 const RANDOM_RANGES: Scenario = ("random ranges", Plan::random_ranges_restored);
 const SITE_REVERTED: Scenario = ("site reverted", Plan::site_reverted);
 
-const SCENARIOS: [Scenario; 20] = [
+const SCENARIOS: [Scenario; 22] = [
+    RECONNECTS,
+    POWER_CUTS,
     SCARCE,
     ROGUE,
     PARTNER_DIES,
@@ -96,7 +101,9 @@ fn rogue(seed: u64) -> Plan {
 
 /// Each safeguard with its rule and the scenario that tests it. `handover` tests those that need a particular change
 /// of the network.
-const CASES: [(Mechanism, &str, Scenario); 36] = [
+const CASES: [(Mechanism, &str, Scenario); 38] = [
+    (Mechanism::ObsoleteRelease, "order", RECONNECTS),
+    (Mechanism::HeldForLine, "R2", SUBSCRIBERS),
     (Mechanism::AckOrdering, "order", BACKLOG),
     (Mechanism::Idempotence, "order", RESENT),
     (Mechanism::ExclusiveRanges, "R1", SCARCE),
@@ -233,5 +240,16 @@ fn scenarios_pass_with_all_safeguards_enabled() {
         if let Some(failure) = first_failure(seeds, plan) {
             panic!("`{name}`: {failure}");
         }
+    }
+}
+
+/// The previous format lacks safeguards that no switch turns off.
+#[test]
+#[ignore = "suite: simulation"]
+fn duplicates_of_format_5_are_detected() {
+    for (name, plan) in [SUBSCRIBERS, POWER_CUTS] {
+        let found = first_failure(SEEDS, |seed| plan(seed).without_upgrade())
+            .unwrap_or_else(|| panic!("`{name}` finds nothing"));
+        println!("{name}: seed {}: {}", found.seed, found.violation);
     }
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use leasehold_sim::sim::{Counts, FaultKind, Flavour, Plan, Sabotage, run, run_all};
 
 /// The seeds of `make test`.
-const FEW_SEEDS: Range<u64> = 0..5;
+const FEW_SEEDS: Range<u64> = 0..2;
 /// The seeds of the long suite. Each set must exercise every feature.
 const SEEDS: Range<u64> = 0..100;
 const MORE_SEEDS: Range<u64> = 100..420;

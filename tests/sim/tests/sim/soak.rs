@@ -42,7 +42,15 @@ fn soak_finds_no_violation() {
     let until = duration.map(|secs| started + Duration::from_secs(secs));
     println!("soak: from seed {first}");
     let more = |seed: u64| seed - first < seeds && until.is_none_or(|until| Instant::now() < until);
-    let (report, failures) = run_all(first, Plan::draw, more);
+    // A provider's run is several times shorter.
+    let plan = |seed: u64| {
+        if seed.is_multiple_of(4) {
+            Plan::draw(seed)
+        } else {
+            Plan::subscribers(seed)
+        }
+    };
+    let (report, failures) = run_all(first, plan, more);
     let took = started.elapsed().as_secs_f64();
     let per_second = |count: u64| {
         #[expect(clippy::cast_precision_loss, reason = "only displayed")]

@@ -5,6 +5,7 @@ use crate::engine::leases::IaRef;
 use crate::engine::packet::Packet;
 use leasehold_proto::types::{Iaid, LinkId, Prefix};
 use smallvec::SmallVec;
+use std::net::Ipv6Addr;
 
 /// A message with its relay chain and packet.
 #[derive(Clone, Copy)]
@@ -15,6 +16,12 @@ pub(super) struct Sender<'a, 'm> {
 }
 
 impl Sender<'_, '_> {
+    /// The client's own address, normally a link-local one.
+    pub(super) fn peer_address(&self) -> Ipv6Addr {
+        self.relay
+            .map_or(self.packet.source, RelayChain::client_address)
+    }
+
     /// The hardware type and MAC address of a directly attached client.
     pub(super) fn direct_link_layer(&self) -> Option<[u8; 8]> {
         if self.relay.is_some() {

@@ -296,8 +296,20 @@ pub struct FixedRequest<'a> {
     pub is_renewed: bool,
     /// The host is identified by its line.
     pub is_by_line: bool,
+    pub line: LineMatch,
     /// See [`LeaseExtra::interface`].
     pub interface: u64,
+}
+
+/// How a client's line relates to the one that has a reservation (R10).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LineMatch {
+    /// The host's key and the reservation's access decide alone.
+    Unrestricted,
+    /// Lines behind several relays may match, and the store has not chosen one yet.
+    Unclaimed,
+    Same,
+    Other,
 }
 
 /// Why a host cannot be assigned one of its fixed leases.
@@ -307,7 +319,7 @@ pub enum NoFixed {
     Withheld,
     /// The reservation is for a port, and the client has to claim it first.
     Unclaimed,
-    /// Another client on the port, or another interface of the host, held it last. The store decides whether that
+    /// Another line, client on the port or interface of the host held it last. The store decides whether that
     /// lease has ended.
     OtherClient,
     /// The client is entitled to it, but this session cannot promise anything now.

@@ -42,7 +42,7 @@ mod tests;
 
 pub use api::{
     Acceptor, ClientLine, FixedRequest, IaRef, KnownLease, LeaseRequest, LeaseTerms,
-    LimitCorrection, NoFixed, NoLease, NoRegistration, Notification, Owner,
+    LimitCorrection, LineMatch, NoFixed, NoLease, NoRegistration, Notification, Owner,
 };
 pub(super) use coordinator::Leases;
 pub use effects::CommitWait;

@@ -167,7 +167,11 @@ impl Reservation {
             since,
             bounds,
             lease,
+            holder,
         } = self;
+        if holder.is_some() {
+            return out.0.extend(v1::Reservation::from(self).encode_to_vec());
+        }
         out.prefix(1, *prefix);
         if let Some(key) = host {
             out.bytes(2, key.as_bytes());
@@ -221,6 +225,7 @@ impl Reservation {
                 .map(|lease| Lease::decode(lease).map(Arc::new))
                 .transpose()
                 .ok()?,
+            holder: None,
             confirmation: reader.number::<i32>(55)?.try_into().ok()?,
         };
         reader.end(reservation)

@@ -64,6 +64,7 @@ fn reservation(mask: u32) -> v1::Reservation {
         ..Default::default()
     };
     v1::Reservation {
+        holder: None,
         prefix,
         host_key: vec![8; mask as usize & 64],
         access: [Open(true), OnlyDuid(duid.clone()), PausedDuid(duid)]

@@ -6,12 +6,12 @@ use super::Machine;
 use crate::machine::command::{Command, CommandBatch, JournalOffer};
 use crate::machine::format::{
     FORMAT_BOUNDED_WAITS, FORMAT_JOURNAL, FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_RECOVERY,
-    FORMAT_REQUEST_EVENTS,
+    FORMAT_REQUEST_EVENTS, FORMAT_SUBSCRIBERS,
 };
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
 use crate::machine::rules::hosts::{edit, fixed_leases};
 use crate::machine::rules::import::{self, Import, import_result};
-use crate::machine::rules::leases::{quarantine, update};
+use crate::machine::rules::leases::{conflicts, quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
 use crate::machine::rules::ranges::{grants, ownership};
 use crate::machine::rules::sessions::{opening, predecessor, termination};
@@ -312,6 +312,7 @@ impl Machine {
             self.apply_handover(epoch, part, out);
         }
         unconfirmed::record_fixed_disputes(&mut self.lease_writer(), epoch, &batch.fixed, out);
+        conflicts::record_fixed_duplicates(&mut self.lease_writer(), epoch, &batch.fixed, out);
         fixed_leases::apply_fixed(&mut self.host_writer(), epoch, &batch.fixed, out);
         self.registrar()
             .apply_updates(epoch, &batch.registrations, out);
@@ -328,6 +329,7 @@ impl Machine {
         grants::grant_requested(&mut self.range_allocator(), epoch, &batch.requests, out);
         let outcome = BatchOutcome {
             sequence: batch.sequence,
+            decides_lines: self.cluster.format >= FORMAT_SUBSCRIBERS,
             unseen: old_promises::unseen(&self.cluster, &self.pools),
             stamp: self.cluster.time,
             extended,

@@ -4,6 +4,7 @@
 //! with exactly one end. The history's changes add why a lease ended, and the leases that lasted less than an entry.
 
 use super::Machine;
+use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
 use crate::machine::rules::held::held_at;
 use crate::machine::tables::HookTable;
@@ -156,8 +157,11 @@ impl Machine {
             lease.extra.as_ref().and_then(LeaseExtra::relay),
         );
         let host = link.and_then(|link| {
-            self.hosts
-                .answer(&AnswerKeys::of_client(link, duid, relay)?)
+            let mut keys = AnswerKeys::of_client(link, duid, relay)?;
+            if self.cluster.format < FORMAT_SUBSCRIBERS {
+                keys = keys.in_format_5();
+            }
+            self.hosts.answer(&keys)
         });
         v1::AccountingSession {
             cluster_id: event.cluster_id,

@@ -222,7 +222,7 @@ impl Machine {
             Access::Nobody => waits,
             Access::Open => !waits && (key.is_port() || record.assigned_since.is_some()),
             Access::Only(_) => (waits || key.is_port()) && record.assigned_since.is_some(),
-            Access::Paused(_) => waits && key.is_port(),
+            Access::Paused(_) => waits && (key.is_port() || shared.holder.is_some()),
         };
         let others = || {
             self.reservations

@@ -149,7 +149,7 @@ pub(crate) fn suspend_reservations(
             .intersecting(*first, *last)
             .filter(|record| record.shared.access == Access::Open);
         for mut record in open.cloned().collect::<Vec<_>>() {
-            record.stop(cluster.applied, cluster.time);
+            record.stop(cluster);
             reservations.put(record, out);
         }
     }

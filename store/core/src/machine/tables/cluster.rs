@@ -7,6 +7,7 @@ use super::old_frontends::OldFrontends;
 use super::records::Records;
 use super::row_key::RowKey;
 use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use leasehold_model::line::IdentifyBy;
 use leasehold_model::network::Network;
 use leasehold_model::session::Span;
 use leasehold_proto::lease::Lease;
@@ -14,7 +15,7 @@ use leasehold_proto::lifetimes::Timing;
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
+use leasehold_proto::types::{ClusterId, FrontendId, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,6 +76,11 @@ pub(crate) struct Reconfigure {
 }
 
 impl Cluster {
+    /// What identifies the lines of a link, if its clients go by line.
+    pub(crate) fn identify_by(&self, link: LinkId) -> Option<&IdentifyBy> {
+        self.network.as_ref()?.link(link)?.identify_by.as_deref()
+    }
+
     /// `ClusterId::NONE` until the cluster is bootstrapped.
     pub(crate) fn id(&self) -> ClusterId {
         let id = |c: &Identity| c.id.or_derived(&c.server_duid_seed, c.incarnation.into());

@@ -1,12 +1,16 @@
 //! The store's record of a reservation, and its row.
 
-use leasehold_model::host::{Access, FixedBounds, Reservation};
+use super::cluster::Cluster;
+use crate::machine::format::FORMAT_SUBSCRIBERS;
+use leasehold_model::host::{Access, FixedBounds, Holder, Reservation};
+use leasehold_model::line::has_pseudo_duid;
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::lease::Confirmation;
 use leasehold_proto::sorted_table::Keyed;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, LinkId, LogIndex, Prefix};
 use leasehold_proto::v1;
+use std::sync::Arc;
 
 /// No link has this id.
 pub(crate) const ANY_LINK: LinkId = LinkId(0);
@@ -36,6 +40,8 @@ pub(crate) struct Wait {
     pub(crate) former: Option<FormerLeases>,
     /// The client on the host's port that gets the reservation next.
     pub(crate) claimed_by: Option<Duid>,
+    /// The same for a reservation that belongs to a line.
+    pub(crate) next_line: Option<Arc<Holder>>,
 }
 
 /// Fixed leases that sessions may have assigned to a client that is losing the reservation.
@@ -49,6 +55,8 @@ pub(crate) struct FormerLeases {
     pub(crate) link: Option<LinkId>,
     /// An operator has overridden the wait for terminated sessions.
     pub(crate) is_overridden: bool,
+    /// Any router on one line may have them.
+    pub(crate) is_by_line: bool,
 }
 
 impl Keyed for ReservationRecord {
@@ -70,6 +78,7 @@ impl ReservationRecord {
             since,
             bounds: FixedBounds::ZERO,
             lease: None,
+            holder: None,
         };
         let wait = Wait {
             taken_from_pools: Some(since),
@@ -97,7 +106,17 @@ impl ReservationRecord {
     }
 
     /// Closes the reservation to all clients and starts waiting for outstanding promises.
-    pub(crate) fn stop(&mut self, at: LogIndex, now: ClusterTime) -> &mut Wait {
+    pub(crate) fn stop(&mut self, cluster: &Cluster) -> &mut Wait {
+        let is_by_line = cluster.format >= FORMAT_SUBSCRIBERS && self.is_leased_by_line();
+        self.stop_at(cluster.applied, cluster.time, is_by_line)
+    }
+
+    pub(super) fn stop_at(
+        &mut self,
+        at: LogIndex,
+        now: ClusterTime,
+        is_by_line: bool,
+    ) -> &mut Wait {
         self.allow(Access::Nobody, at);
         self.contender = None;
         let before = std::mem::replace(&mut self.shared.since, at);
@@ -108,10 +127,12 @@ impl ReservationRecord {
         wait.former = self.assigned_since.map(|_| FormerLeases {
             since,
             stopped_at: now,
+            is_by_line,
             link,
             is_overridden: false,
         });
         wait.claimed_by = None;
+        wait.next_line = None;
         wait
     }
 
@@ -122,10 +143,31 @@ impl ReservationRecord {
             return;
         }
         self.contender = None;
+        self.shared.holder = None;
         match &self.shared.lease {
             Some(lease) if !is_by_line => self.allow(Access::Only(lease.binding.duid.clone()), at),
             _ => self.allow(Access::Open, at),
         }
+    }
+
+    /// Whether its host stands for a line, as the answer to a line's lookup does too.
+    pub(crate) fn has_line_as_host(&self) -> bool {
+        self.is_by_line || self.shared.host.as_ref().is_some_and(has_pseudo_duid)
+    }
+
+    /// Whether the leases that may exist belong to a line rather than to a DUID. They may stem from a former host.
+    pub(crate) fn is_leased_by_line(&self) -> bool {
+        match &self.wait {
+            _ if self.shared.holder.is_some() => true,
+            Some(wait) => wait.former.is_some_and(|former| former.is_by_line),
+            None => self.has_line_as_host(),
+        }
+    }
+
+    /// Promises that are based on an earlier `since` have run out during an earlier wait.
+    pub(crate) fn oldest_since(&self) -> LogIndex {
+        let former = self.wait.as_ref().and_then(|wait| wait.former);
+        former.map_or(self.shared.since, |former| former.since)
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
@@ -146,6 +188,8 @@ impl ReservationRecord {
                 .former
                 .and_then(|former| former.link)
                 .map(|link| link.0),
+            former_by_line: wait.former.is_some_and(|former| former.is_by_line),
+            next_line: wait.next_line.as_deref().map(Into::into),
             overridden: wait.former.is_some_and(|former| former.is_overridden),
             claimed_by: wait
                 .claimed_by
@@ -171,7 +215,14 @@ impl ReservationRecord {
                     stopped_at: ClusterTime::from_millis(ms),
                     link: wait.former_link.map(LinkId),
                     is_overridden: wait.overridden,
+                    is_by_line: wait.former_by_line,
                 }),
+                next_line: wait
+                    .next_line
+                    .as_ref()
+                    .map(Holder::try_from)
+                    .transpose()?
+                    .map(Arc::new),
                 claimed_by: wait.claimed_by.as_deref().map(Duid::new).transpose()?,
             }))
         };

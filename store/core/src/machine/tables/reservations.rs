@@ -281,7 +281,7 @@ impl ReservationTable {
             }
         } else if record.is_port() && record.shared.access == Access::Open {
             // A client may have claimed it after the export.
-            record.stop(applied, ClusterTime::ZERO);
+            record.stop_at(applied, ClusterTime::ZERO, false);
         }
         let shared = &mut record.shared;
         if let Some(lease) = shared.lease.as_mut().map(Arc::make_mut) {

@@ -52,3 +52,23 @@ fn r2_a_released_lease_is_not_freed_while_the_earlier_client_may_use_it() {
     fx.advance(10);
     assert_eq!(fx.state(address(0x10)), LeaseState::Free);
 }
+
+#[test]
+fn a_late_claim_does_not_change_the_first_binding_of_a_new_assignment() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    let promise = fx.update(UpdateKind::Promise, address(0x10), 1);
+    fx.report(a, promise.clone()).unwrap();
+
+    let claim = LeaseUpdate {
+        kind: UpdateKind::Adopt,
+        extra: LeaseExtra::with_first_binding(None, 7),
+        ..promise.clone()
+    };
+    fx.report(a, claim).unwrap();
+
+    let mut next = fx.update(UpdateKind::Promise, address(0x10), 2);
+    next.extra = LeaseExtra::with_first_binding(None, promise.binding.id());
+    assert_eq!(fx.report(a, next).err(), None);
+}

@@ -9,6 +9,7 @@ mod handover;
 mod hooks;
 mod hosts;
 mod imported;
+mod lookups;
 mod margins;
 mod membership;
 mod predecessor;

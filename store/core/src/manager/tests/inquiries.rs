@@ -9,6 +9,7 @@ fn inquire(w: &mut World, address: u8) -> Inquiry {
     let claimed = w.promise(address);
     let (binding, prefix, pool) = (claimed.binding, claimed.prefix, claimed.pool);
     let inquiry = Inquiry {
+        extra: None,
         binding,
         prefix,
         pool,

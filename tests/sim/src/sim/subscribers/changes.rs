@@ -118,6 +118,7 @@ impl World {
 
         for router in old_routers {
             if rng.random_bool(0.5) {
+                self.subscribers.observed.side_by_side.extend([router, new]);
                 let retire = AccessChange::Retire {
                     router,
                     releases: rng.random_bool(0.7),
@@ -162,6 +163,9 @@ impl World {
         }
         self.plug(router, to, Duration::from_secs(rng.random_range(15..40)));
         self.plug_new_router(from, Duration::from_secs(rng.random_range(0..60)));
+        if let routers @ [_, _, ..] = &self.routers_on(from)[..] {
+            self.subscribers.observed.side_by_side.extend(routers);
+        }
 
         // A router that lists the leases of its old line may be served by another relationship.
         self.subscribers.past_orders.insert((to, None));

@@ -1,7 +1,7 @@
 //! What a provider expects beyond unique prefixes: a line keeps its prefix, the route follows its newest router, and a
 //! refused router gets nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use leasehold_model::host::KeyField;
@@ -23,13 +23,24 @@ pub(super) struct Inheritance {
     until: Nanos,
 }
 
+/// A lease that a router has accepted.
+pub(super) struct Accepted {
+    pub(super) prefix: Prefix,
+    pub(super) router: usize,
+    pub(super) line: Line,
+    /// The time of the last committed entry.
+    pub(super) at: ClusterTime,
+}
+
 #[derive(Default)]
 pub(super) struct Observed {
+    /// Routers that have run beside another on their line.
+    pub(super) side_by_side: BTreeSet<usize>,
     pub(super) inheritances: BTreeMap<usize, Inheritance>,
     /// By prefix and DUID, the bounds on the cluster time of the first and the last Reply.
     replies: BTreeMap<(Prefix, Vec<u8>), (ClusterTime, ClusterTime)>,
-    /// Every lease that a router has accepted, with the committed time.
-    pub(super) accepted: Vec<(Prefix, Line, ClusterTime)>,
+
+    pub(super) accepted: Vec<Accepted>,
 }
 
 impl World {
@@ -55,10 +66,12 @@ impl World {
         let Some(&line) = self.subscribers.plugged.get(&router) else {
             return;
         };
-        self.subscribers
-            .observed
-            .accepted
-            .push((prefix, line, self.store.reference.time()));
+        self.subscribers.observed.accepted.push(Accepted {
+            prefix,
+            router,
+            line,
+            at: self.store.reference.time(),
+        });
 
         let access = self.plan.access;
         if !access.is_calm || prefix.is_address() {
@@ -103,6 +116,23 @@ impl World {
         let Some(&line) = self.subscribers.plugged.get(&router) else {
             return false;
         };
+
+        // A line's lease belongs to the router that was heard last (docs/guides/providers.md#two-routers-on-one-line).
+        if self.subscribers.observed.side_by_side.contains(&router) {
+            return true;
+        }
+
+        // A new router is recognised by its Interface-Id only through the relay on record, whose copy may be lost.
+        let access = self.plan.access;
+        let is_first_router = router == line.0;
+        if access.has_redundant_relays
+            && !access.has_subscriber_ids
+            && !access.is_calm
+            && !is_first_router
+        {
+            return true;
+        }
+
         let is_declined = self.clients.iter().any(|other| {
             other.declined.contains(&prefix)
                 && self.subscribers.visited.contains(&(other.number, line))

@@ -8,6 +8,8 @@ use leasehold_store_formats::assignments::Assignments;
 use leasehold_store_formats::history_record::{self, Clocks};
 use leasehold_store_formats::wall_clock::WallClock;
 
+use super::checker::Accepted;
+use crate::sim::network::client_address;
 use crate::sim::world::World;
 
 /// Without faults, a lease is committed well within this time.
@@ -52,7 +54,13 @@ impl World {
         }
         let (holdings, _) = assignments.finish(end.as_millis());
 
-        for &(prefix, line, at) in &self.subscribers.observed.accepted {
+        for &Accepted {
+            prefix,
+            router,
+            line,
+            at,
+        } in &self.subscribers.observed.accepted
+        {
             let wire_prefix = Some(prefix.into());
             let mut is_named = false;
             for holding in &holdings {
@@ -62,6 +70,12 @@ impl World {
                 }
 
                 let named = holder.path.as_ref().and_then(|path| self.line_of(path));
+                // A router may take its prefix along, and a fault may delay or lose the report of its new line.
+                let is_before_move = !self.plan.access.is_calm
+                    && holder
+                        .path
+                        .as_ref()
+                        .is_some_and(|path| path.peer_address == client_address(router).octets());
                 if named == Some(line) {
                     // Without a recorded end, the expiry is that of the last renewal that the history has kept.
                     let unrecorded = if holding.end == "expired" {
@@ -71,6 +85,7 @@ impl World {
                     };
                     is_named |= at.as_millis() <= holding.until_unix_ms + unrecorded;
                 } else if named.is_some()
+                    && !is_before_move
                     && holding.from_unix_ms < at.as_millis()
                     && (at + COMMITTED_WITHIN).as_millis() < holding.until_unix_ms
                 {

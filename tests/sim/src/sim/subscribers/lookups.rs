@@ -6,9 +6,7 @@ use leasehold_model::host::HostKey;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::session::FromStore;
 use leasehold_proto::v1::{self, LookupOutcome};
-use leasehold_store_core::lookups::{
-    LookupResult, RecentResults, Resolution, Verdict, answer, pending_key,
-};
+use leasehold_store_core::lookups::{LookupResult, RecentResults, Resolution, Verdict, answer};
 use leasehold_store_core::machine::{Command, Outcome};
 use leasehold_store_formats::relay_path;
 use rand::Rng;
@@ -131,7 +129,7 @@ impl World {
             .expect("the DUID is valid");
 
         let lookups = &self.subscribers.lookups;
-        if !lookups.pending.contains_key(&pending_key(&keys))
+        if !lookups.pending.contains_key(&keys.pending(&query.duid))
             && let Some(result) =
                 lookups
                     .results
@@ -146,16 +144,13 @@ impl World {
     }
 
     fn begin_lookup(&mut self, keys: &AnswerKeys, query: v1::HostQuery) -> &mut Pending {
+        let key = keys.pending(&query.duid);
         let new = Pending {
             resolution: Resolution::new(LOOKUP, query),
             stage: self.start_asking(),
             waiters: Vec::new(),
         };
-        self.subscribers
-            .lookups
-            .pending
-            .entry(pending_key(keys))
-            .or_insert(new)
+        self.subscribers.lookups.pending.entry(key).or_insert(new)
     }
 
     fn send_result(&mut self, connection: u64, tagged: v1::TaggedQuery, result: &LookupResult) {

@@ -8,7 +8,8 @@ use rand::{Rng, SeedableRng};
 use super::changes::AccessChange;
 use crate::sim::client::{Attachment, ClientPlan};
 use crate::sim::clock::{Nanos, ms, secs};
-use crate::sim::faults::Fault;
+use crate::sim::faults::{Fault, Path};
+use crate::sim::frontend::MachineFault;
 use crate::sim::plan::{Flavour, Operator, Plan, Step};
 use crate::sim::quirks::Quirk;
 use crate::sim::sabotage::Sabotage;
@@ -87,6 +88,75 @@ impl Plan {
             plan.network_conditions = (0.0, 0.0, 0.0);
         }
         plan.with_store_loss().with_journals()
+    }
+
+    /// Routers keep releasing and requesting scarce prefixes, while the partners take over from each other.
+    #[must_use]
+    pub fn routers_reconnect(seed: u64) -> Self {
+        let mut plan = Self::scarce_lines(seed, 90);
+        for at in (30..900).step_by(10).map(secs) {
+            plan.during(at, at + secs(4), Fault::FrontCrash { frontend: 0 });
+        }
+        plan
+    }
+
+    /// Routers are replaced while a frontend is disconnected, and it then loses power.
+    #[must_use]
+    pub fn replacements_in_power_cuts(seed: u64) -> Self {
+        let mut plan = Self::scarce_lines(seed, 10);
+        plan.draw_changes(&mut SmallRng::seed_from_u64(seed));
+        for at in (60..900).step_by(120).map(secs) {
+            let frontend = usize::from(seed % 2 == 1);
+            plan.during(
+                at,
+                at + secs(31),
+                Fault::StoreCut {
+                    slot: frontend * 2,
+                    up: true,
+                    down: true,
+                },
+            );
+            plan.during(
+                at,
+                at + secs(30),
+                Fault::ClientCut {
+                    slot: 2 - frontend * 2,
+                    path: Path::All,
+                    deaf: true,
+                    mute: true,
+                },
+            );
+            plan.during(
+                at + secs(30),
+                at + secs(35),
+                Fault::Machine {
+                    frontend,
+                    fault: MachineFault::PowerCut,
+                },
+            );
+        }
+        plan
+    }
+
+    /// More lines than prefixes, no reservations, and no faults yet.
+    fn scarce_lines(seed: u64, churn_percent: u32) -> Self {
+        let access = AccessPlan {
+            lines: 8,
+            ..AccessPlan::default()
+        };
+        let router = ClientPlan {
+            churn_percent,
+            ..draw_router(&mut SmallRng::seed_from_u64(seed))
+        };
+        let mut plan = Self::with_clients(seed, Flavour::Scarce, Sabotage::None, |_| {
+            vec![router.clone(); access.lines]
+        });
+        plan.clients.resize(access.lines * ROUTERS_PER_LINE, router);
+        plan.access = access;
+        plan.journals = true;
+        plan.faults_for = secs(900);
+        configure(&mut plan.network, access);
+        plan.without_faults().without_delays()
     }
 
     /// The same plan, but the store never leaves the format of release 0.4.0.

@@ -60,7 +60,8 @@ fn r10_any_router_on_the_line_gets_its_reservation_even_without_the_store() {
     ] {
         let mut pair = site(identified_by(setting), vec![host.clone()]);
         for number in 1..=4 {
-            pair.set_store_up(number > 2);
+            // The store chooses the relay when the reservation is first used.
+            pair.set_store_up(number == 1 || number == 4);
             pair.advance(secs(2));
             assert_eq!(
                 boot(&mut pair, &mut router(number, "p1")),

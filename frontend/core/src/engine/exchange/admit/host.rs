@@ -8,7 +8,7 @@ use crate::codec::{ClientMessage, Discard, RelayChain, RelayLevel};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::leases::Leases;
 use leasehold_model::host::{Host, HostKey, KeyField, KeyFields};
-use leasehold_model::line::{Line, PSEUDO_DUID_TYPE};
+use leasehold_model::line::{Line, PSEUDO_DUID_TYPE, has_pseudo_duid};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Link;
 use leasehold_model::session::HOST_KEYS_MAX;
@@ -30,7 +30,7 @@ pub(crate) fn find(
     }
     let found = try_fields(link, sender, |fields, link_layers, is_by_value| {
         let host = hosts.find(fields, link_layers, iaids.clone())?;
-        (!is_by_value || line::is_known_by_value(host)).then_some(host)
+        (!is_by_value || has_pseudo_duid(&host.key)).then_some(host)
     });
     Ok(found.cloned())
 }
@@ -58,7 +58,7 @@ pub(crate) fn keys_of(
         && let Some(answer) = sender
             .message
             .client_id
-            .and_then(|duid| AnswerKeys::new(link, duid, line))
+            .and_then(|duid| AnswerKeys::new(link, duid, sender.peer_address(), line))
     {
         keys.push(answer.key);
         keys.extend(answer.alias);

@@ -1,15 +1,16 @@
 //! Identifies a client by its access line, on links and for hosts with `identify_by` (docs/guides/providers.md).
 
-use crate::codec::{Discard, IaKind, MessageKind, RelayChain};
+use crate::codec::{Discard, IaKind, MessageKind};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::relay_data;
-use crate::engine::leases::{ClientLine, Leases};
-use leasehold_model::host::{Host, KeyField};
-use leasehold_model::line::{IdentifyBy, Line, PSEUDO_DUID_TYPE};
+use crate::engine::leases::{ClientLine, Leases, LineMatch};
+use leasehold_model::host::{Access, Host};
+use leasehold_model::identity::Identity;
+use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Link;
+use leasehold_proto::lease::RelayData;
 use leasehold_proto::types::{Iaid, Prefix};
 use smallvec::SmallVec;
-use std::borrow::Cow;
 
 /// The sender's line, unless its message lacks the identifier.
 pub(crate) fn of_sender(
@@ -38,9 +39,14 @@ pub(crate) fn find_leases(
         return Err(Discard::NoConfiguration);
     }
     let duid = message.client_id.unwrap_or_default();
-    let peer_address = sender
-        .relay
-        .map_or(sender.packet.source, RelayChain::client_address);
+    let relay = RelayData {
+        peer_address: sender.peer_address(),
+        ..RelayData::NONE
+    };
+    let router = Identity {
+        duid,
+        relay: Some(relay),
+    };
     let is_listed = |prefix| {
         message
             .ias
@@ -53,7 +59,7 @@ pub(crate) fn find_leases(
         .iter()
         .map(|ia| (ia.kind, Iaid(ia.iaid)))
         .collect();
-    let mut found = records.client_line((link.id, duid, peer_address), line, &ias, is_listed);
+    let mut found = records.client_line(link.id, router, line, &ias);
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
         records.find_predecessors(&mut found, (link.id, duid), &ias, is_listed);
@@ -61,49 +67,88 @@ pub(crate) fn find_leases(
     Ok(found)
 }
 
-/// What identifies the line to which a host's fixed leases belong. `None` if they belong to one client.
-pub(crate) fn setting_of<'l>(host: &Host, link: &'l Link) -> Option<Cow<'l, IdentifyBy>> {
-    let of_link = link.identify_by.as_deref();
-    if of_link.is_some() && is_known_by_value(host) {
-        return of_link.map(Cow::Borrowed);
-    }
-    host.identified_by(if KeyField::Link.is_in(host.key.shape()) {
-        of_link
-    } else {
-        None
+/// Calls `read` with what a lease would record about the sender.
+fn with_identity<T>(sender: Sender<'_, '_>, read: impl FnOnce(Identity<'_>) -> T) -> Option<T> {
+    let duid = sender.message.client_id?;
+    let source = (sender.packet.source, sender.packet.source_port);
+    relay_data::read(sender.relay, source, |relay| {
+        read(Identity {
+            duid,
+            relay: Some(relay),
+        })
     })
 }
 
-/// Whether the host has a pseudo-DUID, which stands for a value of the link's `identify_by`.
-pub(crate) fn is_known_by_value(host: &Host) -> bool {
-    host.key.fields()[KeyField::Duid as usize].starts_with(&PSEUDO_DUID_TYPE)
+/// R10: whether the sender is on the line that has one of its host's reservations.
+pub(crate) fn match_holder(
+    leases: &Leases,
+    link: &Link,
+    sender: Sender<'_, '_>,
+    host: &Host,
+    prefix: Prefix,
+) -> LineMatch {
+    let Some(reservation) = leases.records().reservation(prefix) else {
+        return LineMatch::Unrestricted;
+    };
+    let setting = link.line_setting_of(host);
+    let matches_several_lines = setting
+        .as_ref()
+        .is_some_and(|setting| setting.is_per_relay());
+    if reservation.holder.is_none()
+        && !(matches_several_lines && reservation.access == Access::Open)
+    {
+        return LineMatch::Unrestricted;
+    }
+
+    let setting = setting.as_deref().or(link.identify_by.as_deref());
+    let is_same = match leases.fixed().line_of(reservation) {
+        Some(holder) => with_identity(sender, |own| {
+            // A prefix without a link follows its subscriber, but not while it waits.
+            let is_roaming = host.is_roaming() && reservation.access == Access::Open;
+            holder.includes(
+                if is_roaming {
+                    holder.binding.link
+                } else {
+                    link.id
+                },
+                own,
+                setting,
+            )
+        }),
+        None if leases.fixed().needs_claim(host) => return LineMatch::Unclaimed,
+        None => return LineMatch::Unrestricted,
+    };
+    if is_same == Some(true) {
+        LineMatch::Same
+    } else {
+        LineMatch::Other
+    }
 }
 
-/// Whether a fixed lease is in use behind another relay, where the same Interface-Id may be another line.
+/// Whether a fixed lease was last promised to another router on another line, which may have the sender's DUID.
 pub(crate) fn is_leased_elsewhere(
     leases: &Leases,
-    setting: &IdentifyBy,
+    link: &Link,
     sender: Sender<'_, '_>,
+    host: Option<&Host>,
     prefix: Prefix,
 ) -> bool {
-    other_line(leases, setting, sender, prefix).is_some()
-}
+    let setting = host.and_then(|host| link.line_setting_of(host));
+    let Some(setting) = setting.as_deref().or(link.identify_by.as_deref()) else {
+        return false;
+    };
+    let Some(holder) = leases
+        .records()
+        .reservation(prefix)
+        .and_then(|reservation| leases.fixed().line_of(reservation))
+    else {
+        return false;
+    };
 
-/// The line of the client that has a fixed lease, unless that is the sender or on the sender's line.
-fn other_line(
-    leases: &Leases,
-    setting: &IdentifyBy,
-    sender: Sender<'_, '_>,
-    prefix: Prefix,
-) -> Option<Line> {
-    let (holder, _) = leases.fixed().holder(leases.records(), prefix)?;
-    let duid = holder.duid.as_bytes();
-    if sender.message.client_id == Some(duid) {
-        return None;
-    }
-    let extra = leases.extra_of(prefix)?.unpack();
-    let recorded = setting.line(extra.relay()?, duid)?;
-    (of_sender(setting, sender).as_ref() != Some(&recorded)).then_some(recorded)
+    let holder = holder.identity();
+    with_identity(sender, |own| {
+        own.is_same_router(holder) || own.is_same_subscriber(holder, Some(setting))
+    }) != Some(true)
 }
 
 /// Whether the sender may be on a line that has leases, although this copy of its message does not show it.
@@ -115,13 +160,12 @@ pub(crate) fn is_ambiguous(
     line: Option<&ClientLine>,
 ) -> bool {
     if let Some(host) = host.filter(|host| !host.fixed.is_empty())
-        && let Some(setting) = setting_of(host, link)
+        && let Some(setting) = link.line_setting_of(host)
     {
-        let has_same_value =
-            |other: Line| of_sender(&setting, sender).is_some_and(|own| own.value == other.value);
-        return host.fixed.iter().any(|prefix| {
-            other_line(leases, &setting, sender, *prefix).is_some_and(has_same_value)
-        });
+        return setting.is_per_relay()
+            && host.fixed.iter().any(|prefix| {
+                match_holder(leases, link, sender, host, *prefix) == LineMatch::Other
+            });
     }
     line.is_some_and(|line| line.is_ambiguous)
 }

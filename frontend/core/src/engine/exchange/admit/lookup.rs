@@ -11,8 +11,8 @@ use crate::engine::exchange::relay_data;
 use crate::engine::exchange::responder::recent::RecentMap;
 use crate::engine::leases::Leases;
 use leasehold_model::host::Host;
-use leasehold_model::line::Line;
-use leasehold_model::lookup::{AnswerKeys, LinkLookup, is_for_port, port_of};
+use leasehold_model::line::{Line, port_of};
+use leasehold_model::lookup::{AnswerKeys, LinkLookup};
 use leasehold_model::network::{Link, Network};
 use leasehold_model::session::ToStore;
 use leasehold_proto::time::LocalTime;
@@ -77,7 +77,8 @@ impl Queries {
     ) -> Result<Admission<'l>, Discard> {
         let message = client.sender.message;
         let duid = message.client_id.ok_or(Discard::LookupRefused)?;
-        let keys = AnswerKeys::new(client.link, duid, client.line).ok_or(Discard::LookupRefused)?;
+        let keys = AnswerKeys::new(client.link, duid, client.sender.peer_address(), client.line)
+            .ok_or(Discard::LookupRefused)?;
         let host = leases
             .fixed()
             .hosts()
@@ -112,14 +113,15 @@ impl Queries {
                 port_of(data.relay_chain)
             })
             .unwrap_or_default();
-            if is_for_port(answer, &port) {
+            if keys.were_asked_for(answer, &port) {
                 return Ok(Admission::Serve(host, &[]));
             }
         }
         let tag = v1::QueryTag {
-            client: leases
-                .records()
-                .client_hash(client.link.id, &[keys.key.as_bytes(), duid, &port].concat()),
+            client: leases.records().client_hash(
+                client.link.id,
+                &[keys.pending(duid).as_bytes(), &port].concat(),
+            ),
             message: client.key,
         };
         let lifetime = if client.is_new {
@@ -157,6 +159,8 @@ impl Queries {
             LookupOutcome::Unknown if host.is_none() || is_other_router => {
                 (&lookup.unknown, Discard::LookupRefused)
             }
+            // A slow lookup has not failed, and may yet refuse this router.
+            LookupOutcome::Unspecified if is_other_router => return Err(Discard::LookupPending),
             _ if host.is_some() => return Ok(Admission::Serve(host, &[])),
             LookupOutcome::Invalid | LookupOutcome::Failed => {
                 (&lookup.fallback, Discard::LookupFailed)

@@ -10,7 +10,7 @@ use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::host::{self, ClientInterface};
 use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::{Prefixes, distinct_prefixes, listed_prefixes};
-use crate::engine::leases::{FixedRequest, Leases, NoFixed};
+use crate::engine::leases::{FixedRequest, Leases, LineMatch, NoFixed};
 use leasehold_model::host::Host;
 use leasehold_proto::lease::{LeaseExtra, UpdateKind};
 use leasehold_proto::types::{PoolId, Prefix};
@@ -66,22 +66,21 @@ fn answer_host(
     let mut discard = None;
     let mut is_claimed = false;
     let interface = ClientInterface::of(cx.sender());
-    let by_line = line::setting_of(host, cx.link);
+    let is_by_line = cx.link.line_setting_of(host).is_some();
     for prefix in prefixes_for(cx, leases, host, ia) {
         let is_renewed = renews && listed.contains(&prefix);
+        let line = line::match_holder(leases, cx.link, cx.sender(), host, prefix);
         let request = FixedRequest {
             host,
             prefix,
             is_renewed,
-            is_by_line: by_line.is_some(),
+            is_by_line,
+            line,
             interface: interface.0,
         };
         let mut terms = leases.offer_fixed(cx.now, ia_ref, request, cx.lifetimes);
-        let is_in_use = || match &by_line {
-            Some(setting) => line::is_leased_elsewhere(leases, setting, cx.sender(), prefix),
-            None => is_on_another(cx, leases, ia, (host, prefix), interface),
-        };
-        if terms.is_ok() && is_in_use() {
+        if terms.is_ok() && !is_by_line && is_on_another(cx, leases, ia, (host, prefix), interface)
+        {
             terms = Err(NoFixed::OtherClient);
         }
         if let (Ok(offered), AssignMode::Promise) = (terms, mode) {
@@ -104,10 +103,18 @@ fn answer_host(
                 .promise_fixed(cx.now, ia_ref, offered, extra)
                 .ok_or(NoFixed::Unavailable);
         }
+        let line_data = || {
+            if line == LineMatch::Unrestricted {
+                None
+            } else {
+                cx.extra()
+            }
+        };
         match terms {
             Ok(terms) => answer.entries.push(extended(terms)),
             Err(NoFixed::Unclaimed | NoFixed::OtherClient)
-                if cx.try_claim(true) && leases.claim_fixed(cx.now, ia_ref, prefix) =>
+                if cx.try_claim(true)
+                    && leases.claim_fixed(cx.now, ia_ref, prefix, line_data()) =>
             {
                 is_claimed = true;
             }
@@ -270,6 +277,9 @@ pub(super) fn end(
     };
     let mut has_fixed = false;
     for prefix in listed_prefixes(ia) {
+        if line::is_leased_elsewhere(leases, cx.link, cx.sender(), cx.host, prefix) {
+            continue;
+        }
         has_fixed |= leases.end_fixed(cx.now, kind, cx.ia_ref(ia), cx.host, prefix);
     }
     has_fixed

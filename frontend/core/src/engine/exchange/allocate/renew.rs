@@ -73,7 +73,7 @@ pub(super) fn extend_all(
                 .any(|listed| listed == prefix)
         };
         for ia in &cx.message.ias {
-            leases.release_withdrawn(cx.now, cx.ia_ref(ia), is_listed);
+            leases.release_withdrawn(cx.now, cx.ia_ref(ia), cx.sender().peer_address(), is_listed);
         }
     }
     plan.ias.extend(
@@ -99,7 +99,14 @@ pub(super) fn extend_all(
     for (ia, answer) in cx.message.ias.iter().zip(&plan.ias) {
         for entry in &answer.entries {
             if entry.valid == Lifetime::ZERO {
-                plan.renew_soon |= leases.record_withdrawal(cx.now, cx.ia_ref(ia), entry.prefix);
+                plan.renew_soon |=
+                    !line::is_leased_elsewhere(leases, cx.link, cx.sender(), cx.host, entry.prefix)
+                        && leases.record_withdrawal(
+                            cx.now,
+                            cx.ia_ref(ia),
+                            cx.sender().peer_address(),
+                            entry.prefix,
+                        );
             } else if of_others.contains(&entry.prefix) {
                 leases.record_shared_line(cx.now, entry.prefix, entry.valid);
             }
@@ -114,7 +121,7 @@ fn listed_leases_of_others(cx: &Context<'_, '_>, leases: &Leases) -> Prefixes {
     let is_by_line = cx.line.is_some()
         || cx
             .host
-            .is_some_and(|host| line::setting_of(host, cx.link).is_some());
+            .is_some_and(|host| cx.link.line_setting_of(host).is_some());
     if !is_by_line || cx.may_be_stale {
         return found;
     }
@@ -434,7 +441,7 @@ fn dispute(cx: &Context<'_, '_>, leases: &mut Leases, ia: IaRef<'_>, prefix: Pre
         return;
     }
     if leases.records().is_reserved(prefix) {
-        leases.claim_fixed(cx.now, ia, prefix);
+        leases.claim_fixed(cx.now, ia, prefix, None);
     } else {
         leases.adopt(cx.now, ia, prefix, cx.lifetimes, None);
     }

@@ -3,6 +3,7 @@
 use super::recent::RecentMap;
 use crate::codec::{ClientMessage, MessageKind};
 use leasehold_model::network::Relationship;
+use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use std::time::Duration;
 
@@ -119,7 +120,9 @@ impl Unanswered {
     ) -> bool {
         let (key, latest) = (message_key(client, message), self.latest.get(client));
         match message.kind {
-            MessageKind::Release => return latest != Some(&key),
+            MessageKind::Release => {
+                return latest != Some(&key) && !is_off(Mechanism::ObsoleteRelease);
+            }
             MessageKind::Decline => return false,
             MessageKind::Request if is_deferred && latest.is_some_and(|latest| *latest != key) => {
                 return true;

@@ -12,6 +12,7 @@ use crate::engine::counters::Cause;
 use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefixes};
 use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases};
+use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex};
 use std::time::Duration;
@@ -79,6 +80,7 @@ impl Rule<'_, '_> {
         let ended = expired_deferral.map(|held| held.hold);
         // The partner has handled this Release, and the client may have requested the lease again since.
         if self.message.kind == MessageKind::Release
+            && !is_off(Mechanism::ObsoleteRelease)
             && let Some(held) = held
             && self
                 .leases

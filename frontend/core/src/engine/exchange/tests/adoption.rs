@@ -74,6 +74,7 @@ pub(super) fn commit_batches(
         events.push(StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
+            decides_lines: true,
             stamp,
             extended: true,
             refused,

@@ -153,6 +153,7 @@ fn the_renewal_of_a_fixed_lease_does_not_wait() {
     let host = host(DUID, &[OWN]);
     reserve(&mut fx, &host, &Access::Open);
     let reservation = Reservation {
+        holder: None,
         prefix: prefix(OWN),
         host: Some(Host::try_from(&host).unwrap().key),
         access: Access::Open,

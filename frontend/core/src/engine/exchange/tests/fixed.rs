@@ -33,6 +33,7 @@ pub(super) fn reserve(fx: &mut Fixture, host: &v1::Host, access: &Access) -> Vec
     fx.event(StoreEvent::Host(HostEvent::Host(Arc::clone(&host))));
     let bounds = FixedBounds::from_wire(AUTONOMY_MS, 4000);
     let reservation = |prefix: &_| Reservation {
+        holder: None,
         prefix: *prefix,
         host: Some(host.key.clone()),
         access: access.clone(),
@@ -387,6 +388,7 @@ fn r10_new_session_requests_a_clients_host_while_it_loads() {
     let printer: Arc<leasehold_model::host::Host> =
         Arc::new((&host(DUID, &[OUTSIDE])).try_into().unwrap());
     let reservation = Reservation {
+        holder: None,
         prefix: prefix(OUTSIDE),
         host: Some(printer.key.clone()),
         access: Access::Open,

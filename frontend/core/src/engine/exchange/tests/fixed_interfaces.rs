@@ -124,6 +124,7 @@ fn r10_the_store_decides_whether_the_other_interfaces_lease_has_ended() {
             LeaseState::Active,
         );
         let leased = Reservation {
+            holder: None,
             prefix: prefix(FIXED),
             host: Some(Host::try_from(&host).unwrap().key),
             access: Access::Open,

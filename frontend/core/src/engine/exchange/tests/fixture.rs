@@ -392,6 +392,7 @@ impl Fixture {
                     answers.extend(self.event(StoreEvent::Batch(BatchOutcome {
                         sequence: batch.sequence,
                         unseen: Default::default(),
+                        decides_lines: true,
                         stamp: self.cluster_now(),
                         extended: true,
                         refused: vec![],

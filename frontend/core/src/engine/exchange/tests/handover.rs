@@ -90,6 +90,7 @@ fn round(fx: &mut Fixture, parts: &mut Vec<Handover>) -> Vec<Response> {
         parts.extend(batch.handover.as_deref().cloned());
         let (sequence, stamp, unseen) = (batch.sequence, fx.cluster_now(), Default::default());
         answers.extend(fx.event(StoreEvent::Batch(BatchOutcome {
+            decides_lines: true,
             sequence,
             unseen,
             stamp,

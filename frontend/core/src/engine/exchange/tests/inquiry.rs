@@ -185,6 +185,7 @@ fn sv_331_all_ias_of_a_message_are_answered_at_once() {
 fn inquiry(claimed: &str, client: &[u8], may_assign: bool) -> Inquiry {
     let duid = Duid::new(client).expect("a DUID");
     Inquiry {
+        extra: None,
         binding: BindingKey {
             link: super::fixture::LAN,
             duid,

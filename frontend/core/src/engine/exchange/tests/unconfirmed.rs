@@ -40,6 +40,7 @@ fn with_record(
     if text == RESERVED {
         let host = Host::try_from(&host(DUID, &[text])).unwrap();
         let reservation = Reservation {
+            holder: None,
             prefix,
             host: Some(host.key.clone()),
             access: Access::Open,

@@ -130,6 +130,7 @@ impl Claims {
             pool,
             may_assign,
             is_returning,
+            extra: ia.line.and(wanted).and_then(|wanted| wanted.extra.cloned()),
             requester: Epoch::NONE,
         };
         self.inquiries.to_send.push(ToStore::Inquire(inquiry));

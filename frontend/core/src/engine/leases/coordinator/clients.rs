@@ -23,6 +23,7 @@ use leasehold_proto::types::{LinkId, PoolId, Prefix};
 use leasehold_proto::v1::NameState;
 use leasehold_proto::v1::QueryTag;
 use std::borrow::Cow;
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// Kept slots checked before each batch of packets. One batch cannot use more than this.
@@ -615,6 +616,7 @@ impl Leases {
             let wanted = LeaseRequest {
                 hint: Some(prefix),
                 is_returning,
+                extra: inquiry.extra.as_ref(),
                 ..LeaseRequest::of(&pools)
             };
             // The partner sends the Reply.
@@ -698,10 +700,17 @@ impl Leases {
         &mut self,
         now: LocalTime,
         ia: IaRef<'_>,
+        peer_address: Ipv6Addr,
         prefix: Prefix,
     ) -> bool {
-        self.fixed
-            .record_withdrawal(&self.session, self.table.records(), now, ia, prefix)
+        self.fixed.record_withdrawal(
+            &self.session,
+            self.table.records(),
+            now,
+            ia,
+            peer_address,
+            prefix,
+        )
     }
 
     /// See `Fixed::release_withdrawn`.
@@ -709,18 +718,31 @@ impl Leases {
         &mut self,
         now: LocalTime,
         ia: IaRef<'_>,
+        peer_address: Ipv6Addr,
         is_listed: impl Fn(Prefix) -> bool,
     ) {
-        self.fixed
-            .release_withdrawn(&self.session, self.table.records(), now, ia, is_listed);
+        self.fixed.release_withdrawn(
+            &self.session,
+            self.table.records(),
+            now,
+            ia,
+            peer_address,
+            is_listed,
+        );
     }
 
     /// See `Fixed::claim_fixed`.
-    pub(crate) fn claim_fixed(&mut self, now: LocalTime, ia: IaRef<'_>, prefix: Prefix) -> bool {
+    pub(crate) fn claim_fixed(
+        &mut self,
+        now: LocalTime,
+        ia: IaRef<'_>,
+        prefix: Prefix,
+        extra: Option<LeaseExtra>,
+    ) -> bool {
         // The client is waiting for the store's decision.
         self.session.stop_gathering();
         self.fixed
-            .claim_fixed(&self.session, self.table.records(), now, ia, prefix)
+            .claim_fixed(&self.session, self.table.records(), now, ia, prefix, extra)
     }
 
     /// Registers a self-assigned address for its valid lifetime. A zero lifetime ends the registration. The caller

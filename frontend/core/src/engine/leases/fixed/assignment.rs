@@ -3,16 +3,17 @@
 
 use super::unreported::Step;
 use super::{Fixed, Freshness};
-use crate::engine::leases::api::{FixedRequest, IaRef, LeaseTerms, NoFixed};
+use crate::engine::leases::api::{FixedRequest, IaRef, LeaseTerms, LineMatch, NoFixed};
 use crate::engine::leases::records::Records;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
-use leasehold_model::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Holder, Host, Reservation};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::{ClusterTime, Lifetime, LocalTime};
 use leasehold_proto::types::{BindingKey, PoolId, Prefix};
+use std::borrow::Cow;
 use std::time::Duration;
 
 /// How long a fixed address is withheld from an IA that declined it. Otherwise the client would decline it repeatedly
@@ -39,6 +40,7 @@ impl Fixed {
             prefix,
             is_renewed,
             is_by_line,
+            line,
             interface,
         }: FixedRequest<'_>,
         lifetimes: LifetimeHint,
@@ -59,6 +61,14 @@ impl Fixed {
         }
         let is_port = host.key.is_port() && !is_by_line && !is_off(Mechanism::OneClientPerPort);
         match &reservation.access {
+            Access::Open if line == LineMatch::Unclaimed => return Err(NoFixed::Unclaimed),
+            Access::Open | Access::Only(_) if line == LineMatch::Other => {
+                return Err(NoFixed::OtherClient);
+            }
+            Access::Paused(_) if line == LineMatch::Other => return Err(NoFixed::Withheld),
+            Access::Paused(_) if line == LineMatch::Same => return Err(NoFixed::Unclaimed),
+            Access::Only(_) if line == LineMatch::Same && is_by_line => {}
+
             Access::Only(duid) if duid.as_bytes() == ia.duid => {}
             Access::Only(_) if reservation.is_same_router(interface) => {}
             Access::Open if !is_port => {}
@@ -106,19 +116,26 @@ impl Fixed {
         } = terms;
         let update = fixed_update(session, records, now, UpdateKind::Promise, ia, prefix)?;
         let valid_until = update.client_last_contact.after_lifetime(valid);
-        let interface = LeaseExtra::interface(extra.as_ref());
-        if self.holder(records, prefix) != Some((&update.binding, interface)) {
-            self.new_holders
-                .insert(prefix, (update.binding.clone(), interface));
-        }
-        self.withdrawn.forget(&update.binding, prefix);
-        self.unreported.add(LeaseUpdate {
+        let update = LeaseUpdate {
             valid_until,
             preferred,
             valid,
             extra,
             ..update
+        };
+
+        let stored = records.reservations.get(prefix)?.lease.as_ref();
+        let is_recorded = stored.is_some_and(|lease| {
+            lease.state == LeaseState::Active
+                && lease.binding == update.binding
+                && lease.extra == update.extra
         });
+        if !is_recorded || self.new_holders.contains_key(&prefix) {
+            self.new_holders.insert(prefix, update.clone());
+        }
+
+        self.withdrawn.forget(&update.binding, prefix);
+        self.unreported.add(update);
         Some(terms)
     }
 
@@ -129,14 +146,44 @@ impl Fixed {
         records: &'a Records,
         prefix: Prefix,
     ) -> Option<(&'a BindingKey, u64)> {
-        if let Some((binding, interface)) = self.new_holders.get(&prefix) {
-            return Some((binding, *interface));
+        if let Some(promise) = self.new_holders.get(&prefix) {
+            return Some((
+                &promise.binding,
+                LeaseExtra::interface(promise.extra.as_ref()),
+            ));
         }
         let ((binding, state), extra) = match &records.reservations.get(prefix)?.lease {
             Some(lease) => ((&lease.binding, lease.state), lease.extra.as_ref()),
             None => (records.binding_and_state(prefix)?, None),
         };
         (state == LeaseState::Active).then(|| (binding, LeaseExtra::interface(extra)))
+    }
+
+    /// The line that has a reservation. It keeps it after its lease has ended, because the partner may have assigned it
+    /// again. Only the store passes it to another.
+    pub(crate) fn line_of<'r>(&self, reservation: &'r Reservation) -> Option<Cow<'r, Holder>> {
+        if let Some(promise) = self.new_holders.get(&reservation.prefix)
+            && promise.base_version == reservation.since
+        {
+            return Some(Cow::Owned(Holder::new(
+                &promise.binding,
+                promise.extra.as_ref(),
+            )));
+        }
+        if let Some(holder) = &reservation.holder {
+            return Some(Cow::Borrowed(holder));
+        }
+
+        let lease = reservation.lease.as_ref()?;
+        Some(Cow::Owned(Holder::new(
+            &lease.binding,
+            lease.extra.as_ref(),
+        )))
+    }
+
+    /// Whether the store must choose among the relays that have a host's port. An answer's key names its relay.
+    pub(crate) fn needs_claim(&self, host: &Host) -> bool {
+        self.store_decides_lines && host.answer().is_none()
     }
 
     /// Releases or declines a reserved address or prefix. Returns whether it could be the client's fixed lease; the
@@ -174,7 +221,8 @@ impl Fixed {
         true
     }
 
-    /// Asks the store whether a client may take a reservation. Returns whether a decision will follow.
+    /// Asks the store whether a client may take a reservation, for its line if `extra` is set.
+    /// Returns whether a decision will follow.
     pub(in crate::engine::leases) fn claim_fixed(
         &mut self,
         session: &Session,
@@ -182,6 +230,7 @@ impl Fixed {
         now: LocalTime,
         ia: IaRef<'_>,
         prefix: Prefix,
+        extra: Option<LeaseExtra>,
     ) -> bool {
         if !session.is_connected() || !session.may_return_ranges() {
             return false;
@@ -190,7 +239,7 @@ impl Fixed {
             return false;
         };
         self.claims.add(now, &claim);
-        self.unreported.add(claim);
+        self.unreported.add(LeaseUpdate { extra, ..claim });
         true
     }
 

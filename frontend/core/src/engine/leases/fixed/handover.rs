@@ -80,17 +80,28 @@ impl Fixed {
         }
         let is_in_bounds =
             |from| reservation.bounds.valid_after(now.saturating_since(from)) > Lifetime::ZERO;
-        let is_by_line = self
-            .hosts
-            .with_key(key)
-            .is_some_and(|host| network.is_identified_by_line(host));
+        let setting =
+            self.hosts
+                .with_key(key)
+                .and_then(|host| match network.link_named(key.link()) {
+                    Some(link) => Some((host, link.line_setting_of(host)?)),
+                    None => Some((host, host.identified_by(None)?)),
+                });
+        let is_unclaimed = match setting {
+            Some((host, setting)) => {
+                setting.is_per_relay()
+                    && self.needs_claim(host)
+                    && self.line_of(reservation).is_none()
+            }
+            None => key.is_port(),
+        };
         let is_served = match key.link() {
             "" => true,
             name => network
                 .link_named(name)
                 .is_some_and(|link| network.serves(session.frontend(), link.id)),
         };
-        !(key.is_port() && !is_by_line && reservation.access == Access::Open)
+        !(is_unclaimed && reservation.access == Access::Open)
             && self.extended_from(session, now).is_some_and(is_in_bounds)
             && is_served
     }

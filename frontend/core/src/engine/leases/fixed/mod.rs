@@ -18,7 +18,7 @@ use leasehold_model::network::Network;
 use leasehold_model::session::LoadChunk;
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{BindingKey, Prefix};
+use leasehold_proto::types::Prefix;
 use std::collections::BTreeMap;
 
 /// How current this session's hosts and reservations are.
@@ -47,8 +47,10 @@ pub(crate) struct Fixed {
     unreported: unreported::UpdateQueue,
     claims: claims::PortClaims,
     withdrawn: withdrawn::Withdrawn,
-    /// The binding and interface of each fixed lease that this session has moved, until the store has applied that.
-    new_holders: BTreeMap<Prefix, (BindingKey, u64)>,
+    /// The latest promise of each fixed lease whose client or route this session has changed, until the store has applied it.
+    new_holders: BTreeMap<Prefix, LeaseUpdate>,
+    /// See `BatchOutcome::decides_lines`.
+    pub(super) store_decides_lines: bool,
 }
 
 impl Fixed {
@@ -197,9 +199,12 @@ impl Fixed {
                 table.change_reservations(new.prefix, |reservations| {
                     reservations.put(Reservation::clone(new), load)
                 });
-                if let Access::Only(duid) = &new.access {
-                    notifications.extend(self.claims.resolve(duid, new.prefix));
-                }
+                let chosen = match (&new.access, &new.holder) {
+                    (Access::Only(duid), None) => duid,
+                    (Access::Open, Some(holder)) => &holder.binding.duid,
+                    _ => return,
+                };
+                notifications.extend(self.claims.resolve(chosen, new.prefix));
             }
             HostEvent::ReservationEnded(prefix) => {
                 table.change_reservations(*prefix, |reservations| reservations.remove(*prefix))
@@ -213,11 +218,10 @@ impl Fixed {
             .iter()
             .filter(|update| update.kind == UpdateKind::Promise)
         {
-            if self
-                .new_holders
-                .get(&update.prefix)
-                .is_some_and(|(binding, _)| *binding == update.binding)
-            {
+            if self.new_holders.get(&update.prefix).is_some_and(|latest| {
+                latest.binding == update.binding
+                    && latest.client_last_contact == update.client_last_contact
+            }) {
                 self.new_holders.remove(&update.prefix);
             }
         }

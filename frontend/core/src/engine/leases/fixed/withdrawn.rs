@@ -11,6 +11,7 @@ use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, Duid, LogIndex, Prefix};
 use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 /// Maximum number of clients that are remembered. The leases of further ones expire.
@@ -21,6 +22,8 @@ const KEPT_FOR: Duration = Duration::from_secs(3600);
 #[derive(Debug)]
 struct Withdrawal {
     binding: BindingKey,
+    /// Tells the client from others with the same DUID.
+    peer_address: Ipv6Addr,
     prefix: Prefix,
     at: LocalTime,
     /// The store ignores the Release if another session has promised the lease since (R2).
@@ -46,6 +49,7 @@ impl Fixed {
         records: &Records,
         now: LocalTime,
         ia: IaRef<'_>,
+        peer_address: Ipv6Addr,
         prefix: Prefix,
     ) -> bool {
         let lease = records
@@ -78,6 +82,7 @@ impl Fixed {
         let events_read = session.events_read();
         withdrawals.push(Withdrawal {
             binding: lease.binding.clone(),
+            peer_address,
             prefix,
             at: now,
             events_read,
@@ -92,6 +97,7 @@ impl Fixed {
         records: &Records,
         now: LocalTime,
         ia: IaRef<'_>,
+        peer_address: Ipv6Addr,
         is_listed: impl Fn(Prefix) -> bool,
     ) {
         let Some(withdrawals) = self.withdrawn.0.get_mut(ia.duid) else {
@@ -100,6 +106,7 @@ impl Fixed {
         // An earlier message may have been sent before the client even got the lease.
         let is_dropped = |withdrawal: &mut Withdrawal| {
             matches_ia(&withdrawal.binding, ia)
+                && withdrawal.peer_address == peer_address
                 && withdrawal.binding.kind == ia.kind
                 && !is_listed(withdrawal.prefix)
                 && now > withdrawal.at + session.round_trip_max()

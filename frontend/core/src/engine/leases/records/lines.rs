@@ -7,13 +7,13 @@ use super::Records;
 use super::clients::{ClientRef, Found, Subset};
 use super::record::Record;
 use crate::engine::leases::api::{ClientLine, IaRef, LineKey};
+use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Link;
 use leasehold_proto::lease::{LeaseState, RelayData};
 use leasehold_proto::types::{IaKind, Iaid, LinkId, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
-use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 /// Maximum records read per line and scope.
@@ -162,14 +162,16 @@ impl Records {
             .is_some()
     }
 
-    /// Finds the records of the line from which a client has sent a message.
+    /// Finds the records of the line from which a client has sent a message. This is the indexed form of
+    /// [`Identity::is_same_subscriber`].
     pub(crate) fn client_line(
         &self,
-        (link, duid, peer_address): (LinkId, &[u8], Ipv6Addr),
+        link: LinkId,
+        router: Identity<'_>,
         line: &Line,
         ias: &[(IaKind, Iaid)],
-        is_listed: impl Fn(Prefix) -> bool,
     ) -> ClientLine {
+        let duid = router.duid;
         let LineKey { value, scope } = self.line_key(link, line);
         // With redundant relays, the client's lease shows the relay that forwarded its message last.
         let mut recorded_scope = scope;
@@ -190,10 +192,17 @@ impl Records {
                 .filter(|key| key.value == value && key.scope != scope)
                 && let Some(record) = self.slab.get(at)
             {
-                let peer = record
+                let is_same_router = |relay: RelayData<'_>| {
+                    router.is_same_router(Identity {
+                        duid,
+                        relay: Some(relay),
+                    })
+                };
+                if record
                     .extra()
-                    .and_then(|extra| extra.with_relay(|relay| relay.peer_address));
-                if peer == Some(peer_address) || is_listed(record.prefix()) {
+                    .and_then(|extra| extra.with_relay(is_same_router))
+                    == Some(true)
+                {
                     recorded_scope = key.scope;
                 }
             }

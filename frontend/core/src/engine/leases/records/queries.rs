@@ -4,7 +4,7 @@ use super::Records;
 use super::clients::{ClientRef, Subset};
 use super::record::Record;
 use crate::engine::leases::api::{IaRef, KnownLease};
-use leasehold_model::host::Access;
+use leasehold_model::host::{Access, Reservation};
 use leasehold_proto::lease::{Confirmation, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{BindingKey, Duid, LinkId, LogIndex, Prefix};
@@ -107,13 +107,20 @@ impl Records {
         self.has_ended(ia, prefix) && !self.of(prefix).is_some_and(Record::is_release_unreported)
     }
 
-    /// Whether the last fixed lease of a reservation is another client's.
+    pub(crate) fn reservation(&self, prefix: Prefix) -> Option<&Reservation> {
+        self.reservations.get(prefix)
+    }
+
+    /// Whether a reservation is restricted to a line, or its last fixed lease is another client's.
     pub(crate) fn is_fixed_for_other(&self, prefix: Prefix, duid: &[u8]) -> bool {
-        let lease = self
-            .reservations
-            .get(prefix)
-            .and_then(|reservation| reservation.lease.as_ref());
-        lease.is_some_and(|lease| lease.binding.duid.as_bytes() != duid)
+        let Some(reservation) = self.reservations.get(prefix) else {
+            return false;
+        };
+        reservation.holder.is_some()
+            || reservation
+                .lease
+                .as_ref()
+                .is_some_and(|lease| lease.binding.duid.as_bytes() != duid)
     }
 
     /// The IA's most recent lease, if it is free and the IA has no other.

@@ -323,6 +323,7 @@ impl Fixture {
         StoreEvent::Batch(BatchOutcome {
             sequence,
             unseen: Default::default(),
+            decides_lines: true,
             stamp: self.cluster(),
             extended,
             refused: refused.collect(),

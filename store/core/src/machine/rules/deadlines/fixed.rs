@@ -14,6 +14,14 @@ pub(crate) fn fixed_lease_expiry(cluster: &Cluster, lease: &Lease) -> ClusterTim
     }
 }
 
+/// The same for the other DUIDs and IAIDs that had the lease before its current binding.
+pub(crate) fn earlier_bindings_expiry(cluster: &Cluster, lease: &Lease) -> ClusterTime {
+    if lease.state == LeaseState::Released || lease.acked_until == ClusterTime::ZERO {
+        return ClusterTime::ZERO;
+    }
+    expires_at(lease.acked_until, lease.valid, &cluster.timing())
+}
+
 /// When a session's promises within `bounds` have run out. Extensions after `stopped_at` do not count, because
 /// the session learns that it must stop assigning the reservation before it learns of such an extension.
 pub(crate) fn fixed_expiry(

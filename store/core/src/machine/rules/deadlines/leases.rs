@@ -8,6 +8,7 @@
 //! before it learns of the lease, and from then on extends no newer lease (R6).
 
 use super::sessions::{full_expiry, is_fully_expired};
+use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::rules::membership::{left_at, may_know, may_report};
 use crate::machine::tables::{Cluster, LeaseTable, PoolState, PoolTable, Session, SessionTable};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
@@ -109,6 +110,22 @@ pub(crate) fn may_free(
         })
 }
 
+/// Whether every session that could have extended a lease has acknowledged `index` or fully expired.
+pub(crate) fn is_reported_up_to(
+    cluster: &Cluster,
+    sessions: &SessionTable,
+    pools: &PoolTable,
+    lease: &Lease,
+    index: LogIndex,
+) -> bool {
+    let Some(pool) = pools.get(&lease.pool) else {
+        return false;
+    };
+    extenders(cluster, sessions, pool.pool.relationship)
+        .filter(|s| could_have_extended(s, lease))
+        .all(|s| s.acked_index >= index || is_fully_expired(cluster, s, pool, lease.acked_until))
+}
+
 /// Until when a released lease must stay with its line, because an earlier client on that line may still use it.
 fn held_for_line(cluster: &Cluster, lease: &Lease) -> ClusterTime {
     let has_changed_hands = LeaseExtra::first_binding(lease.extra.as_ref()) != 0;
@@ -199,6 +216,11 @@ pub(crate) fn is_released_after_terminations(
     lease: &Lease,
     seen: LogIndex,
 ) -> bool {
+    // A terminated process may have passed the lease to another router on the line, which has released nothing.
+    if cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(lease.binding.link).is_some() {
+        return false;
+    }
+
     let relationship = pool.pool.relationship;
     let mut overrides_any = false;
     for session in extenders(cluster, sessions, relationship) {

@@ -3,15 +3,19 @@
 //! A host may use several DUIDs or IAIDs. The record holds the latest binding, and its `acked_until` is when the
 //! promises to the other bindings end.
 
+use super::lines;
 use super::lookup::host_with;
 use super::transfer::HostWriter;
-use crate::machine::format::{FORMAT_CONTENDERS, FORMAT_LINES};
+use crate::machine::format::{FORMAT_CONTENDERS, FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::{record_lease_change, record_replacement};
-use crate::machine::rules::deadlines::fixed::{fixed_lease_expiry, max_fixed_expiry_from_now};
+use crate::machine::rules::deadlines::fixed::{
+    earlier_bindings_expiry, fixed_lease_expiry, max_fixed_expiry_from_now,
+};
+use crate::machine::rules::leases::promise::is_from_earlier_router;
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
-use leasehold_model::host::{Access, Reservation};
+use leasehold_model::host::{Access, Holder, Reservation};
 use leasehold_proto::lease::{
     Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
 };
@@ -47,7 +51,7 @@ pub(crate) fn apply_fixed(
                 old.clone(),
                 LeaseState::Abandoned,
             ),
-            UpdateKind::Adopt => claim(writer.cluster, update, old.clone()),
+            UpdateKind::Adopt => claim(writer, update, old.clone()),
         };
         let Some(new) = new else { continue };
         writer.activity.record_request(update);
@@ -57,7 +61,7 @@ pub(crate) fn apply_fixed(
         {
             if let Some(former) = &old.shared.lease
                 && former.binding != lease.binding
-                && (new.is_by_line || new.link == ANY_LINK && new.shared.host.is_some())
+                && is_replacement(writer.cluster, &new)
             {
                 record_replacement(
                     writer.sessions,
@@ -84,16 +88,21 @@ pub(crate) fn apply_fixed(
     }
 }
 
+/// Whether a new binding ends the previous one's assignment. A machine may use several bindings side by side.
+fn is_replacement(cluster: &Cluster, record: &ReservationRecord) -> bool {
+    let is_roaming = record.link == ANY_LINK && record.shared.host.is_some();
+    record.is_by_line
+        || is_roaming
+        || cluster.format >= FORMAT_SUBSCRIBERS && record.is_leased_by_line()
+}
+
 fn promise_fixed(
     writer: &HostWriter<'_>,
     epoch: Epoch,
     update: &LeaseUpdate,
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
-    // A promise based on a version before `oldest` has already run out during an earlier wait.
-    let former = record.wait.as_ref().and_then(|wait| wait.former);
-    let oldest = former.map_or(record.shared.since, |former| former.since);
-    if !(oldest..=record.shared.since).contains(&update.base_version) {
+    if !(record.oldest_since()..=record.shared.since).contains(&update.base_version) {
         return None;
     }
     // A faulty frontend must not be able to block an address forever.
@@ -116,6 +125,22 @@ fn promise_fixed(
         created: update.base_version,
         extra: extra_in_format(writer.cluster, update),
     };
+
+    // A late report lengthens the lease, but must not take it and its route back to a replaced router.
+    if let Some(old) = &record.shared.lease
+        && old.state == LeaseState::Active
+        && old.created >= lease.created
+        && is_from_earlier_router(writer.cluster, old, update)
+    {
+        if old.binding != lease.binding {
+            lease.acked_until = lease.acked_until.max(lease.valid_until);
+        }
+        lease.binding = old.binding.clone();
+        lease.extra.clone_from(&old.extra);
+        lease.client_last_contact = old.client_last_contact;
+    }
+    follow_holder(&mut record, &lease);
+
     // A router that has changed its DUID but not its hardware address keeps its port.
     if writer.cluster.format >= FORMAT_LINES
         && record
@@ -176,6 +201,19 @@ fn promise_fixed(
     Some(record)
 }
 
+/// Keeps the holder at its line's newest router. Once nothing waits, the lease itself shows the line.
+fn follow_holder(record: &mut ReservationRecord, lease: &Lease) {
+    let shared = &mut record.shared;
+    if shared.holder.take().is_none() || record.wait.is_none() {
+        return;
+    }
+
+    shared.holder = Some(Arc::new(Holder::new(&lease.binding, lease.extra.as_ref())));
+    if let Access::Only(duid) = &mut shared.access {
+        duid.clone_from(&lease.binding.duid);
+    }
+}
+
 /// Applies a Release or Decline, unless another session has committed a promise that the sender had not seen
 /// (R2). A Release is also ignored while a promise to another binding of the host may be valid.
 fn release_fixed(
@@ -189,17 +227,7 @@ fn release_fixed(
     if lease.binding != update.binding || changed_by_others(lease, epoch) > update.base_version {
         return None;
     }
-    let others_expiry = fixed_lease_expiry(
-        cluster,
-        &Lease {
-            valid_until: lease.acked_until,
-            ..lease.clone()
-        },
-    );
-    if state == LeaseState::Released
-        && lease.acked_until > ClusterTime::ZERO
-        && cluster.time < others_expiry
-    {
+    if state == LeaseState::Released && cluster.time < earlier_bindings_expiry(cluster, lease) {
         return None;
     }
     (lease.state, lease.state_since) = (state, cluster.time);
@@ -209,7 +237,7 @@ fn release_fixed(
 /// Applies a claim of a port reservation, or of a fixed lease that another interface of the host had last. An
 /// unconfirmed reservation can only be disputed (R11).
 fn claim(
-    cluster: &Cluster,
+    writer: &HostWriter<'_>,
     update: &LeaseUpdate,
     mut record: ReservationRecord,
 ) -> Option<ReservationRecord> {
@@ -223,6 +251,13 @@ fn claim(
     if update.base_version != record.shared.since {
         return None;
     }
+
+    // A claim for a line carries its relay data.
+    let cluster = writer.cluster;
+    if cluster.format >= FORMAT_SUBSCRIBERS && update.extra.is_some() {
+        return lines::claim(writer.obstacles(), writer.hosts, update, record);
+    }
+
     let duid = update.binding.duid.clone();
     let is_in_use = record
         .shared
@@ -258,7 +293,7 @@ fn claim(
 
 /// Starts moving a port reservation to its next client.
 fn hand_over(cluster: &Cluster, record: &mut ReservationRecord, last: Duid, next: Duid) {
-    record.stop(cluster.applied, cluster.time).claimed_by = Some(next);
+    record.stop(cluster).claimed_by = Some(next);
     record.allow(Access::Paused(last), cluster.applied);
 }
 
@@ -308,6 +343,7 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
         &lease,
     );
     record.shared.lease = Some(lease);
+    record.shared.holder = None;
     writer.reservations.put(record, out);
 }
 
@@ -415,6 +451,7 @@ fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
             == (&new.binding, new.state, new.state_since, &new.extra)
     };
     (&old.access, old.bounds, old.confirmation) == (&new.access, new.bounds, new.confirmation)
+        && old.holder == new.holder
         && old
             .lease
             .as_deref()
@@ -434,9 +471,8 @@ pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: Prefix, out:
         let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
             continue;
         };
-        record
-            .stop(writer.cluster.applied, writer.cluster.time)
-            .taken_from_pools = Some(writer.cluster.applied);
+        record.stop(writer.cluster).taken_from_pools = Some(writer.cluster.applied);
+        record.shared.holder = None;
         writer.reservations.put(record, out);
     }
 }

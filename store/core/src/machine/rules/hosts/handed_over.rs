@@ -5,6 +5,7 @@
 
 use super::edit::{put_host, remove_hosts};
 use super::transfer::HostWriter;
+use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::record_lease_change;
 use crate::machine::rules::handover::{TimeShift, credited, is_certain};
@@ -214,6 +215,10 @@ impl HostMerge<'_> {
             hold(cluster, &mut record);
             return Some(record);
         }
+        // A line that the rows or an older copy name may have lost the reservation since.
+        let keeps_holder = !is_newest
+            && record.shared.confirmation.is_confirmed()
+            && record.shared.access == old.access;
         if record.shared.access == old.access && record.wait.is_some() == waits {
             confirmation = confirmation.min(record.shared.confirmation);
         } else if waits {
@@ -223,6 +228,9 @@ impl HostMerge<'_> {
             record.shared.lease = None;
         }
         record.allow(old.access.clone(), cluster.applied);
+        if cluster.format >= FORMAT_SUBSCRIBERS && !keeps_holder {
+            record.shared.holder.clone_from(&old.holder);
+        }
         let lease = old
             .lease
             .as_deref()
@@ -319,6 +327,7 @@ fn is_served(record: &ReservationRecord) -> bool {
 /// Makes a reservation wait the full time, because any client may have its address.
 fn hold(cluster: &Cluster, record: &mut ReservationRecord) {
     record.assigned_since.get_or_insert(cluster.applied);
-    record.stop(cluster.applied, cluster.time).taken_from_pools = Some(cluster.applied);
+    record.stop(cluster).taken_from_pools = Some(cluster.applied);
     record.shared.lease = None;
+    record.shared.holder = None;
 }

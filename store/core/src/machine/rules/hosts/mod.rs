@@ -6,6 +6,7 @@
 pub(crate) mod edit;
 pub(crate) mod fixed_leases;
 pub(crate) mod handed_over;
+mod lines;
 pub(crate) mod lookup;
 pub(crate) mod obstacles;
 pub(crate) mod renumber;

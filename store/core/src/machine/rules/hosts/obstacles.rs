@@ -1,6 +1,8 @@
 //! R10: what blocks a reservation, and until when.
 
-use crate::machine::rules::deadlines::fixed::{fixed_expiry, fixed_lease_expiry};
+use crate::machine::rules::deadlines::fixed::{
+    earlier_bindings_expiry, fixed_expiry, fixed_lease_expiry,
+};
 use crate::machine::rules::deadlines::leases::free_at_latest;
 use crate::machine::rules::deadlines::sessions::full_expiry;
 use crate::machine::tables::{
@@ -67,6 +69,22 @@ impl<'a> Obstacles<'a> {
     pub(super) fn first_clears_at(self, record: &'a ReservationRecord) -> Option<ClusterTime> {
         self.visit(record, &mut |_, until| ControlFlow::Break(until))
             .break_value()
+    }
+
+    /// Whether all of a reservation's obstacles meet a condition.
+    pub(super) fn all(
+        self,
+        record: &'a ReservationRecord,
+        mut condition: impl FnMut(Obstacle<'a>) -> bool,
+    ) -> bool {
+        let search = self.visit(record, &mut |obstacle, _| {
+            if condition(obstacle) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        });
+        search.is_continue()
     }
 
     /// Passes each obstacle to `found`, with the current upper bound on when it clears. `found` can stop the search,
@@ -201,10 +219,15 @@ impl<'a> Obstacles<'a> {
         if is_off(Mechanism::ReservationEnds) {
             return ControlFlow::Continue(());
         }
-        if let Some(lease) = &record.shared.lease
-            && lease.created < record.shared.since
-        {
-            let until = fixed_lease_expiry(self.cluster, lease);
+        if let Some(lease) = &record.shared.lease {
+            let until = if lease.created < record.shared.since {
+                fixed_lease_expiry(self.cluster, lease)
+            } else if former.is_by_line && !record.has_line_as_host() {
+                // The new host could take the prefix away from the line, where an earlier router may still use it.
+                earlier_bindings_expiry(self.cluster, lease)
+            } else {
+                ClusterTime::ZERO
+            };
             if self.cluster.time < until {
                 found(Obstacle::Lease(Arc::clone(lease)), until)?;
             }

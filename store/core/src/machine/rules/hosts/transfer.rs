@@ -1,16 +1,18 @@
 //! R10: starting, transferring and ending reservations. `obstacles` determines when a wait is over.
 
+use super::lines;
 use super::obstacles::{Obstacle, Obstacles};
+use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{
     ANY_LINK, Activity, Cluster, HostTable, LeaseTable, PoolTable, RangeTable, ReservationRecord,
     ReservationTable, SessionTable,
 };
-use leasehold_model::host::{Access, Host, Reservation};
+use leasehold_model::host::{Access, Holder, Host};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
-use std::ops::ControlFlow;
+use std::sync::Arc;
 
 /// The tables that changing a host or its reservations touches. An ended reservation marks its ranges (R7).
 pub(crate) struct HostWriter<'a> {
@@ -66,7 +68,7 @@ impl HostWriter<'_> {
             let Some(mut record) = self.reservations.get(prefix).cloned() else {
                 continue;
             };
-            record.stop(self.cluster.applied, self.cluster.time);
+            record.stop(self.cluster);
             record.shared.host = None;
             self.reservations.put(record, out);
         }
@@ -156,16 +158,24 @@ impl HostWriter<'_> {
                 return None;
             }
             let client = self
-                .current_client(&record.shared)
+                .current_client(record)
                 .or_else(|| self.sole_blocking_client(record))?;
             let mut record = record.clone();
-            record.allow(Access::Only(client), self.cluster.applied);
+            record.allow(Access::Only(client.duid), self.cluster.applied);
+            record.shared.holder = client.line;
             return Some(record);
         }
+
+        let holder = if self.cluster.format >= FORMAT_SUBSCRIBERS {
+            lines::holder_after_wait(self.cluster, self.hosts, record)
+        } else {
+            None
+        };
         let mut record = ReservationRecord {
             wait: None,
             ..record.clone()
         };
+        record.shared.holder = holder;
         if !matches!(record.shared.access, Access::Only(_)) {
             record.assigned_since = None;
         }
@@ -189,48 +199,56 @@ impl HostWriter<'_> {
 
     /// The client that holds everything a reservation waits for, if there is one. This happens when its prefix is made
     /// longer or shorter.
-    fn sole_blocking_client(&self, record: &ReservationRecord) -> Option<Duid> {
-        let mut sole: Option<Duid> = None;
-        let search = self.obstacles().visit(record, &mut |obstacle, _| {
+    fn sole_blocking_client(&self, record: &ReservationRecord) -> Option<CurrentClient> {
+        let mut sole = None;
+        let is_sole = self.obstacles().all(record, |obstacle| {
             let Some(client) = self.client_behind(obstacle) else {
-                return ControlFlow::Break(());
+                return false;
             };
-            if sole.as_ref().is_some_and(|earlier| *earlier != client) {
-                return ControlFlow::Break(());
-            }
-            sole = Some(client);
-            ControlFlow::Continue(())
+            *sole.get_or_insert_with(|| client.clone()) == client
         });
-        if search.is_break() { None } else { sole }
+        if is_sole { sole } else { None }
     }
 
     /// The client that certainly causes an obstacle.
-    fn client_behind(&self, obstacle: Obstacle<'_>) -> Option<Duid> {
+    fn client_behind(&self, obstacle: Obstacle<'_>) -> Option<CurrentClient> {
         match obstacle {
-            Obstacle::Lease(lease) if is_certainly_held(&lease) => Some(lease.binding.duid.clone()),
-            Obstacle::Reservation(other) => {
-                self.current_client(&self.reservations.get(&other)?.shared)
-            }
+            Obstacle::Lease(lease) => self.client_of(&lease),
+            Obstacle::Reservation(other) => self.current_client(self.reservations.get(&other)?),
             _ => None,
         }
     }
 
     /// The only client that may hold a promise for a reserved address.
-    fn current_client(&self, reservation: &Reservation) -> Option<Duid> {
-        if !reservation.confirmation.is_confirmed() {
+    fn current_client(&self, record: &ReservationRecord) -> Option<CurrentClient> {
+        if !record.shared.confirmation.is_confirmed() {
             return None;
         }
-        if let Some(fixed) = &reservation.lease {
-            return Some(fixed.binding.duid.clone());
-        }
-        let pool_lease = self
-            .leases
-            .get(&reservation.prefix)
-            .filter(|lease| is_certainly_held(lease))?;
-        Some(pool_lease.binding.duid.clone())
+
+        let Some(holder) = lines::last_holder(record) else {
+            return self.client_of(&*self.leases.get(&record.shared.prefix)?);
+        };
+        Some(CurrentClient {
+            duid: holder.binding.duid.clone(),
+            line: record.is_leased_by_line().then_some(holder),
+        })
     }
 
-    fn obstacles(&self) -> Obstacles<'_> {
+    /// The client of a pool lease, if it certainly holds it.
+    fn client_of(&self, lease: &Lease) -> Option<CurrentClient> {
+        if lease.state != LeaseState::Active || !lease.confirmation.is_confirmed() {
+            return None;
+        }
+
+        let is_by_line = self.cluster.format >= FORMAT_SUBSCRIBERS
+            && self.cluster.identify_by(lease.binding.link).is_some();
+        Some(CurrentClient {
+            duid: lease.binding.duid.clone(),
+            line: is_by_line.then(|| Arc::new(Holder::new(&lease.binding, lease.extra.as_ref()))),
+        })
+    }
+
+    pub(super) fn obstacles(&self) -> Obstacles<'_> {
         let Self {
             cluster,
             sessions,
@@ -251,6 +269,10 @@ impl HostWriter<'_> {
     }
 }
 
-fn is_certainly_held(lease: &Lease) -> bool {
-    lease.state == LeaseState::Active && lease.confirmation.is_confirmed()
+/// A client that need not wait for a reservation, because it is what the reservation waits for.
+#[derive(Clone, PartialEq)]
+struct CurrentClient {
+    duid: Duid,
+    /// Set if its lease belongs to its line.
+    line: Option<Arc<Holder>>,
 }

@@ -12,12 +12,13 @@
 use super::conflicts::{record_dispute, record_two_addresses};
 use super::promise::{LeasePool, fresh_lease, is_same_assignment, promise_existing};
 use super::writer::LeaseWriter;
-use crate::machine::format::FORMAT_LINES;
+use crate::machine::format::{FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolTable, RangeTable, RangeUse, ReservationTable,
 };
+use leasehold_model::identity::Identity;
 use leasehold_model::session::{Inquiry, UpdateRefusal};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -68,11 +69,20 @@ pub(super) fn adopt(
             }
             return Err(UpdateRefusal::NotAdopted);
         }
+        // The lease may have gone to a router with the same DUID since the frontend saw it.
+        Some(record) if is_of_other_line(writer.cluster, record, update) => {
+            return Err(UpdateRefusal::NotAdopted);
+        }
         Some(record)
             if is_same_assignment(writer.cluster, record, update)
                 && record.state != LeaseState::Free =>
         {
-            return promise_existing(writer, epoch, update, record, home, out);
+            let mut update = update.clone();
+            // The partner's claim may have started a new assignment, which the first binding in this one predates.
+            if writer.cluster.format >= FORMAT_SUBSCRIBERS && update.binding == record.binding {
+                update.extra = LeaseExtra::with_first_binding(update.extra, 0);
+            }
+            return promise_existing(writer, epoch, &update, record, home, out);
         }
         // The owner of a range may have reassigned a free address without reporting that yet, so only it can return one.
         Some(record)
@@ -93,6 +103,13 @@ pub(super) fn adopt(
     lease.created = LogIndex(0);
     put_adopted(writer, epoch, update, lease, home, out);
     Ok(())
+}
+
+fn is_of_other_line(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {
+    let recorded = Identity::of(&record.binding, record.extra.as_ref());
+    let claimant = Identity::of(&claim.binding, claim.extra.as_ref());
+    cluster.format >= FORMAT_SUBSCRIBERS
+        && !claimant.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
 }
 
 fn put_adopted(
@@ -127,6 +144,7 @@ fn is_unowned(writer: &LeaseWriter<'_>, update: &LeaseUpdate) -> bool {
         pool: update.pool,
         may_assign: false,
         is_returning: true,
+        extra: None,
         requester: Epoch::NONE,
     };
     promiser_of(cluster, pools, ranges, leases, reservations, &inquiry) == Promiser::Nobody

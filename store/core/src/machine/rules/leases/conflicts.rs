@@ -6,11 +6,12 @@
 //! is refused and is not a conflict.
 
 use super::writer::LeaseWriter;
-use crate::machine::format::FORMAT_LEASES_FOLLOW;
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Conflict, ConflictKind};
-use leasehold_proto::lease::{Lease, LeaseUpdate};
-use leasehold_proto::types::{BindingKey, Epoch, Prefix};
+use leasehold_model::identity::Identity;
+use leasehold_proto::lease::{Lease, LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::types::{BindingKey, Epoch, PoolId, Prefix};
 
 const CONFLICTS_MAX: usize = 1000;
 
@@ -34,6 +35,71 @@ pub(super) fn record_two_clients(
         kind,
         out,
     );
+}
+
+/// Whether a session has promised an address that another gave to a different subscriber in the meantime.
+///
+/// If the session knew the record, it has applied the same rule to each message. Its update can still look like another
+/// subscriber's, because it may combine a new router with a change of relay.
+pub(super) fn is_on_two_lines(
+    writer: &LeaseWriter<'_>,
+    epoch: Epoch,
+    update: &LeaseUpdate,
+    record: &Lease,
+) -> bool {
+    let cluster = writer.cluster;
+    if cluster.format < FORMAT_SUBSCRIBERS || record.epoch == epoch {
+        return false;
+    }
+
+    let was_unseen = writer
+        .sessions
+        .get(&epoch)
+        .is_some_and(|session| session.acked_index < record.version);
+    let are_both_valid = record.state == LeaseState::Active
+        && cluster.time < record.valid_until.min(update.valid_until);
+    let recorded = Identity::of(&record.binding, record.extra.as_ref());
+    let reported = Identity::of(&update.binding, update.extra.as_ref());
+
+    // A plain renewal of a pool lease does not repeat its relay data.
+    let is_comparable = reported.relay.is_some() || update.pool == PoolId(0);
+    was_unseen
+        && are_both_valid
+        && is_comparable
+        && !reported.is_same_router(recorded)
+        && !reported.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
+}
+
+/// R8: records the promises of fixed leases that another subscriber has. Must be called before they are applied.
+pub(crate) fn record_fixed_duplicates(
+    writer: &mut LeaseWriter<'_>,
+    epoch: Epoch,
+    updates: &[LeaseUpdate],
+    out: &mut Applied,
+) {
+    for update in updates
+        .iter()
+        .filter(|update| update.kind == UpdateKind::Promise)
+    {
+        let current = match writer.reservations.get(&update.prefix) {
+            Some(record) => {
+                // All DUIDs that match one host are one client, unless lines tell them apart.
+                let has_lines = record.is_leased_by_line()
+                    && writer.cluster.identify_by(update.binding.link).is_some();
+                if !has_lines && update.base_version >= record.oldest_since() {
+                    continue;
+                }
+                record.shared.lease.clone()
+            }
+            None => writer.leases.get(&update.prefix),
+        };
+
+        if let Some(current) = current
+            && is_on_two_lines(writer, epoch, update, &current)
+        {
+            record_two_clients(writer, epoch, update, &current, out);
+        }
+    }
 }
 
 /// R11: records that a client claimed the unconfirmed lease of `holder`.
@@ -65,12 +131,7 @@ pub(super) fn record_two_addresses(
         writer.cluster.format < FORMAT_LEASES_FOLLOW || pools.any(|pool| pool.offers(lease.prefix))
     };
     // Routers on different lines may have the same DUID.
-    let link = writer
-        .cluster
-        .network
-        .as_ref()
-        .and_then(|network| network.link(lease.binding.link));
-    if link.is_some_and(|link| link.identify_by.is_some()) {
+    if writer.cluster.identify_by(lease.binding.link).is_some() {
         return;
     }
     let earlier = writer

@@ -1,9 +1,9 @@
 //! Records leases that frontends hand over after a restore (`handover`).
 
 use super::conflicts::record_two_clients;
-use super::promise::{LeasePool, fresh_lease, pool_of_update};
+use super::promise::{LeasePool, fresh_lease, is_same_assignment, pool_of_update};
 use super::writer::LeaseWriter;
-use crate::machine::format::FORMAT_HANDOVER_KEEPS_ACKS;
+use crate::machine::format::{FORMAT_HANDOVER_KEEPS_ACKS, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::handover::{TimeShift, credited, is_certain};
 use crate::machine::rules::ranges::selection::held_by_others;
@@ -68,7 +68,10 @@ pub(crate) fn record_all(
                     UpdateKind::Release | UpdateKind::Adopt => LeaseState::Released,
                 };
                 let rival = writer.leases.get(&prefix).filter(|known| {
+                    let is_same_line = cluster.format >= FORMAT_SUBSCRIBERS
+                        && is_same_assignment(cluster, known, &update);
                     known.binding != update.binding
+                        && !is_same_line
                         && known.state == LeaseState::Active
                         && is_certain(cluster, known)
                 });

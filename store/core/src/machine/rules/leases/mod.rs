@@ -8,9 +8,9 @@
 
 pub(crate) mod adoption;
 mod clamp;
-pub(super) mod conflicts;
+pub(crate) mod conflicts;
 pub(crate) mod handed_over;
-mod promise;
+pub(crate) mod promise;
 pub(crate) mod quarantine;
 pub(crate) mod reclaim;
 pub(crate) mod update;

@@ -1,12 +1,13 @@
 //! Records a promise as a new lease (R1) or as the extension of a recorded one (R2, R5).
 
-use super::conflicts::{record_two_addresses, record_two_clients};
+use super::conflicts::{is_on_two_lines, record_two_addresses, record_two_clients};
 use super::writer::{LeaseWriter, lease_in_pool, stamp};
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES};
+use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
 use crate::machine::rules::membership::left_at;
 use crate::machine::tables::{Cluster, PoolState, PoolTable};
+use leasehold_model::identity::Identity;
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -39,6 +40,25 @@ pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &Lea
         .binding
         .shares_assignment(recorded, &update.binding, reported)
         && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
+}
+
+/// Whether an update is older than the record, and stems from another router or another line.
+pub(crate) fn is_from_earlier_router(
+    cluster: &Cluster,
+    record: &Lease,
+    update: &LeaseUpdate,
+) -> bool {
+    if cluster.format < FORMAT_SUBSCRIBERS
+        || update.client_last_contact >= record.client_last_contact
+    {
+        return false;
+    }
+
+    let recorded = Identity::of(&record.binding, record.extra.as_ref());
+    let reported = Identity::of(&update.binding, update.extra.as_ref());
+    record.binding != update.binding
+        || !reported.is_same_router(recorded)
+        || !reported.is_same_subscriber(recorded, cluster.identify_by(record.binding.link))
 }
 
 /// R1: a new assignment must lie in a range granted to the session. Frontends check this too. Closed ranges
@@ -145,10 +165,14 @@ pub(super) fn promise_existing(
         }
         return Err(UpdateRefusal::OtherClient);
     }
+    if is_on_two_lines(writer, epoch, update, record) {
+        record_two_clients(writer, epoch, update, record, out);
+    }
+
     let mut lease = if is_other {
         fresh_lease(writer, epoch, update, home)
     } else {
-        acknowledge(record, update)
+        acknowledge(writer.cluster, record, update)
     };
     if !is_other && lease.binding != record.binding {
         lease.state_since = writer.cluster.time;
@@ -201,7 +225,7 @@ pub(super) fn promise_existing(
 }
 
 /// The store's part of R3: within one assignment, `acked_until` and the expiry never decrease (R2).
-fn acknowledge(record: &Lease, update: &LeaseUpdate) -> Lease {
+fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease {
     let mut lease = record.clone();
     // A frontend extends an unconfirmed lease only for a renewal that confirms it (R11).
     lease.confirmation = Confirmation::Confirmed;
@@ -220,8 +244,9 @@ fn acknowledge(record: &Lease, update: &LeaseUpdate) -> Lease {
     };
     lease.client_last_contact = record.client_last_contact.max(update.client_last_contact);
     // The lease shows the client of its line that was heard last.
-    if update.binding == record.binding || update.client_last_contact >= record.client_last_contact
-    {
+    let is_same_router =
+        update.binding == record.binding && !is_from_earlier_router(cluster, record, update);
+    if is_same_router || update.client_last_contact >= record.client_last_contact {
         lease.binding = update.binding.clone();
         if update.extra.is_some() {
             lease.extra.clone_from(&update.extra);

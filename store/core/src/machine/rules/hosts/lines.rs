@@ -1,0 +1,188 @@
+//! R10: which line has a reservation.
+//!
+//! Frontends give a line's prefix to any router on it, also without the store. The prefix can therefore go to another
+//! line only once they have all stopped doing so.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use leasehold_model::host::{Access, Holder, HostKey, KeyField};
+use leasehold_model::identity::Identity;
+use leasehold_model::line::{IdentifyBy, Line};
+use leasehold_model::lookup::VALUE_LEN_MAX;
+use leasehold_proto::lease::{LeaseExtra, LeaseUpdate};
+use leasehold_proto::types::{BindingKey, Iaid, LinkId, PoolId};
+
+use super::lookup::host_with;
+use super::obstacles::{Obstacle, Obstacles};
+use crate::machine::rules::deadlines::fixed::{earlier_bindings_expiry, fixed_lease_expiry};
+use crate::machine::rules::deadlines::leases::is_reported_up_to;
+use crate::machine::tables::{Cluster, HostTable, ReservationRecord};
+
+/// What identifies the line of a reservation's host, for a client on this link.
+fn host_setting<'c>(
+    cluster: &'c Cluster,
+    hosts: &HostTable,
+    record: &ReservationRecord,
+    link: LinkId,
+) -> Option<Cow<'c, IdentifyBy>> {
+    let host = host_with(cluster, hosts, record.shared.host.as_ref()?)?;
+    match cluster.network.as_ref()?.link(link) {
+        Some(link) => link.line_setting_of(host),
+        None => host.identified_by(None),
+    }
+}
+
+/// The line that has, or last had, a reservation.
+pub(super) fn last_holder(record: &ReservationRecord) -> Option<Arc<Holder>> {
+    if record.shared.holder.is_some() {
+        return record.shared.holder.clone();
+    }
+    let lease = record.shared.lease.as_ref()?;
+    Some(Arc::new(Holder::new(&lease.binding, lease.extra.as_ref())))
+}
+
+/// Applies a line's claim. Returns the new record, if it changes.
+pub(super) fn claim(
+    obstacles: Obstacles<'_>,
+    hosts: &HostTable,
+    update: &LeaseUpdate,
+    mut record: ReservationRecord,
+) -> Option<ReservationRecord> {
+    let cluster = obstacles.cluster;
+    let link = update.binding.link;
+    let claimant = Arc::new(Holder::new(&update.binding, update.extra.as_ref()));
+    let Some(holder) = last_holder(&record) else {
+        record.shared.holder = Some(claimant);
+        return (record.shared.access == Access::Open).then_some(record);
+    };
+
+    let setting = host_setting(cluster, hosts, &record, link);
+    let is_holder = holder.includes(
+        link,
+        claimant.identity(),
+        setting.as_deref().or(cluster.identify_by(link)),
+    );
+    let is_in_use = record
+        .shared
+        .lease
+        .as_ref()
+        .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
+
+    match (&record.shared.access, is_holder) {
+        (Access::Paused(_), true) => {
+            record.allow(Access::Only(holder.binding.duid.clone()), cluster.applied)
+        }
+        (Access::Open, false) if is_in_use => {
+            record.contender = Some(Box::new(update.binding.duid.clone()))
+        }
+        (Access::Open, false) => {
+            record.stop(cluster).next_line = Some(claimant);
+            record.allow(Access::Paused(holder.binding.duid.clone()), cluster.applied);
+            record.shared.holder = Some(holder);
+        }
+        (Access::Only(_), false) if has_moved(obstacles, &record, &holder, claimant.identity()) => {
+            record.shared.holder = Some(claimant)
+        }
+        _ => return None,
+    }
+    Some(record)
+}
+
+/// Whether a waiting reservation is used only by this router, which has taken it along to another line.
+fn has_moved(
+    obstacles: Obstacles<'_>,
+    record: &ReservationRecord,
+    holder: &Holder,
+    router: Identity<'_>,
+) -> bool {
+    let Obstacles {
+        cluster,
+        sessions,
+        pools,
+        ..
+    } = obstacles;
+    let shared = &record.shared;
+    let had_other_router = shared
+        .lease
+        .as_ref()
+        .is_some_and(|lease| cluster.time < earlier_bindings_expiry(cluster, lease));
+    if had_other_router || !router.is_same_router(holder.identity()) {
+        return false;
+    }
+
+    let is_routers_own = |obstacle| {
+        // Any other obstacle may be a frontend that still serves the old line.
+        let Obstacle::Lease(lease) = obstacle else {
+            return false;
+        };
+        let extra = lease.extra.as_ref();
+        let is_fixed = lease.pool == PoolId(0);
+        router.is_same_router(Identity::of(&lease.binding, extra))
+            && (is_fixed
+                || LeaseExtra::first_binding(extra) == 0
+                    && is_reported_up_to(cluster, sessions, pools, &lease, shared.since))
+    };
+    obstacles.all(record, is_routers_own)
+}
+
+/// The line to which a reservation is restricted when its wait ends. That is necessary only if lines behind several
+/// relays can match its host.
+pub(super) fn holder_after_wait(
+    cluster: &Cluster,
+    hosts: &HostTable,
+    record: &ReservationRecord,
+) -> Option<Arc<Holder>> {
+    let shared = &record.shared;
+    let setting = host_setting(cluster, hosts, record, record.link)
+        .filter(|setting| setting.is_per_relay())?;
+    let Access::Only(duid) = &shared.access else {
+        return record.wait.as_ref()?.next_line.clone();
+    };
+
+    // Whoever could be served during the wait may have an unreported lease.
+    match &shared.holder {
+        Some(holder) => may_match(shared.host.as_ref()?, holder.identity(), &setting)
+            .then(|| Arc::clone(holder)),
+        None if shared
+            .lease
+            .as_ref()
+            .is_some_and(|lease| lease.created == shared.since) =>
+        {
+            None
+        }
+        None => {
+            let binding = BindingKey {
+                link: record.link,
+                duid: duid.clone(),
+                kind: shared.prefix.kind(),
+                iaid: Iaid(0),
+            };
+            Some(Arc::new(Holder::new(&binding, None)))
+        }
+    }
+}
+
+/// False if a host is certainly for another port than this client's.
+fn may_match(key: &HostKey, client: Identity<'_>, setting: &IdentifyBy) -> bool {
+    let Some(relay) = client.relay else {
+        return true;
+    };
+    let fields = key.fields();
+
+    // The pseudo-DUID of an answer ends with a hash, and may have only the start of a long value.
+    if let Some(own) = Line::of_pseudo_duid(fields[KeyField::Duid as usize]) {
+        let line = setting.line(relay, client.duid);
+        return line.is_none_or(|line| {
+            own.value
+                .iter()
+                .zip(&line.value)
+                .take(VALUE_LEN_MAX)
+                .all(|(a, b)| a == b)
+        });
+    }
+
+    let line =
+        IdentifyBy::named("interface_id").and_then(|setting| setting.line(relay, client.duid));
+    line.is_none_or(|line| *line.value == *fields[KeyField::InterfaceId as usize])
+}

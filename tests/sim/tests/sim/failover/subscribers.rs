@@ -1,0 +1,363 @@
+//! No prefix for two subscribers, although routers share a DUID, ports share a name, and people move house.
+
+use super::{BOTH, TIMEOUT, assert_renews, boot, release, router, secs};
+use leasehold_frontend_core::codec::wire::msg;
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
+use leasehold_sim::disk::Disk;
+use leasehold_sim::pair::{Client, Pair, Relay, network};
+use leasehold_store_core::machine::{Command, ConflictKind, OldRows, RestoreOptions};
+use std::sync::Arc;
+
+const A: &str = "fe-a";
+const B: &str = "fe-b";
+
+fn reserved() -> Prefix {
+    "2001:db8:e00::/56".parse().expect("a prefix")
+}
+
+fn site_with(identify_by: &str, prefixes: u32) -> Pair {
+    let mut network = network(0, prefixes);
+    network.links[0].identify_by = identify_by.into();
+    let mut pair = Pair::new(network);
+    pair.entries_per_check = 10;
+    for (machine, name) in (1..).zip(BOTH) {
+        pair.disks.insert(name.to_owned(), Disk::new(machine));
+        pair.start(name);
+    }
+    pair.advance(secs(4));
+    pair
+}
+
+fn site() -> Pair {
+    site_with("interface_id", 256)
+}
+
+fn host(port: &str, prefix: Prefix) -> v1::Host {
+    v1::Host {
+        name: "erin".into(),
+        interface_id: port.into(),
+        fixed: vec![prefix.into()],
+        ..Default::default()
+    }
+}
+
+fn put(pair: &mut Pair, host: v1::Host) {
+    pair.command(Command::PutHosts {
+        hosts: vec![host],
+        replace: true,
+    });
+    pair.advance(secs(1));
+}
+
+/// A router with the DUID of router 1, but its own link-local address.
+fn twin(relay: u16, port: &str) -> Client {
+    let mut twin = Client::with_prefix(100);
+    twin.duid = Client::new(1).duid;
+    twin.relays.push(Relay::new(relay, port));
+    twin
+}
+
+fn boot_at(pair: &mut Pair, frontend: &str, client: &mut Client) -> Prefix {
+    client.forget();
+    let reply = client.obtain_at(pair, Some(frontend), TIMEOUT);
+    pair.advance(secs(1));
+    reply
+        .and_then(|reply| reply.lease())
+        .expect("the pool has room")
+}
+
+/// Router 1 on `p1`, with a reserved prefix or one from the pool.
+fn first_subscriber(pair: &mut Pair, is_reserved: bool) -> (Client, Prefix) {
+    if is_reserved {
+        put(pair, host("p1", reserved()));
+    }
+    let mut first = router(1, "p1");
+    let prefix = boot(pair, &mut first);
+    assert_eq!(prefix == reserved(), is_reserved);
+    (first, prefix)
+}
+
+fn fixed_lease(pair: &Pair) -> Arc<Lease> {
+    let reservation = pair
+        .machine
+        .reservation(reserved())
+        .expect("it is reserved");
+    pair.machine.fixed_lease(reservation).expect("it is leased")
+}
+
+fn duplicates(pair: &Pair) -> Vec<Prefix> {
+    let conflicts = pair.machine.conflicts().map(|(_, conflict)| conflict);
+    conflicts
+        .filter(|conflict| matches!(conflict.kind, ConflictKind::TwoClients { .. }))
+        .map(|conflict| conflict.prefix)
+        .collect()
+}
+
+#[test]
+fn a_router_with_the_same_duid_and_port_name_can_neither_take_nor_end_a_lease() {
+    for is_reserved in [false, true] {
+        let mut pair = site();
+        let (mut first, prefix) = first_subscriber(&mut pair, is_reserved);
+        let mut other = twin(2, "p1");
+        assert_ne!(boot(&mut pair, &mut other), prefix);
+
+        for kind in [msg::REQUEST, msg::REBIND, msg::RELEASE] {
+            other.leases = first.leases.clone();
+            let reply = other.exchange(&mut pair, kind, TIMEOUT).unwrap();
+            assert_ne!(reply.lease(), Some(prefix), "{is_reserved} {kind}");
+
+            // A withdrawn lease is released when its router renews without it.
+            pair.idle(secs(15));
+            other.leases.retain(|lease| lease.1 != prefix);
+            other.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+            pair.advance(secs(1));
+            let lease = pair.lease(prefix).unwrap_or_else(|| fixed_lease(&pair));
+            assert_eq!(lease.state, LeaseState::Active, "{is_reserved} {kind}");
+            assert_renews(&mut pair, &mut first);
+        }
+        assert_eq!(duplicates(&pair), []);
+    }
+}
+
+#[test]
+fn a_lease_that_the_partner_returns_records_its_line_from_the_start() {
+    let mut pair = site();
+    let mut first = router(1, "p1");
+    let prefix = boot_at(&mut pair, B, &mut first);
+    release(&mut pair, &mut first);
+    pair.idle(secs(5));
+
+    pair.set_deaf(B, true);
+    first.send(&mut pair, msg::REQUEST);
+    pair.run_until("the lease", |pair| {
+        pair.state(prefix) == Some(LeaseState::Active)
+    });
+    let lease = pair.lease(prefix).unwrap();
+    assert!(lease.extra.as_ref().and_then(LeaseExtra::relay).is_some());
+}
+
+#[test]
+fn disconnected_partners_do_not_choose_different_lines_for_a_reservation() {
+    let mut pair = site();
+    put(&mut pair, host("p1", reserved()));
+    pair.cut(A);
+    assert_eq!(boot_at(&mut pair, B, &mut router(1, "p1")), reserved());
+    assert_ne!(boot_at(&mut pair, A, &mut twin(2, "p1")), reserved());
+}
+
+#[test]
+fn a_released_reservation_goes_to_another_relay_only_when_no_frontend_serves_the_first() {
+    for returns in [false, true] {
+        let mut pair = site();
+        let (mut first, _) = first_subscriber(&mut pair, true);
+        release(&mut pair, &mut first);
+        pair.advance(secs(1));
+
+        pair.cut(A);
+        let mut other = twin(2, "p1");
+        assert_ne!(boot_at(&mut pair, B, &mut other), reserved());
+        if returns {
+            assert_eq!(boot_at(&mut pair, B, &mut router(2, "p1")), reserved());
+        }
+
+        pair.heal(A);
+        pair.advance(secs(3));
+        assert_eq!(boot(&mut pair, &mut other) == reserved(), !returns);
+        assert_eq!(boot(&mut pair, &mut router(3, "p1")) == reserved(), returns);
+    }
+}
+
+#[test]
+fn a_prefix_moves_with_its_router_unless_a_frontend_still_serves_the_old_line() {
+    for is_reserved in [false, true] {
+        for (is_cut, is_by_duid) in [(false, false), (false, true), (true, false), (true, true)] {
+            let case = format!("{is_reserved} {is_cut} {is_by_duid}");
+            let mut pair = site();
+            let (mut erin, prefix) = first_subscriber(&mut pair, is_reserved);
+            // The partner that does not own the prefix's range is cut off.
+            if is_cut {
+                pair.cut(B);
+            }
+
+            let by_duid = v1::Host {
+                duid: erin.duid.clone(),
+                ..host("", prefix)
+            };
+            put(
+                &mut pair,
+                if is_by_duid {
+                    by_duid
+                } else {
+                    host("p2", prefix)
+                },
+            );
+            assert_ne!(boot_at(&mut pair, A, &mut twin(1, "p2")), prefix, "{case}");
+
+            erin.relays[0].interface_id = "p2".into();
+            assert_eq!(
+                boot_at(&mut pair, A, &mut erin) == prefix,
+                !is_cut,
+                "{case}"
+            );
+            assert_eq!(
+                boot_at(&mut pair, B, &mut router(2, "p1")) == prefix,
+                is_cut,
+                "{case}"
+            );
+
+            pair.heal(B);
+            pair.advance(secs(3));
+            assert_eq!(boot(&mut pair, &mut erin) == prefix, !is_cut, "{case}");
+            assert_eq!(duplicates(&pair), []);
+        }
+    }
+}
+
+#[test]
+fn a_prefix_stays_on_its_line_when_the_setting_goes_with_its_host() {
+    let mut pair = site_with("", 256);
+    put(
+        &mut pair,
+        v1::Host {
+            identify_by: "interface_id".into(),
+            ..host("p1", reserved())
+        },
+    );
+    let mut erin = router(1, "p1");
+    assert_eq!(boot(&mut pair, &mut erin), reserved());
+
+    pair.cut(B);
+    put(
+        &mut pair,
+        v1::Host {
+            duid: erin.duid.clone(),
+            ..host("", reserved())
+        },
+    );
+    assert_eq!(boot_at(&mut pair, A, &mut erin), reserved());
+    erin.relays[0].interface_id = "p2".into();
+    assert_ne!(boot_at(&mut pair, A, &mut erin), reserved());
+}
+
+#[test]
+fn a_prefix_does_not_move_while_an_earlier_router_may_use_it() {
+    for is_reserved in [false, true] {
+        let mut pair = site();
+        let (_, prefix) = first_subscriber(&mut pair, is_reserved);
+        let mut second = router(2, "p1");
+        boot(&mut pair, &mut second);
+        put(
+            &mut pair,
+            v1::Host {
+                duid: second.duid.clone(),
+                ..host("", prefix)
+            },
+        );
+        assert_renews(&mut pair, &mut second);
+        pair.advance(secs(1));
+
+        second.relays[0].interface_id = "p2".into();
+        assert_ne!(boot(&mut pair, &mut second), prefix, "{is_reserved}");
+        pair.idle(secs(650));
+        assert_eq!(boot(&mut pair, &mut second), prefix, "{is_reserved}");
+    }
+}
+
+#[test]
+fn reserving_the_current_prefix_of_a_line_renumbers_none_of_its_routers() {
+    let mut pair = site();
+    let (_, prefix) = first_subscriber(&mut pair, false);
+    put(&mut pair, host("p1", prefix));
+    assert_ne!(boot(&mut pair, &mut twin(2, "p1")), prefix);
+
+    // Both during the wait for the pool's lease, and after it.
+    for (number, pause) in [(2, 0), (3, 650)] {
+        pair.idle(secs(pause));
+        pair.set_store_up(false);
+        assert_eq!(boot(&mut pair, &mut router(number, "p1")), prefix);
+        pair.set_store_up(true);
+    }
+}
+
+#[test]
+fn a_release_does_not_free_a_prefix_whose_new_router_was_lost_in_a_power_cut() {
+    let mut pair = site_with("interface_id", 1);
+    let (mut old, prefix) = first_subscriber(&mut pair, false);
+    pair.cut(B);
+    assert_eq!(boot_at(&mut pair, B, &mut router(2, "p1")), prefix);
+    pair.crash(B);
+    pair.disks.get_mut(B).unwrap().lose_power();
+    pair.start(B);
+    pair.idle(secs(20));
+
+    release(&mut pair, &mut old);
+    assert_eq!(router(3, "p2").obtain(&mut pair, secs(10)), None);
+}
+
+#[test]
+fn a_late_journal_leaves_a_lease_with_the_newest_router() {
+    for mut new in [router(2, "p1"), twin(1, "p1")] {
+        let mut pair = site();
+        let (mut old, _) = first_subscriber(&mut pair, true);
+        pair.cut(A);
+        old.exchange_at(&mut pair, Some(A), msg::RENEW, TIMEOUT)
+            .unwrap();
+        pair.crash(A);
+        pair.idle(secs(10));
+        assert_eq!(boot(&mut pair, &mut new), reserved());
+        let before = fixed_lease(&pair);
+
+        pair.start(A);
+        pair.advance(secs(3));
+        let after = fixed_lease(&pair);
+        assert!(after.version > before.version, "the journal is applied");
+        assert_eq!(
+            (&after.binding, &after.extra),
+            (&before.binding, &before.extra)
+        );
+        assert_eq!(duplicates(&pair), []);
+    }
+}
+
+/// This move looks like a failover between redundant relays, so the guarantee excludes it.
+#[test]
+fn a_duplicate_after_a_move_to_a_port_with_the_same_name_is_listed() {
+    for is_reserved in [false, true] {
+        let mut pair = site();
+        let (mut erin, prefix) = first_subscriber(&mut pair, is_reserved);
+        pair.cut(B);
+        erin.relays[0].number = 2;
+        assert_eq!(boot_at(&mut pair, A, &mut erin), prefix);
+        assert_eq!(boot_at(&mut pair, B, &mut router(2, "p1")), prefix);
+
+        pair.heal(B);
+        pair.advance(secs(3));
+        assert_eq!(duplicates(&pair), [prefix], "{is_reserved}");
+    }
+}
+
+#[test]
+fn a_restored_cluster_learns_which_line_has_claimed_a_reservation() {
+    let mut pair = site();
+    put(&mut pair, host("p1", reserved()));
+    let mut first = router(1, "p1");
+    assert_eq!(
+        first
+            .exchange(&mut pair, msg::SOLICIT, TIMEOUT)
+            .unwrap()
+            .lease(),
+        Some(reserved())
+    );
+    pair.advance(secs(1));
+
+    // The only frontend that knows of the lease hands nothing over.
+    pair.cut(A);
+    assert_eq!(boot_at(&mut pair, A, &mut first), reserved());
+    pair.restore(OldRows(Vec::new()), RestoreOptions::default());
+    pair.advance(secs(5));
+
+    assert_ne!(boot_at(&mut pair, B, &mut twin(2, "p1")), reserved());
+    assert_eq!(boot_at(&mut pair, B, &mut router(2, "p1")), reserved());
+}
