@@ -61,8 +61,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.Command.body.journal_batch")
         .boxed(".leasehold.v1.Host.answer")
         .boxed(".leasehold.v1.HeldLease.info")
+        .boxed(".leasehold.v1.FileAuthor.hardware")
         .boxed(".leasehold.v1.Hello.journal")
         .boxed(".leasehold.v1.Hello.working_set")
+        .boxed(".leasehold.v1.Inquiry.referral")
         .boxed(".leasehold.v1.BatchOutcome.unseen")
         .boxed(".leasehold.v1.SessionBatch.handover")
         .bytes(

@@ -161,6 +161,7 @@ fn records(message: &FromStore) -> usize {
         | FromStore::Liveness(_)
         | FromStore::Traces(_)
         | FromStore::Inquire(_)
+        | FromStore::Referral(_)
         | FromStore::Denied(_) => 1,
     }
 }

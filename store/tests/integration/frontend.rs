@@ -253,6 +253,7 @@ impl Frontend {
             FromStore::Welcome(_)
             | FromStore::Lookup { .. }
             | FromStore::Inquire(_)
+            | FromStore::Referral(_)
             | FromStore::JournalRequest(_)
             | FromStore::QueryResults(_)
             | FromStore::Denied(_) => panic!("unexpected message"),

@@ -337,6 +337,7 @@ impl Fixture {
                 | ToStore::Heartbeat(_)
                 | ToStore::Trace(_)
                 | ToStore::Inquire(_)
+| ToStore::Referral(_)
                 | ToStore::HostQueries(_)
                 | ToStore::HostRequest { .. }
                 | ToStore::Denied(_) => {}

@@ -76,7 +76,7 @@ pub(crate) fn obtain_leases(cluster: &mut LocalCluster, clients: u32, seed: u64)
     };
     let run = Run::start(Plan {
         duration: TIMEOUT,
-        // Clients that outrun a busy frontend retransmit, and may get a second lease from its partner.
+        // On a busy machine, a flooded frontend misses heartbeats, and its partner then assigns second leases.
         in_flight: Some(32),
         ..plan
     })

@@ -215,6 +215,7 @@ impl Ledger {
                 | ToStore::HostRequest { .. }
                 | ToStore::Trace(_)
                 | ToStore::Inquire(_)
+                | ToStore::Referral(_)
                 | ToStore::Denied(_)
                 | ToStore::JournalBatch(_) => {}
                 ToStore::Lookup { link, duid } => {

@@ -60,6 +60,20 @@ pub enum ToStore {
     Inquire(Inquiry),
     /// Negative response to a forwarded inquiry. A positive response is the lease record itself.
     Denied(Inquiry),
+    /// A referral, or its completion.
+    Referral(Referral),
+}
+
+/// Asks the owner of a range to report an IA's leases, after assigning one if there is none.
+///
+/// It is encoded as an inquiry, so that older releases still assign or deny the named address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Referral {
+    pub inquiry: Inquiry,
+    /// The client asked for the inquiry's prefix. Otherwise that only identifies the range.
+    pub is_hint: bool,
+    /// Set in the response, which follows the records of the IA's leases.
+    pub is_complete: bool,
 }
 
 /// A query about a lease that a client claims but that has no record (R7).
@@ -76,7 +90,7 @@ pub struct Inquiry {
     pub may_assign: bool,
     /// The address is kept for this client or its line.
     pub is_returning: bool,
-    /// The client's relay data. Without it, the new lease would belong to every router with this DUID.
+    /// Only the route to the client is transmitted. Without it, the new lease would belong to every router with this DUID.
     pub extra: Option<LeaseExtra>,
     /// Filled in by the store.
     pub requester: Epoch,
@@ -260,6 +274,8 @@ pub enum FromStore {
     Inquire(Inquiry),
     /// Negative response to an inquiry. A positive response is the lease record itself.
     Denied(Inquiry),
+    /// A referral, or its completion.
+    Referral(Referral),
 }
 
 /// The leader's view of whether a frontend is serving. Affects only responder selection, never address ownership.

@@ -80,6 +80,7 @@ impl From<&FileAuthor> for v1::FileAuthor {
             cluster_id: author.cluster.0,
             epoch: author.epoch.0,
             host: Some((&author.host).into()),
+            hardware: None,
         }
     }
 }

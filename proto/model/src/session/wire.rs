@@ -4,7 +4,7 @@ use crate::host::{HostEvent, HostKey};
 use crate::session::handover::network;
 use crate::session::{
     BatchOutcome, FromStore, Handover, Heartbeat, Hello, HostProof, Inquiry, LinkReport, Liveness,
-    LoadChunk, PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRecord, RangeRequest,
+    LoadChunk, PROTOCOL_VERSION, Predecessor, PreviousSession, RangeRecord, RangeRequest, Referral,
     RefusalReason, Refused, SessionBatch, StoreEvent, StreamEntry, ToStore, UpdateOutcome,
     UpdateRefusal, Welcome,
 };
@@ -164,6 +164,10 @@ impl From<&ToStore> for v1::FrontendMessage {
             ToStore::Inquire(inquiry) => {
                 frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, false))
             }
+            ToStore::Referral(referral) => frontend_message::Body::Lookup(v1::Lookup {
+                inquiry: Some(referral.into()),
+                ..inquiry_as_lookup(&referral.inquiry, false)
+            }),
             ToStore::Denied(inquiry) => {
                 frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, true))
             }
@@ -211,8 +215,10 @@ fn inquiry_to_wire(inquiry: &Inquiry, denied: bool) -> v1::Inquiry {
             .as_ref()
             .and_then(LeaseExtra::relay)
             .map(Into::into),
+        server_interface: LeaseExtra::server_interface(inquiry.extra.as_ref()).to_owned(),
         asker: inquiry.requester.0,
         denied,
+        referral: None,
     }
 }
 
@@ -221,14 +227,40 @@ impl TryFrom<&v1::Inquiry> for Inquiry {
 
     fn try_from(raw: &v1::Inquiry) -> Result<Self, ConvertError> {
         let relay = raw.relay.as_ref().map(RelayData::try_from).transpose()?;
+        let extra = relay.map(|relay| LeaseExtra::new(Some(relay), false, None));
         Ok(Self {
             binding: required(raw.binding.as_ref(), "inquiry.binding")?.try_into()?,
             prefix: prefix(required(raw.prefix.as_ref(), "inquiry.prefix")?)?,
             pool: PoolId(raw.pool),
             may_assign: raw.may_give,
             is_returning: raw.returning,
-            extra: relay.map(|relay| LeaseExtra::new(Some(relay), false, None)),
+            extra: LeaseExtra::with_server_interface(extra, &raw.server_interface),
             requester: Epoch(raw.asker),
+        })
+    }
+}
+
+impl From<&Referral> for v1::Inquiry {
+    fn from(referral: &Referral) -> Self {
+        Self {
+            referral: Some(Box::new(v1::Referral {
+                hint: referral.is_hint,
+            })),
+            ..inquiry_to_wire(&referral.inquiry, referral.is_complete)
+        }
+    }
+}
+
+impl TryFrom<&v1::Inquiry> for Referral {
+    type Error = ConvertError;
+
+    fn try_from(raw: &v1::Inquiry) -> Result<Self, ConvertError> {
+        let referral = required(raw.referral.as_deref(), "inquiry.referral")?;
+
+        Ok(Self {
+            inquiry: raw.try_into()?,
+            is_hint: referral.hint,
+            is_complete: raw.denied,
         })
     }
 }
@@ -334,6 +366,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                     link: LinkId(l.link),
                     duid: Duid::new(&l.duid)?,
                 },
+                Some(inquiry) if inquiry.referral.is_some() => Self::Referral(inquiry.try_into()?),
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },
@@ -579,6 +612,10 @@ impl From<&FromStore> for v1::StoreMessage {
             FromStore::Inquire(inquiry) => {
                 store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, false))
             }
+            FromStore::Referral(referral) => store_message::Body::Lookup(v1::LookupAnswer {
+                inquiry: Some(referral.into()),
+                ..inquiry_as_lookup_answer(&referral.inquiry, false)
+            }),
             FromStore::Denied(inquiry) => {
                 store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, true))
             }
@@ -679,6 +716,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                     leases: leases_from_wire(&l.leases)?,
                     index: LogIndex(l.index),
                 },
+                Some(inquiry) if inquiry.referral.is_some() => Self::Referral(inquiry.try_into()?),
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },

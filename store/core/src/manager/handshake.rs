@@ -411,6 +411,7 @@ impl SessionManager {
             ToStore::HostQueries(_) => {}
             ToStore::Trace(report) => self.traces.record_report(&frontend, report),
             ToStore::Inquire(inquiry) => self.queue_inquiry(id, inquiry),
+            ToStore::Referral(referral) => self.forward_referral(id, referral, machine),
             ToStore::Denied(inquiry) => self.forward_denial(id, inquiry, machine),
             ToStore::Batch(_)
             | ToStore::JournalBatch(_)

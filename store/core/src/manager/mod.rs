@@ -22,6 +22,7 @@ mod inquiries;
 mod links;
 mod liveness;
 mod opening;
+mod referrals;
 mod relationships;
 mod relays;
 mod stamp;

@@ -92,7 +92,8 @@ impl Relay {
 #[derive(Debug, Clone)]
 pub struct Client {
     number: u16,
-    kinds: Vec<IaKind>,
+    /// The IAs that it requests.
+    pub kinds: Vec<IaKind>,
     server: Option<Vec<u8>>,
     /// The leases that the client holds.
     pub leases: Vec<(IaKind, Prefix)>,

@@ -23,7 +23,7 @@ use leasehold_proto::types::{ClusterId, FrontendId, LogIndex, Prefix};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Applied, Bootstrap, Command, CommandBatch, Machine, Outcome};
 use leasehold_store_core::manager::{
-    ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager,
+    ConnectionId, LeaderClock, ManagerOutput, ManagerSettings, SessionManager, Token,
 };
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
@@ -94,6 +94,9 @@ pub struct Pair {
     pub disks: BTreeMap<String, Disk>,
     connections: u64,
     store_up: bool,
+    /// Proposals wait in `proposals` until this time.
+    stalled_until: LocalTime,
+    proposals: VecDeque<(Token, Command)>,
     /// Sent responses in order, drained by [`Pair::take_replies`].
     replies: Vec<SentReply>,
     /// Log entries between checks of the machine's invariants, whose cost grows with the number of leases.
@@ -116,6 +119,8 @@ impl Pair {
             disks: BTreeMap::new(),
             connections: 0,
             store_up: true,
+            stalled_until: now,
+            proposals: VecDeque::new(),
             replies: Vec::new(),
             entries_per_check: 1,
         };
@@ -249,6 +254,11 @@ impl Pair {
         }
     }
 
+    /// Commits nothing from frontends for a while, as with a slow disk. Heartbeats are still answered.
+    pub fn stall_commits(&mut self, duration: Duration) {
+        self.stalled_until = self.now + duration;
+    }
+
     /// Sets whether client messages to a frontend are dropped although its interface has carrier.
     pub fn set_deaf(&mut self, name: &str, deaf: bool) {
         self.front(name).deaf = deaf;
@@ -372,6 +382,7 @@ impl Pair {
         for name in &names {
             self.step_front(name);
         }
+        self.commit_proposals();
         self.manager.tick(self.now, &self.machine);
         let stamp = self.clock.stamp(self.now);
         if self.machine.next_due().is_some_and(|due| due <= stamp) {
@@ -495,13 +506,22 @@ impl Pair {
                         }
                     }
                     ManagerOutput::Propose { token, command } => {
-                        let applied = self.apply(vec![command]);
-                        let outcome = applied.outcomes.into_iter().next().ok_or(());
-                        self.manager
-                            .on_proposal_outcome(self.now, token, outcome, &self.machine);
+                        self.proposals.push_back((token, command));
+                        self.commit_proposals();
                     }
                 }
             }
+        }
+    }
+
+    fn commit_proposals(&mut self) {
+        while self.now >= self.stalled_until
+            && let Some((token, command)) = self.proposals.pop_front()
+        {
+            let applied = self.apply(vec![command]);
+            let outcome = applied.outcomes.into_iter().next().ok_or(());
+            self.manager
+                .on_proposal_outcome(self.now, token, outcome, &self.machine);
         }
     }
 

@@ -19,6 +19,9 @@ use leasehold_tests::table;
 const FRONTENDS: [Node; 2] = [Node::Frontend(Side::A), Node::Frontend(Side::B)];
 const CLIENTS: u32 = 2_000;
 const LOST_PERCENT: u8 = 5;
+/// Partners that cannot communicate both assign a lease if three exchanges in a row are lost. That happens to 1.9
+/// clients on average, and to more than this many in under one run in 100,000.
+const DISCONNECTED_DUPLICATES_MAX: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts 250 new clients per second, each requesting one address.
@@ -51,8 +54,7 @@ fn new_clients(lab: &Lab) -> Result<Run> {
     })?
 }
 
-/// Probes the cluster's disk until the run ends. A commit that takes over 200 ms causes second
-/// leases too (docs/reference/limitations.md#service-limits), so this helps to explain a failure.
+/// Probes the cluster's disk until the run ends. The table shows how slow the commits were.
 fn longest_fsync(lab: &Lab, run: &Run) -> Result<Duration> {
     let mut file = File::create(lab.dir().join("probe"))?;
     let mut longest = Duration::ZERO;
@@ -141,7 +143,7 @@ fn fo_202_few_duplicate_leases_while_one_frontend_is_disconnected() {
     let result = in_lab(test, |lab| {
         let duplicates = count_duplicates(lab, true)?;
         ensure!(
-            duplicates <= usize::try_from(CLIENTS / 100)?,
+            duplicates <= DISCONNECTED_DUPLICATES_MAX,
             "{duplicates} of {CLIENTS} clients have two leases"
         );
         Ok(())

@@ -10,6 +10,7 @@ mod reconciliation;
 mod reserved_lines;
 mod returning;
 mod reuse;
+mod slow_commits;
 mod subscribers;
 mod survival;
 mod unrecorded;

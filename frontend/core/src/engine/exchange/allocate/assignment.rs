@@ -248,6 +248,41 @@ pub(super) fn extend_held(
     entry.is_some()
 }
 
+/// Assigns a new lease from the client's pools, unless that is left to the partner.
+#[inline]
+pub(super) fn create(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    effects: &mut ReplyEffects,
+    ia: &Ia<'_>,
+    wanted: &LeaseRequest<'_>,
+) -> Result<LeaseTerms, NoLease> {
+    if refer(cx, leases, ia, wanted) {
+        return Err(NoLease::Unavailable);
+    }
+    search_once(cx, ia, || {
+        leases.create(cx.now, cx.ia_ref(ia), wanted, effects)
+    })
+}
+
+/// Makes the message wait if the partner has yet to choose this new lease. Returns whether it does.
+#[inline]
+pub(super) fn refer(
+    cx: &Context<'_, '_>,
+    leases: &mut Leases,
+    ia: &Ia<'_>,
+    wanted: &LeaseRequest<'_>,
+) -> bool {
+    if cx.partner_assigns
+        && let Some(partner) = cx.relationship.partner_of(leases.session().frontend())
+        && leases.refer(cx.now, partner, cx.ia_ref(ia), wanted)
+    {
+        cx.is_referred.set(true);
+        return true;
+    }
+    false
+}
+
 /// Searches the client's pools, unless an earlier IA of the same kind found nothing. The result would be the same,
 /// and a link may have hundreds of pools.
 pub(super) fn search_once(

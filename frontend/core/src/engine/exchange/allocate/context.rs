@@ -71,6 +71,10 @@ pub(crate) struct Context<'a, 'm> {
     pub(crate) refusals: [Cell<Option<NoLease>>; 2],
     /// Whether the message may wait for a range that the store may grant soon.
     pub(crate) may_wait: bool,
+    /// The partner chooses the client's new leases.
+    pub(crate) partner_assigns: bool,
+    /// An IA awaits the partner's choice.
+    pub(crate) is_referred: Cell<bool>,
     /// The message was held, so the client may have sent newer ones.
     pub(crate) was_held: bool,
     pub(crate) is_retransmission: bool,

@@ -50,6 +50,14 @@ pub(super) fn plan_response(
         MessageKind::InformationRequest => Outcome::Reply(Plan::reply()),
         MessageKind::AddrRegInform => register::answer(cx, leases).into(),
     };
+    // A timeout does not entitle this frontend to assign the lease. The client retransmits instead.
+    if cx.is_referred.get() {
+        return if cx.may_wait {
+            Outcome::Wait(Wait::Decision)
+        } else {
+            Outcome::Discard(Discard::NotOurs)
+        };
+    }
     // If one IA awaits a range, the whole message does, whatever was planned for the others.
     if let Some(pools) = effects.awaited_ranges() {
         return Outcome::Wait(Wait::Range(pools));

@@ -26,7 +26,7 @@ impl<T> From<Result<T, Discard>> for Outcome<T> {
 pub(crate) enum Wait {
     /// A range of this address pool or prefix pool.
     Range([Option<PoolId>; 2]),
-    /// The decision on an adoption, an inquiry or a claim to a fixed lease (R7).
+    /// The decision on an adoption, an inquiry or a claim to a fixed lease (R7), or the result of a referral.
     Decision,
     /// The events that this frontend has missed, which may include the client's lease.
     Replay,

@@ -8,8 +8,8 @@
 //! (PD-06, RFC 8168 §3.5).
 
 use super::assignment::{
-    Hints, adopt, await_decision, count_unusable, extend_held, extended, held, is_held,
-    known_leases, omit, refuse, search_once,
+    Hints, adopt, await_decision, count_unusable, create, extend_held, extended, held, is_held,
+    known_leases, omit, refuse,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
@@ -364,7 +364,7 @@ fn move_between_classes(
         let hints = Hints::replacing(cx, ia, old);
         let extra = cx.extra();
         let wanted = hints.to_request(cx, extra.as_ref(), disallowed.len());
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects)).ok()?;
+        let terms = create(cx, leases, effects, ia, &wanted).ok()?;
         answer.entries.push(extended(terms));
     } else if !cx.was_held
         && answer
@@ -425,9 +425,7 @@ fn replace(
     let hints = Hints::replacing(cx, ia, old);
     let extra = cx.extra();
     let wanted = hints.to_request(cx, extra.as_ref(), orphans);
-    match search_once(cx, ia, || {
-        leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)
-    }) {
+    match create(cx, leases, effects, ia, &wanted) {
         Ok(terms) => answer.entries.push(extended(terms)),
         Err(NoLease::Unavailable) => answer.outcome = IaOutcome::Unavailable,
         // The client keeps the old lease until it expires.
@@ -488,9 +486,7 @@ fn create_binding(
             let hints = Hints::among(cx, leases, ia, unclaimed.iter().copied());
             let extra = cx.extra();
             let wanted = hints.to_request(cx, extra.as_ref(), count_unusable(cx, known));
-            match search_once(cx, ia, || {
-                leases.create(cx.now, cx.ia_ref(ia), &wanted, effects)
-            }) {
+            match create(cx, leases, effects, ia, &wanted) {
                 Ok(terms) => answer.entries.push(extended(terms)),
                 Err(refusal) => refuse(answer, refusal),
             }

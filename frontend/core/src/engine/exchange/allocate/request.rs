@@ -5,8 +5,8 @@
 //! an IA_PD never does. If the requested lease belongs to another client, a different one is assigned (SV-315).
 
 use super::assignment::{
-    Hints, await_decision, count_unusable, extend_held, extended, is_held, known_leases, refuse,
-    remaining_entry, search_once,
+    Hints, await_decision, count_unusable, create, extend_held, extended, is_held, known_leases,
+    refer, refuse, remaining_entry,
 };
 use super::context::{Context, defer_first_copy};
 use super::fixed::{self, AssignMode};
@@ -39,7 +39,7 @@ pub(super) fn answer(
         return Outcome::Discard(reason);
     }
     // Wait before recording either lease of a router, so that the store gets them together.
-    if cx.may_wait && cx.message.ias.len() == 2 {
+    if cx.may_wait && !cx.partner_assigns && cx.message.ias.len() == 2 {
         for ia in cx.message.ias.iter().filter(|ia| !is_off_link(ia)) {
             prepare(cx, leases, effects, ia);
         }
@@ -90,6 +90,9 @@ fn assign(
         let extra = cx.extra();
         let hints = Hints::with_length(alternative.length, cx, leases, ia);
         let wanted = hints.to_request(cx, extra.as_ref(), existing.kept.len());
+        if refer(cx, leases, ia, &wanted) {
+            return await_decision(answer);
+        }
         if alternative.only.is_some() {
             let offered = leases.offer(cx.now, ia_ref, &wanted, effects);
             if !offered.is_ok_and(|offered| alternative.is_met_by(&offered)) {
@@ -116,7 +119,7 @@ fn assign(
             cx.extra(),
         );
         let wanted = hints.to_request(cx, extra.as_ref(), existing.replaces);
-        let terms = search_once(cx, ia, || leases.create(cx.now, ia_ref, &wanted, effects));
+        let terms = create(cx, leases, effects, ia, &wanted);
         if terms.is_err() {
             for prefix in &existing.disallowed {
                 extend_held(cx, leases, effects, ia_ref, *prefix, &mut answer);

@@ -14,6 +14,7 @@ use super::plan::{IaAnswer, Plan};
 use super::previous;
 use super::request::{self, IaLeases};
 use crate::codec::Ia;
+use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::Prefixes;
 use crate::engine::leases::{
     LeaseRequest, LeaseTerms, Leases, LimitCorrection, NoLease, ReplyEffects,
@@ -69,9 +70,24 @@ pub(super) fn answer(
     plan.into_outcome()
 }
 
-/// Whether Rapid Commit is safe. While this frontend is disconnected, its partner answers the same clients, and each
-/// would get two leases. Given two Advertises, a client chooses one.
+/// Whether Rapid Commit is safe. While this frontend is disconnected or taking over, its partner may answer the same
+/// clients, and each would get two leases. An Advertise assigns nothing, and needs neither the partner nor the store.
 fn may_rapid_commit(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+    // Only one relay's copy of a message waits for its lookup, and another's may be the one that shows the line's lease.
+    if cx.link.lookup.is_some()
+        && line::is_ambiguous(leases, cx.link, cx.sender(), cx.host, cx.line)
+    {
+        return false;
+    }
+
+    if cx.partner_assigns {
+        return cx
+            .message
+            .ias
+            .iter()
+            .all(|ia| leases.records().has_lease(cx.ia_ref(ia)));
+    }
+
     leases.session().is_connected()
         || cx.relationship.answering == Answering::Any
         || cx

@@ -41,6 +41,7 @@ struct Inbound<'a, 'm> {
     temporary: &'a [TemporaryIa<'m>],
     trigger: Trigger<'a>,
     attempt: Attempt,
+    partner_assigns: bool,
 }
 
 impl<'e> Handler<'e> {
@@ -172,6 +173,7 @@ impl<'e> Handler<'e> {
             temporary: &temporary,
             trigger,
             attempt,
+            partner_assigns: claimed.partner_assigns,
         };
         let mut cx = self.context(at, inbound);
         let records_leases = message.kind == MessageKind::Request || message.rapid_commit;
@@ -472,6 +474,7 @@ impl<'e> Handler<'e> {
             temporary,
             trigger,
             attempt,
+            partner_assigns,
         } = inbound;
         let duid = message.client_id.unwrap_or_default();
         let link = at.topology.link(at.link);
@@ -512,6 +515,8 @@ impl<'e> Handler<'e> {
             may_wait: !matches!(trigger, Trigger::RangeTimeout { .. } | Trigger::Undecided),
             claims_left: Cell::new((!trigger.is_decided()).then_some(CLAIMS_PER_MESSAGE)),
             refusals: Default::default(),
+            partner_assigns,
+            is_referred: Cell::new(false),
             was_held: trigger != Trigger::Arrived,
             is_retransmission: attempt.is_retransmission(at.relationship()),
             may_be_stale: !self.leases.session().is_replay_complete(),

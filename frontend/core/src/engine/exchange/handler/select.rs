@@ -11,9 +11,9 @@ use crate::engine::exchange::message::Sender;
 use crate::engine::exchange::responder::attempt::message_key;
 use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
 use crate::engine::exchange::responder::offers::offered_by;
-use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict};
+use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict, partner_assigns};
 use crate::engine::exchange::responder::selection::{
-    Claim, ClientIdentity, Selection, choose_server,
+    Claim, ClientIdentity, Decision, Selection, choose_server, decide,
 };
 use crate::engine::packet::Packet;
 
@@ -55,12 +55,25 @@ impl Handler<'_> {
         };
         self.trace
             .update(|event| trace_event::server(event, at.relationship()));
+
+        let (host, line) = (profile.host.as_deref(), profile.line.as_ref());
+        // A host's interfaces share a bucket, so that one partner decides which of them gets its addresses (R10).
+        let client = host
+            .filter(|host| host.key.has_several_link_layers())
+            .map_or(identity.bytes(), |host| host.key.as_bytes());
+        let leases = &*self.leases;
+        let mut selection =
+            Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
+        selection.attempt = attempt;
+        selection.offered = offered_by(leases, at, selection.partner, message, line);
+
         let mut claim = Claim {
             at,
             key,
             attempt,
             cause: None,
             went_unanswered: false,
+            partner_assigns: partner_assigns(leases, &selection, message.kind),
         };
         let (held, expired) = match trigger {
             Trigger::Arrived | Trigger::Admitted => {
@@ -76,19 +89,17 @@ impl Handler<'_> {
             }
             Trigger::Deferred { deferral, expired } => (Some(deferral), expired),
             // The message has passed the rule, and then waited for the store.
-            _ => return Ok(Some(claim)),
+            _ => {
+                // A takeover is counted as one, even if it waited for a referral.
+                if claim.partner_assigns
+                    && let Decision::Answer(cause) = decide(&selection)
+                {
+                    claim.cause = Some(cause);
+                }
+                return Ok(Some(claim));
+            }
         };
 
-        let (host, line) = (profile.host.as_deref(), profile.line.as_ref());
-        // A host's interfaces share a bucket, so that one partner decides which of them gets its addresses (R10).
-        let client = host
-            .filter(|host| host.key.has_several_link_layers())
-            .map_or(identity.bytes(), |host| host.key.as_bytes());
-        let leases = &*self.leases;
-        let mut selection =
-            Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
-        selection.attempt = attempt;
-        selection.offered = offered_by(leases, at, selection.partner, message, line);
         selection.is_line_ambiguous =
             line::is_ambiguous(leases, topology.link(link), sender, host, line);
         selection.offered_while_interrupted =

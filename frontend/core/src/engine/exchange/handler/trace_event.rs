@@ -53,7 +53,7 @@ pub(super) const fn trigger_code(trigger: &Trigger<'_>) -> &'static str {
         Trigger::Arrived => ARRIVED,
         Trigger::Deferred { deferral, expired } => match deferral.hold {
             Hold::Standby if *expired => "partner-had-two-seconds",
-            Hold::Contested if *expired => "partner-gave-no-sign",
+            Hold::Contested | Hold::Takeover if *expired => "partner-gave-no-sign",
             Hold::CatchUp => "caught-up",
             _ => "judged-anew",
         },
@@ -128,7 +128,7 @@ pub(super) fn wait_reason(event: &mut TraceEvent, waiting: &WaitReason) {
         WaitReason::Answer => ("outside-system", "waiting for the link's lookup".to_owned()),
         WaitReason::Decision(_) => ("decision", "the client claims an unknown lease".to_owned()),
         WaitReason::Partner(Deferral {
-            hold: Hold::Contested,
+            hold: Hold::Contested | Hold::Takeover,
             partner: Some(partner),
             ..
         }) => (

@@ -30,13 +30,13 @@ impl Handler<'_> {
     /// Answers the messages held for this client's lookup.
     pub(crate) fn on_lookup(&mut self, link: LinkId, duid: &[u8]) {
         let client = self.leases.records().client_hash(link, duid);
-        self.answer_waiting(&WaitReason::Lookup(client), Trigger::LookedUp);
+        self.answer_waiting(client, &WaitReason::Lookup(client), Trigger::LookedUp);
     }
 
     /// Answers the messages held for this client's claims (R7).
     pub(crate) fn on_decision(&mut self, link: LinkId, duid: &[u8]) {
         let client = self.leases.records().client_hash(link, duid);
-        self.answer_waiting(&WaitReason::Decision(client), Trigger::Decided);
+        self.answer_waiting(client, &WaitReason::Decision(client), Trigger::Decided);
     }
 
     /// Resumes the messages that waited for these results of lookups.
@@ -93,8 +93,8 @@ impl Handler<'_> {
         self.wake(Wakeup::CaughtUp);
     }
 
-    fn answer_waiting(&mut self, reason: &WaitReason, trigger: Trigger<'_>) {
-        for serial in self.exchange.hold_queue.serials() {
+    fn answer_waiting(&mut self, client: u64, reason: &WaitReason, trigger: Trigger<'_>) {
+        for serial in self.exchange.hold_queue.serials_of_client(client) {
             if let Some(message) = self
                 .exchange
                 .hold_queue

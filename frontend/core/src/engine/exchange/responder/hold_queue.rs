@@ -9,6 +9,7 @@ use crate::engine::packet::Packet;
 use hashbrown::HashMap;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId, PoolId};
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -47,6 +48,14 @@ pub(crate) enum WaitReason {
 }
 
 impl WaitReason {
+    /// The hash of the client whose result is awaited.
+    const fn client(&self) -> Option<u64> {
+        match self {
+            Self::Lookup(client) | Self::Decision(client) => Some(*client),
+            _ => None,
+        }
+    }
+
     const fn timeout(&self) -> Duration {
         match self {
             Self::Partner(deferral) => deferral.hold.duration(),
@@ -165,6 +174,8 @@ pub(crate) struct HoldQueue {
     by_key: HashMap<u64, u64>,
     /// Deadlines and serial numbers of messages with a timeout below [`HOLD_TIMEOUT`].
     due_early: BTreeSet<(LocalTime, u64)>,
+    /// Client hashes and serial numbers of messages that await a result for their client.
+    by_client: BTreeSet<(u64, u64)>,
 }
 
 impl HoldQueue {
@@ -178,6 +189,7 @@ impl HoldQueue {
             waiting_count: 0,
             by_key: HashMap::new(),
             due_early: BTreeSet::new(),
+            by_client: BTreeSet::new(),
         }
     }
 
@@ -234,7 +246,7 @@ impl HoldQueue {
                 origin,
             });
         }
-        self.track_deadline(now, &waiting, self.tail);
+        self.track(now, &waiting, self.tail);
         let slot = &mut self.slots[index];
         slot.bytes.clear();
         slot.bytes.extend_from_slice(packet.bytes);
@@ -253,10 +265,28 @@ impl HoldQueue {
         }
     }
 
-    fn track_deadline(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
+    fn track(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
         if waiting.timeout() < HOLD_TIMEOUT {
             self.due_early.insert((since + waiting.timeout(), serial));
         }
+        if let Some(client) = waiting.client() {
+            self.by_client.insert((client, serial));
+        }
+    }
+
+    fn untrack(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
+        if waiting.timeout() < HOLD_TIMEOUT {
+            self.due_early.remove(&(since + waiting.timeout(), serial));
+        }
+        if let Some(client) = waiting.client() {
+            self.by_client.remove(&(client, serial));
+        }
+    }
+
+    /// The serial numbers of the messages that await a result for this client, oldest first.
+    pub(crate) fn serials_of_client(&self, client: u64) -> SmallVec<[u64; 2]> {
+        let entries = self.by_client.range((client, 0)..=(client, u64::MAX));
+        entries.map(|(_, serial)| *serial).collect()
     }
 
     /// Takes a message whose wait has timed out.
@@ -350,7 +380,7 @@ impl HoldQueue {
             self.recycle(message);
             return;
         }
-        self.track_deadline(message.since, &message.waiting, message.serial);
+        self.track(message.since, &message.waiting, message.serial);
         let slot = &mut self.slots[index];
         (slot.waiting, slot.key, slot.since) = (Some(message.waiting), message.key, message.since);
         (slot.bytes, slot.origin) = (message.bytes, message.origin);
@@ -376,11 +406,9 @@ impl HoldQueue {
     fn clear(&mut self, index: usize) -> Option<WaitReason> {
         let slot = &mut self.slots[index];
         let waiting = slot.waiting.take()?;
-        if let Some(serial) = self.by_key.remove(&slot.key)
-            && waiting.timeout() < HOLD_TIMEOUT
-        {
-            self.due_early
-                .remove(&(slot.since + waiting.timeout(), serial));
+        if let Some(serial) = self.by_key.remove(&slot.key) {
+            let since = slot.since;
+            self.untrack(since, &waiting, serial);
         }
         self.waiting_count -= 1;
         Some(waiting)

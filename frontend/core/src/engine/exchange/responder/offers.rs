@@ -29,7 +29,7 @@ use std::time::Duration;
 ///
 /// Both partners may still assign a lease (R9) if three Requests or Replies in a row are lost, or if the client adds
 /// an IA in a Renew.
-const DEFER_DURATION: Duration = Duration::from_secs(5);
+pub(super) const DEFER_DURATION: Duration = Duration::from_secs(5);
 /// A client sends its Request within this time after the Advertise. Some wait a second for better offers.
 const REQUEST_DELAY_MAX: Duration = Duration::from_secs(3);
 

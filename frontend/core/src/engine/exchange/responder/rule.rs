@@ -3,15 +3,18 @@
 //! **The preferred responder answers immediately. Any other frontend holds the message, and answers only if the
 //! binding is unchanged when the hold ends.**
 //!
+//! Whichever frontend answers, only one of them chooses the client's new leases: see [`partner_assigns`].
+//!
 //! A held message is evaluated again whenever a partner's status changes. A wrong decision can delay a client or give
 //! it a second lease (R9), but cannot assign an address twice.
 
+use super::offers::DEFER_DURATION;
 use super::selection::{Decision, OfferedBy, Selection, decide};
 use crate::codec::{ClientMessage, MessageKind};
 use crate::engine::counters::Cause;
 use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::message::{ias_of, listed_by_ia, listed_prefixes};
-use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases};
+use crate::engine::leases::{CATCH_UP_TIMEOUT, Leases, ServiceStatus};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LinkId, LogIndex};
@@ -27,6 +30,8 @@ pub(crate) enum Hold {
     Standby,
     /// This frontend should answer, but the partner may be answering too, or another relay may bring a better copy.
     Contested,
+    /// This frontend is taking over a client that needs a new lease. The partner's binding update would save a referral.
+    Takeover,
     /// This frontend has been away and has not read the latest binding updates. Ends early once it has.
     CatchUp,
 }
@@ -38,6 +43,8 @@ impl Hold {
             Self::Standby => Duration::from_secs(2),
             // The store forwards an update within tens of milliseconds, even on slow disks.
             Self::Contested => Duration::from_millis(200),
+            // Shorter, to leave time for the referral's commit.
+            Self::Takeover => Duration::from_millis(100),
             Self::CatchUp => CATCH_UP_TIMEOUT,
         }
     }
@@ -102,7 +109,10 @@ impl Rule<'_, '_> {
                 };
             }
             Some(_) if self.selection.is_line_ambiguous => {}
-            Some(held) if held.hold == Hold::Contested && !self.is_unchanged(Some(held)) => {
+            Some(held)
+                if matches!(held.hold, Hold::Contested | Hold::Takeover)
+                    && !self.is_unchanged(Some(held)) =>
+            {
                 return Verdict::Drop;
             }
             _ => {}
@@ -118,7 +128,7 @@ impl Rule<'_, '_> {
         };
         // If the binding has changed already, the partner's answer was lost, and a second one is harmless.
         let is_contested = match hold {
-            Some(Hold::Contested) => !expired,
+            Some(Hold::Contested | Hold::Takeover) => !expired,
             // A held Release does not end fixed leases.
             _ if self.message.kind == MessageKind::Release => false,
             _ if matches!(cause, Cause::Elapsed | Cause::Retransmitted) => self.is_unchanged(held),
@@ -127,10 +137,19 @@ impl Rule<'_, '_> {
         // A copy that can be answered replaces the held one.
         let awaits_other_relay =
             self.selection.is_line_ambiguous && self.assigns() && ended != Some(Hold::Contested);
-        if is_contested && self.receives_updates()
-            || awaits_other_relay && ended != Some(Hold::CatchUp)
-        {
+        if awaits_other_relay && ended != Some(Hold::CatchUp) {
             Verdict::Delay(Hold::Contested, cause)
+        } else if is_contested && self.receives_updates() {
+            let hold = match hold {
+                Some(running @ (Hold::Contested | Hold::Takeover)) => running,
+                _ if self.may_get_two_leases()
+                    && partner_assigns(self.leases, self.selection, self.message.kind) =>
+                {
+                    Hold::Takeover
+                }
+                _ => Hold::Contested,
+            };
+            Verdict::Delay(hold, cause)
         } else if self.leases.session().is_catching_up(self.now)
             && ended != Some(Hold::CatchUp)
             && self.must_catch_up(cause)
@@ -278,5 +297,35 @@ impl Rule<'_, '_> {
                     .session()
                     .cluster_time_at_most(self.now)
                     .is_none()
+    }
+}
+
+/// Whether the partner chooses the new leases, even if this frontend answers. That falls to the owner of the
+/// requested range while it is up, and otherwise to the preferred responder.
+pub(crate) fn partner_assigns(
+    leases: &Leases,
+    selection: &Selection<'_>,
+    kind: MessageKind,
+) -> bool {
+    let can_refer = leases.can_refer();
+
+    match (kind, selection.offered) {
+        (MessageKind::Request, Some(OfferedBy::Me)) => false,
+        (MessageKind::Request, Some(OfferedBy::Partner)) if can_refer => {
+            selection.partner_status.is_live
+        }
+        // Without the store, only a client that keeps trying shows that the owner has failed.
+        (MessageKind::Request, Some(OfferedBy::Partner)) => {
+            selection.partner_status == ServiceStatus::HEALTHY
+                && selection.attempt.waited() < DEFER_DURATION
+        }
+        _ => {
+            can_refer
+                && selection.attempt.is_retransmission(selection.relationship)
+                && matches!(
+                    decide(selection),
+                    Decision::Answer(Cause::Elapsed | Cause::Retransmitted)
+                )
+        }
     }
 }

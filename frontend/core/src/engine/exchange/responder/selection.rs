@@ -318,4 +318,6 @@ pub(crate) struct Claim<'t> {
     pub(crate) cause: Option<Cause>,
     /// The partner should already have answered.
     pub(crate) went_unanswered: bool,
+    /// The partner chooses the client's new leases.
+    pub(crate) partner_assigns: bool,
 }

@@ -2,6 +2,7 @@
 
 use super::fixture::{ADDRESSES, CLIENT, MULTICAST, ip, network, prefix};
 use super::message::{DUID, OTHER_DUID};
+use super::referrals::complete_referrals;
 use super::{Fixture, Msg, relayed};
 use crate::codec::Discard;
 use crate::codec::wire::{msg, opt};
@@ -305,7 +306,10 @@ fn sv_104_sv_105_sv_133_server_duid_is_same_for_all_partners_and_addresses() {
     for me in ["fe-a", "fe-b"] {
         let mut fx = Fixture::with(me, network());
         let request = Msg::request().na(1, &[]).elapsed_ms(600);
-        let reply = fx.send_and_wait(request).expect("a Reply");
+        let reply = fx
+            .send_and_wait(request)
+            .or_else(|| complete_referrals(&mut fx).pop())
+            .expect("a Reply");
         assert_eq!(
             reply.server_id.as_deref(),
             Some(super::fixture::SERVER_DUID),

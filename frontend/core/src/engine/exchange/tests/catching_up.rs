@@ -3,6 +3,7 @@
 use super::fixed::{host, reserve};
 use super::fixture::{ADDRESSES, LAN, SERVER_DUID, network, prefix, validated};
 use super::message::{DUID, relayed};
+use super::referrals::complete_referrals;
 use super::{Fixture, Msg};
 use crate::codec::wire::{msg, opt};
 use leasehold_model::host::{Access, FixedBounds, Host, HostEvent, Reservation};
@@ -221,7 +222,7 @@ fn held_message_is_answered_once_after_link_id_changes() {
         "awaiting a binding update"
     );
     for _ in 0..30 {
-        answers += fx.wait(100).len();
+        answers += fx.wait(100).len() + complete_referrals(&mut fx).len();
     }
     assert_eq!((answers, fx.engine.status(fx.now).held_messages), (1, 0));
 }

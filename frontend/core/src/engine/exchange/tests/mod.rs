@@ -41,6 +41,7 @@ mod properties;
 mod range_wait;
 mod rebind;
 mod reconfigure;
+mod referrals;
 mod register;
 mod relay_access;
 mod relays;

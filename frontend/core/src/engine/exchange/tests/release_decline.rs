@@ -1,6 +1,7 @@
 //! Release and Decline: SV-361, SV-362, SV-371.
 
 use super::message::{DUID, OTHER_DUID};
+use super::referrals::complete_referrals;
 use super::{Fixture, Msg};
 use crate::codec::IaKind;
 use crate::codec::wire::{msg, status};
@@ -172,6 +173,7 @@ fn held_retransmission_of_a_request_does_not_undo_a_later_release() {
         if releases {
             fx.send(Msg::to_server(msg::RELEASE).na(1, &[ADDRESS]));
         }
-        assert_eq!(fx.wait(300).len(), usize::from(!releases));
+        assert!(fx.wait(300).is_empty());
+        assert_eq!(complete_referrals(&mut fx).len(), usize::from(!releases));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::fixture::{ADDRESSES, LAN, network, prefix, validated};
 use super::message::{DUID, OTHER_DUID};
+use super::referrals::complete_referrals;
 use super::{Fixture, Msg};
 use crate::codec::Discard;
 use crate::codec::wire::opt;
@@ -48,21 +49,26 @@ fn fo_206_request_awaits_binding_update_just_after_partner_link_down() {
         if has_answered {
             fx.lease(OFFERED, DUID, 1, LeaseState::Active);
         }
-        assert_eq!(fx.wait(200).len(), usize::from(!has_answered));
+        assert!(fx.wait(100).is_empty());
+        assert_eq!(
+            complete_referrals(&mut fx).len(),
+            usize::from(!has_answered)
+        );
         assert!(fx.wait(2000).is_empty());
     }
 }
 
 #[test]
 fn fo_206_only_one_partner_holds_late_request_on_down_link() {
-    let answers_at_once = |frontend: &str| {
+    let refers_at_once = |frontend: &str| {
         let mut fx = Fixture::with(frontend, network());
         fx.range(ADDRESSES, 8, Some("fe-a"), false);
         fx.report_liveness("fe-a", true, &[LAN], None);
-        fx.send(request().elapsed_ms(1500)).is_some()
+        assert!(fx.send(request().elapsed_ms(1500)).is_none());
+        !complete_referrals(&mut fx).is_empty()
     };
     assert_eq!(
-        (answers_at_once("fe-a"), answers_at_once("fe-b")),
+        (refers_at_once("fe-a"), refers_at_once("fe-b")),
         (false, true)
     );
 }
@@ -82,12 +88,13 @@ fn liveness_report_does_not_extend_binding_update_wait() {
     let mut fx = Fixture::with("fe-b", network());
     fx.range(ADDRESSES, 8, Some("fe-a"), false);
     fx.report_liveness("fe-a", true, &[LAN], None);
-    assert!(fx.send(request()).is_none() && fx.wait(150).is_empty());
+    assert!(fx.send(request()).is_none() && fx.wait(50).is_empty());
     assert!(
         fx.report_liveness("fe-a", true, &[LAN], Some(&[]))
             .is_empty()
     );
-    assert_eq!(fx.wait(50).len(), 1);
+    assert!(fx.wait(50).is_empty());
+    assert_eq!(complete_referrals(&mut fx).len(), 1);
 }
 
 #[test]
@@ -127,11 +134,12 @@ fn fo_206_partly_served_client_is_answered_despite_binding_update() {
 }
 
 #[test]
-fn fo_201_answers_after_200_ms_without_binding_update() {
+fn fo_201_refers_after_100_ms_without_binding_update() {
     let mut fx = Fixture::with("fe-b", network());
     assert!(fx.send(request().elapsed_ms(1500)).is_none());
-    assert!(fx.wait(199).is_empty());
-    let replies = fx.wait(1);
+    assert!(fx.wait(99).is_empty() && complete_referrals(&mut fx).is_empty());
+    assert!(fx.wait(1).is_empty());
+    let replies = complete_referrals(&mut fx);
     assert!(
         prefix("2001:db8:1::1000/118").contains(replies[0].na().one()),
         "from this frontend's range"

@@ -12,6 +12,7 @@
 //! nothing. A denial applies only to the messages waiting for it, because the owner may assign the lease to the
 //! client later. Inquiries share the limits of `adoption`.
 
+use super::referral::Referrals;
 use leasehold_model::session::{Inquiry, ToStore};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{BindingKey, LinkId, Prefix};
@@ -19,7 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a result is awaited, and how long it stays valid. Matches the time for which messages are held.
-const INQUIRY_TTL: Duration = Duration::from_secs(2);
+pub(super) const INQUIRY_TTL: Duration = Duration::from_secs(2);
 
 /// The store drops further unanswered inquiries.
 pub(super) const INQUIRIES_MAX: usize = 256;
@@ -51,6 +52,7 @@ impl InquiryState {
 #[derive(Debug, Default)]
 pub(in crate::engine::leases) struct Inquiries {
     pub(super) by_prefix: BTreeMap<Prefix, InquiryState>,
+    pub(super) referrals: Referrals,
     pub(super) to_send: Vec<ToStore>,
     /// A batch must follow the inquiries, because the store responds only after committing it.
     pub(super) wants_batch: bool,
@@ -70,6 +72,7 @@ impl Inquiries {
     /// Ends a round: moves outgoing messages to `out` and drops expired inquiries.
     pub(in crate::engine::leases) fn drain(&mut self, now: LocalTime, out: &mut Vec<ToStore>) {
         out.append(&mut self.to_send);
+        self.referrals.expire(now);
         self.by_prefix
             .retain(|_, state| state.since + INQUIRY_TTL > now);
     }

@@ -1,10 +1,11 @@
 //! R7: clients' claims to leases that have no record here.
 //!
 //! A claim becomes an `adoption` or an `inquiry`, depending on who owns the range. Both share one rate limit, and a
-//! client is answered once all its claims are decided.
+//! client is answered once all its claims are decided, and any `referral` of a new lease is complete.
 
 mod adoption;
 mod inquiry;
+mod referral;
 mod unknown;
 
 pub(super) use adoption::ClaimedLease;
@@ -19,7 +20,7 @@ use leasehold_model::session::{Inquiry, ToStore};
 use leasehold_proto::lease::LeaseUpdate;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::types::{BindingKey, Epoch, LinkId, Prefix};
+use leasehold_proto::types::{BindingKey, Duid, Epoch, LinkId, Prefix};
 use unknown::UnknownRenewals;
 
 #[derive(Default)]
@@ -160,7 +161,12 @@ impl Claims {
                 format!("checking with the store whether any frontend could have assigned {prefix}")
             }
         });
-        adopted.chain(inquiries).collect()
+        let client = Duid::new(duid).ok();
+        let referred = client
+            .iter()
+            .flat_map(|duid| self.inquiries.referrals.pending(link, duid))
+            .map(|prefix| format!("leaving the new lease to the partner, which owns {prefix}"));
+        adopted.chain(inquiries).chain(referred).collect()
     }
 
     /// Consumes a token if the limits allow another claim.
@@ -195,6 +201,9 @@ impl Claims {
         inquiry: &Inquiry,
         notifications: &mut Vec<Notification>,
     ) {
+        // Older releases answer a referral as an inquiry.
+        self.complete_referral(now, &inquiry.binding, notifications);
+
         let state = self.inquiries.by_prefix.get_mut(&inquiry.prefix);
         let is_pending = |state: &&mut InquiryState| {
             state.binding == inquiry.binding && state.stage == Stage::Pending
@@ -217,19 +226,20 @@ impl Claims {
         }
     }
 
-    /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry or adoption.
+    /// Emits [`Notification::Decided`] unless the client has another outstanding inquiry, adoption or referral.
     fn notify_if_decided(&mut self, binding: &BindingKey, notifications: &mut Vec<Notification>) {
         let (link, duid) = (binding.link, &binding.duid);
-        let is_adopting = self
+        let is_waiting = self
             .adoptions
             .claimed_by(link, duid.as_bytes())
+            .chain(self.inquiries.referrals.pending(link, duid))
             .next()
             .is_some();
         let states = self.inquiries.by_prefix.values_mut();
         let theirs: Vec<&mut InquiryState> = states
             .filter(|state| state.belongs_to(link, duid.as_bytes()))
             .collect();
-        if is_adopting || theirs.iter().any(|state| state.stage == Stage::Pending) {
+        if is_waiting || theirs.iter().any(|state| state.stage == Stage::Pending) {
             return;
         }
         for state in theirs {

@@ -6,6 +6,7 @@
 mod clients;
 mod journal;
 mod receive;
+mod referrals;
 mod send;
 
 use super::api::{IaRef, Owner};

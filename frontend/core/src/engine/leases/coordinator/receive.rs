@@ -106,6 +106,14 @@ impl Leases {
                 self.session.stop_gathering();
                 self.answer_inquiry(now, inquiry);
             }
+            FromStore::Referral(referral) if referral.is_complete => {
+                self.claims
+                    .complete_referral(now, &referral.inquiry.binding, notifications);
+            }
+            FromStore::Referral(referral) => {
+                self.session.stop_gathering();
+                self.answer_referral(now, referral);
+            }
             FromStore::Denied(inquiry) => self.claims.apply_denial(now, &inquiry, notifications),
         }
         if self.session.is_loaded() {
@@ -249,10 +257,12 @@ impl Leases {
             return;
         }
         let mut needs_ack = false;
+        let mut has_outcome = false;
         for event in &entry.events {
             match event {
                 StoreEvent::Batch(outcome) => {
-                    self.apply_outcome(now, entry.index, outcome, notifications)
+                    self.apply_outcome(now, entry.index, outcome, notifications);
+                    has_outcome = true;
                 }
                 StoreEvent::Lease(lease) => {
                     needs_ack |= lease.state.awaits_freeing();
@@ -263,6 +273,8 @@ impl Leases {
                     }
                     if lease.state == LeaseState::Active {
                         self.claims.resolve_inquiry(lease.prefix, notifications);
+                        self.claims
+                            .resolve_referral(&lease.binding, lease.prefix, notifications);
                     }
                 }
                 StoreEvent::Forgotten(lease) => {
@@ -323,6 +335,10 @@ impl Leases {
             .mark_entry_read(self.table.dirty_mut(), entry, needs_ack);
         self.session
             .check_session_over(now, self.is_fully_synced(), notifications);
+
+        if has_outcome {
+            self.answer_postponed_referrals(now);
+        }
     }
 
     fn apply_network(

@@ -115,6 +115,21 @@ impl Ranges {
         }
     }
 
+    /// Another frontend's highest open range in a pool.
+    pub(super) fn last_open_of(&self, frontend: &FrontendId, pool: PoolId) -> Option<RangeId> {
+        let first = RangeId { pool, index: 0 };
+        let last = RangeId {
+            pool,
+            index: u64::MAX,
+        };
+        self.infos
+            .range(first..=last)
+            .rfind(|(_, info)| {
+                info.frontend.as_ref() == Some(frontend) && info.is_owned_by(info.owner)
+            })
+            .map(|(range, _)| *range)
+    }
+
     /// Applies a new configuration of this frontend's pools.
     pub(super) fn configure<'a>(
         &mut self,
