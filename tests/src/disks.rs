@@ -29,6 +29,10 @@ for folder; do
 done
 cat /proc/sys/kernel/random/uuid >"$1.boot" && mount --bind "$1.boot" /proc/sys/kernel/random/boot_id
 "#;
+/// Hides the real machine's adapters and UUID.
+const HARDWARE: &str = r#"
+mount -t tmpfs none /sys/class && mkdir -p /sys/class/dmi/id && echo "$1" >/sys/class/dmi/id/product_uuid
+"#;
 const FILLER: &str = "filler";
 
 /// One disk per directory. If a disk may be frozen, drop this before the processes that use it.
@@ -158,6 +162,21 @@ impl Disks {
         Ok(())
     }
 
+    /// Sets the machine's UUID for the processes that start from now on.
+    ///
+    /// # Errors
+    ///
+    /// If nothing can be mounted below `/sys`.
+    pub fn set_hardware(&self, uuid: &str) -> Result<()> {
+        let enter = self.enter();
+        let status = Command::new(&enter[0])
+            .args(&enter[1..])
+            .args(["sh", "-c", HARDWARE, "sh", uuid])
+            .status()?;
+        ensure!(status.success(), "cannot set the hardware: {status}");
+        Ok(())
+    }
+
     fn fsfreeze(&self, flag: &str, dir: &Path) -> Result<()> {
         let status = Command::new("fsfreeze")
             .arg(flag)
@@ -172,7 +191,8 @@ impl Disks {
     }
 
     /// The path by which a process outside the namespace reaches a disk.
-    pub(crate) fn host_path(&self, dir: &Path) -> PathBuf {
+    #[must_use]
+    pub fn host_path(&self, dir: &Path) -> PathBuf {
         let mut path = OsString::from(format!("/proc/{}/root", self.keeper.id()));
         path.push(dir);
         path.into()

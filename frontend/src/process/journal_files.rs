@@ -19,6 +19,7 @@ use leasehold_proto::time::LocalTime;
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::geteuid;
 
+use super::hardware;
 use super::host_lock::is_on_network;
 use super::lock_path::this_user;
 use crate::io::{Waker, clock};
@@ -89,14 +90,16 @@ impl JournalFiles {
             );
             working_set = Some(bytes);
         }
-        engine.open_journal(
-            host,
-            leases::JournalFiles {
-                journal: &journal_bytes,
-                marker: &marker_bytes,
-                working_set: working_set.as_deref(),
-            },
-        );
+
+        let files = leases::JournalFiles {
+            journal: &journal_bytes,
+            marker: &marker_bytes,
+            working_set: working_set.as_deref(),
+            hardware: &hardware::identify(),
+        };
+        log_hardware(&files, &host);
+        engine.open_journal(host, files);
+
         Ok(Self {
             path,
             journal,
@@ -235,6 +238,33 @@ impl Syncer {
             .name("working-set".to_owned())
             .spawn(run)?;
         Ok(Self { writes, synced })
+    }
+}
+
+fn log_hardware(files: &leases::JournalFiles<'_>, host: &HostProof) {
+    let hardware = files.hardware;
+    if hardware.system_id.is_empty() && hardware.adapters.is_empty() {
+        tracing::info!(
+            event = "hardware_identity",
+            "this machine has no hardware identity; set `working_set = false` if its disk may be copied"
+        );
+    } else {
+        tracing::info!(
+            event = "hardware_identity",
+            system_id = hardware.system_id,
+            adapters = hardware.adapters.join(","),
+            "the journal and the working set are tied to this machine"
+        );
+    }
+
+    if files.has_foreign(host) {
+        // Log reference: The journal or working set was written on other hardware, so the disk may be a copy. The
+        // previous session's ranges stay closed, as if its disk were lost. Make sure that the original machine has
+        // stopped.
+        tracing::warn!(
+            event = "hardware_changed",
+            "ignoring a journal or working set from other hardware; the previous session's ranges stay closed"
+        );
     }
 }
 

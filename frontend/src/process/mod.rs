@@ -12,6 +12,7 @@ mod config;
 mod error;
 mod handle;
 mod handler;
+mod hardware;
 mod health;
 pub mod host_lock;
 mod journal_files;

@@ -4,6 +4,7 @@ use leasehold_frontend_core::engine::leases::{JournalFiles, JournalWrite, Workin
 use leasehold_frontend_core::engine::{Engine, ReplySink};
 use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
+use leasehold_proto::v1::Hardware;
 use std::time::Duration;
 
 /// How often the kernel writes the journal back.
@@ -36,6 +37,8 @@ pub struct Disk {
     pub durable: Files,
     /// Kept in the machine's memory.
     pub marker: Vec<u8>,
+    /// The machine that the disk is in.
+    pub hardware: Hardware,
     host: HostProof,
     /// The version of the working set that is being synced, and since when.
     syncing: Option<(LocalTime, WorkingSetWrite)>,
@@ -50,6 +53,10 @@ impl Disk {
             cached: Files::default(),
             durable: Files::default(),
             marker: Vec::new(),
+            hardware: Hardware {
+                system_id: machine.to_string(),
+                adapters: Vec::new(),
+            },
             host: HostProof {
                 boot_id: [machine; 16],
                 lock_id: [machine; 16],
@@ -68,6 +75,7 @@ impl Disk {
             journal: &self.cached.journal,
             marker: &self.marker,
             working_set: Some(&self.cached.working_set),
+            hardware: &self.hardware,
         };
         engine.open_journal(self.host, files);
     }

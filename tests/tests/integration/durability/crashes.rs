@@ -95,6 +95,7 @@ impl Site {
 
     fn mount_disks(&mut self) {
         let disks = Disks::mount(&self.disk_dirs()).unwrap();
+        disks.set_hardware("original").unwrap();
         let enter = disks.enter().join(" ".as_ref());
         wrap_processes(&mut self.cluster, &enter.to_string_lossy());
         for name in self.frontends {
@@ -343,6 +344,10 @@ fn power_cut(frontends: &'static [&'static str]) {
     site.cluster.kill(STORE).unwrap();
     site.kill_frontends();
     site.cut_power();
+    assert!(
+        site.log(LONE[0]).contains("original"),
+        "no hardware identity"
+    );
     site.measure("power cut", MOST);
 }
 
@@ -455,4 +460,42 @@ fn r12_full_disk_does_not_stop_service_or_leave_an_incomplete_journal() {
     );
     site.kill_frontends();
     expect_no_duplicate(site);
+}
+
+#[test]
+#[ignore = "suite: failures"]
+fn r12_copy_of_the_disk_on_other_hardware_assigns_nothing_twice() {
+    let mut site = Site::start(LONE, true);
+    let state = site.disks.as_ref().unwrap().host_path(&site.disk_dirs()[1]);
+    let files = ["lock", "lock.journal", "lock.working-set"]
+        .map(|suffix| state.join(format!("fe-a.{suffix}")));
+
+    // The copy is taken with every lease reported, and is as new as the store expects.
+    std::thread::sleep(Duration::from_secs(4));
+    site.cluster.kill(STORE).unwrap();
+    let copies = files.each_ref().map(|file| fs::read(file).unwrap());
+
+    // The store never hears from the original again, but its clients keep their leases.
+    site.add_clients(10);
+    site.kill_frontends();
+
+    site.cut_power();
+    for (file, copy) in files.iter().zip(copies) {
+        fs::write(file, copy).unwrap();
+    }
+    site.disks
+        .as_ref()
+        .unwrap()
+        .set_hardware("replica")
+        .unwrap();
+    site.restart();
+    assert_eq!(site.uncommitted(), 30);
+
+    let groups = [SMALL, PREFIX_LINK].map(|link| site.clients.arrive(link, FREE + WAVE));
+    site.clients.run_until(PATIENCE, |_| false);
+    assert_eq!(site.clients.duplicates, []);
+    for group in &groups {
+        assert!(site.clients.addresses(group).iter().flatten().count() > WAVE);
+    }
+    assert!(site.log(LONE[0]).contains("hardware_changed"));
 }

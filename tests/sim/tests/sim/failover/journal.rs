@@ -530,3 +530,55 @@ fn r4_small_clock_step_during_an_outage_only_shortens_autonomy() {
     pair.step_clock(A, secs(121));
     assert!(serve(&mut pair, 1, 1).is_empty());
 }
+
+#[test]
+fn r12_copied_disk_causes_duplicates_only_with_the_same_hardware_identity() {
+    for is_same_hardware in [false, true] {
+        let mut pair = site(64, &[A]);
+        let mut copy = disk(&mut pair, A).clone();
+        pair.cut(A);
+        let holders = serve(&mut pair, 1, 10);
+        assert_eq!(holders.len(), 10);
+
+        // The store cannot tell this from an original that stays cut off.
+        pair.crash(A);
+        copy.lose_power();
+        if !is_same_hardware {
+            copy.hardware.system_id = "replica".to_owned();
+        }
+        *disk(&mut pair, A) = copy;
+        restart(&mut pair, A);
+
+        let assigned = leases(&serve(&mut pair, 1000, 64));
+        assert!(!assigned.is_empty());
+        assert_eq!(assigned.is_disjoint(&leases(&holders)), !is_same_hardware);
+    }
+}
+
+#[test]
+fn r12_sealed_journal_is_refused_after_a_boot_on_other_hardware() {
+    for (written_on, reboots, is_accepted) in [
+        ("this", true, true),
+        ("", true, true),
+        ("other", false, true),
+        ("other", true, false),
+    ] {
+        let mut pair = site(64, &[A]);
+        pair.crash(A);
+        disk(&mut pair, A).hardware.system_id = written_on.to_owned();
+        restart(&mut pair, A);
+        pair.advance(secs(3));
+
+        pair.set_store_up(false);
+        let lease = serve(&mut pair, 1, 1)[0].lease().unwrap();
+        pair.terminate(A);
+        if reboots {
+            disk(&mut pair, A).lose_power();
+        }
+        disk(&mut pair, A).hardware.system_id = "this".to_owned();
+        restart(&mut pair, A);
+
+        assert_eq!(pair.lease(lease).is_some(), is_accepted, "{written_on}");
+        assert_eq!(closed_ranges(&pair) == 0, is_accepted, "{written_on}");
+    }
+}

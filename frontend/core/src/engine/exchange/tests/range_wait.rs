@@ -76,6 +76,7 @@ fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set
             journal: &[],
             marker: &[],
             working_set: Some(&[]),
+            hardware: &Default::default(),
         },
     );
     let address = fx

@@ -55,6 +55,7 @@ impl Leases {
         self.working_ranges.get_mut().next_write(
             now,
             self.session.author()?,
+            &self.journal.hardware,
             self.session.decided_before(),
         )
     }
@@ -63,6 +64,7 @@ impl Leases {
     pub(crate) fn working_set_synced(&mut self, now: LocalTime, version: u64) -> Vec<PoolId> {
         let pools = self.working_ranges.get_mut().on_synced(now, version);
         self.answer_postponed_inquiries(now);
+        self.answer_postponed_referrals(now);
         pools
     }
 

@@ -147,7 +147,7 @@ pub(super) fn parse(bytes: &[u8]) -> Option<File<'_>> {
     })
 }
 
-fn split_record(bytes: &[u8]) -> Option<(Record<'_>, &[u8])> {
+pub(super) fn split_record(bytes: &[u8]) -> Option<(Record<'_>, &[u8])> {
     let (&[tag, len @ ..], rest) = bytes.split_first_chunk::<5>()?;
     let tag = Tag::ALL.into_iter().find(|known| *known as u8 == tag)?;
     let (body, rest) = rest.split_at_checked(usize::try_from(u32::from_le_bytes(len)).ok()?)?;

@@ -5,6 +5,7 @@
 //! ranges that may have unreported new leases, and is synced. This module decides what is written; the shell writes it.
 
 mod format;
+mod hardware;
 mod records;
 mod recovered;
 mod working_set;
@@ -19,6 +20,7 @@ use leasehold_model::session::{FileAuthor, HostProof, Predecessor, SessionBatch}
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
+use leasehold_proto::v1::Hardware;
 use recovered::{Recovered, read_working_set};
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +44,21 @@ pub struct JournalFiles<'b> {
     pub marker: &'b [u8],
     /// `None` if no working set is kept.
     pub working_set: Option<&'b [u8]>,
+    /// The machine that reads them.
+    pub hardware: &'b Hardware,
+}
+
+impl JournalFiles<'_> {
+    /// Whether a file is ignored because it comes from other hardware.
+    #[must_use]
+    pub fn has_foreign(&self, host: &HostProof) -> bool {
+        self.is_foreign(self.journal, host)
+            || self.is_foreign(self.working_set.unwrap_or_default(), host)
+    }
+
+    fn is_foreign(&self, file: &[u8], host: &HostProof) -> bool {
+        hardware::is_foreign(file, host, self.hardware)
+    }
 }
 
 /// A change to the journal file.
@@ -92,13 +109,17 @@ pub(super) struct Journal {
     if_failed: Option<(FileAuthor, UpdateSeq)>,
     recovered: Option<Recovered>,
     buffer: Vec<u8>,
+    pub(super) hardware: Hardware,
 }
 
 impl Journal {
     /// Reads the files of earlier processes, and returns what Hello reports about them.
     pub(super) fn open(&mut self, host: &HostProof, files: JournalFiles<'_>) -> Predecessor {
         self.contents = Contents::Nothing(LocalTime::ZERO);
-        if let Some((recovered, tail)) = Recovered::read(files.journal)
+        self.hardware.clone_from(files.hardware);
+
+        if !files.is_foreign(files.journal, host)
+            && let Some((recovered, tail)) = Recovered::read(files.journal)
             && recovered.summary.is_final(host)
             && (recovered.summary.is_sealed
                 || files.marker.is_empty()
@@ -118,7 +139,11 @@ impl Journal {
                 .recovered
                 .as_ref()
                 .map(|recovered| Box::new(recovered.summary.clone())),
-            working_set: files.working_set.and_then(read_working_set).map(Box::new),
+            working_set: files
+                .working_set
+                .filter(|file| !files.is_foreign(file, host))
+                .and_then(read_working_set)
+                .map(Box::new),
         }
     }
 
@@ -173,7 +198,7 @@ impl Journal {
                 tail,
             } if *known == author => {
                 if tail.offset > REWRITE_LEN.max(LEN_PER_UPDATE * count as u64) && may_rewrite {
-                    unreported.encode_all(author, &mut self.buffer);
+                    unreported.encode_all(author, &self.hardware, &mut self.buffer);
                     return Some(self.finish(author, unreported.session, Tail::default(), false));
                 }
                 unreported.encode_changes(*last_batch, &mut self.buffer);
@@ -183,7 +208,7 @@ impl Journal {
                 Some(self.finish(author, unreported.session, tail.clone(), false))
             }
             Contents::Nothing(_) | Contents::Complete { .. } => {
-                unreported.encode_all(author, &mut self.buffer);
+                unreported.encode_all(author, &self.hardware, &mut self.buffer);
                 Some(self.finish(author, unreported.session, Tail::default(), false))
             }
         }
@@ -196,7 +221,7 @@ impl Journal {
             (Contents::Disabled, _) => None,
             _ if is_closed => Some(self.erase(LocalTime::NEVER)),
             (_, Some(author)) => {
-                unreported.encode_all(author, &mut self.buffer);
+                unreported.encode_all(author, &self.hardware, &mut self.buffer);
                 Some(self.finish(author, unreported.session, Tail::default(), true))
             }
             // This process never reached the store, so the journal of an earlier one must outlast a reboot.

@@ -1,6 +1,7 @@
 //! Encodes a session's unreported updates as journal records.
 
 use super::format::{Tag, push_message, push_record};
+use super::hardware::stamp;
 use crate::engine::leases::fixed::Fixed;
 use crate::engine::leases::session::Session;
 use crate::engine::leases::table::LeaseTable;
@@ -25,7 +26,7 @@ impl Unreported<'_> {
     }
 
     /// Encodes a whole journal.
-    pub(super) fn encode_all(self, author: FileAuthor, out: &mut Vec<u8>) {
+    pub(super) fn encode_all(self, author: FileAuthor, hardware: &v1::Hardware, out: &mut Vec<u8>) {
         let last_batch = self.session.last_answered();
         let summary = JournalSummary {
             author,
@@ -33,7 +34,10 @@ impl Unreported<'_> {
             nonces: Vec::new(),
             is_sealed: false,
         };
-        push_message(out, Tag::Journal, &v1::JournalSummary::from(&summary));
+        let mut header = v1::JournalSummary::from(&summary);
+        stamp(&mut header.author, hardware);
+        push_message(out, Tag::Journal, &header);
+
         self.encode_batches(last_batch, out);
         let records = self.table.records();
         for record in self

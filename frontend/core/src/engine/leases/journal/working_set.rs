@@ -6,6 +6,7 @@
 //! number. A range leaves when it is idle and its new leases are reported.
 
 use super::format::{Tag, Tail, push_message};
+use super::hardware::stamp;
 use leasehold_model::pool::Pool;
 use leasehold_model::session::{FileAuthor, WorkingSet};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -177,6 +178,7 @@ impl WorkingRanges {
         &mut self,
         now: LocalTime,
         author: FileAuthor,
+        hardware: &v1::Hardware,
         decided_before: u64,
     ) -> Option<WorkingSetWrite> {
         if !self.is_enabled || self.synced < self.written {
@@ -203,7 +205,9 @@ impl WorkingRanges {
                 version: self.written,
                 ranges: self.members.keys().copied().collect(),
             };
-            push_message(&mut bytes, Tag::WorkingSet, &v1::WorkingSet::from(&set));
+            let mut record = v1::WorkingSet::from(&set);
+            stamp(&mut record.author, hardware);
+            push_message(&mut bytes, Tag::WorkingSet, &record);
         }
         Tail::default().finish(&mut bytes, false);
         Some(WorkingSetWrite {
