@@ -361,3 +361,19 @@ fn a_restored_cluster_learns_which_line_has_claimed_a_reservation() {
     assert_ne!(boot_at(&mut pair, B, &mut twin(2, "p1")), reserved());
     assert_eq!(boot_at(&mut pair, B, &mut router(2, "p1")), reserved());
 }
+
+#[test]
+fn an_ended_lease_behind_one_redundant_relay_does_not_hide_the_current_one() {
+    let mut network = network(0, 256);
+    network.links[0].identify_by = "interface_id".into();
+    network.links[0].rapid_commit = true;
+    let mut pair = Pair::serving(network, &BOTH);
+    let (mut first, _) = first_subscriber(&mut pair, false);
+    release(&mut pair, &mut first);
+    let current = boot(&mut pair, &mut twin(2, "p1"));
+
+    let mut next = router(3, "p1");
+    next.relays.push(Relay::new(2, "p1"));
+    next.rapid_commit = true;
+    assert_eq!(boot(&mut pair, &mut next), current);
+}

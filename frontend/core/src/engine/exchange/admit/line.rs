@@ -162,10 +162,24 @@ pub(crate) fn is_ambiguous(
     if let Some(host) = host.filter(|host| !host.fixed.is_empty())
         && let Some(setting) = link.line_setting_of(host)
     {
-        return setting.is_per_relay()
-            && host.fixed.iter().any(|prefix| {
-                match_holder(leases, link, sender, host, *prefix) == LineMatch::Other
-            });
+        let is_behind_other_relay = |prefix: &Prefix| {
+            match_holder(leases, link, sender, host, *prefix) == LineMatch::Other
+                && has_value_of_holder(leases, &setting, sender, *prefix) == Some(true)
+        };
+        return setting.is_per_relay() && host.fixed.iter().any(is_behind_other_relay);
     }
     line.is_some_and(|line| line.is_ambiguous)
+}
+
+fn has_value_of_holder(
+    leases: &Leases,
+    setting: &IdentifyBy,
+    sender: Sender<'_, '_>,
+    prefix: Prefix,
+) -> Option<bool> {
+    let holder = leases
+        .fixed()
+        .line_of(leases.records().reservation(prefix)?)?;
+    let Identity { duid, relay } = holder.identity();
+    Some(setting.line_of_lease(relay, duid)?.value == of_sender(setting, sender)?.value)
 }

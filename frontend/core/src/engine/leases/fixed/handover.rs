@@ -39,6 +39,9 @@ impl Fixed {
             if let Some(promise) = promise {
                 reservation.lease = Some(Arc::new(promised(promise)));
             }
+            if is_held_on_other_link(table, reservation) {
+                reservation.access = Access::Nobody;
+            }
             let is_proven = reservation.confirmation.is_confirmed()
                 && self.may_assign(session, table, now, reservation);
             let lease = reservation
@@ -105,6 +108,18 @@ impl Fixed {
             && self.extended_from(session, now).is_some_and(is_in_bounds)
             && is_served
     }
+}
+
+/// Whether a reservation is moving away from its holder's link. The restored cluster would assume the host's link.
+fn is_held_on_other_link(table: &LeaseTable, reservation: &Reservation) -> bool {
+    let (Some(holder), Some(key)) = (&reservation.holder, &reservation.host) else {
+        return false;
+    };
+    let link = table
+        .network()
+        .network()
+        .and_then(|network| network.link_named(key.link()));
+    link.is_some_and(|link| link.id != holder.binding.link)
 }
 
 fn promised(update: &LeaseUpdate) -> Lease {

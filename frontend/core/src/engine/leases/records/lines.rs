@@ -77,12 +77,19 @@ impl Lines {
         found
     }
 
-    fn has_value(&self, value: u64) -> bool {
-        let next = self
+    /// Whether a line with the same value has records behind another relay.
+    fn has_namesake(&self, line: &ClientLine) -> bool {
+        let first = LineKey {
+            value: line.value,
+            scope: 0,
+        };
+        let keys = self
             .records
-            .range((LineKey { value, scope: 0 }, 0)..)
-            .next();
-        next.is_some_and(|(key, _)| key.value == value)
+            .range((first, 0)..)
+            .map(|(key, _)| key)
+            .take_while(|key| key.value == line.value);
+        keys.take(RECORDS_MAX)
+            .any(|key| !line.scopes.contains(&key.scope))
     }
 }
 
@@ -214,7 +221,12 @@ impl Records {
             predecessors: Default::default(),
             is_ambiguous: false,
         };
-        line.is_ambiguous = self.lines.of(&line).is_empty() && self.lines.has_value(value);
+
+        // An earlier router's ended lease says nothing: the line's current one may be recorded behind the other relay.
+        let is_known = self.on_line(&line).any(|record| {
+            record.state() == LeaseState::Active || record.binding.duid.as_bytes() == duid
+        });
+        line.is_ambiguous = !is_known && self.lines.has_namesake(&line);
         line
     }
 

@@ -230,6 +230,12 @@ impl HostMerge<'_> {
         record.allow(old.access.clone(), cluster.applied);
         if cluster.format >= FORMAT_SUBSCRIBERS && !keeps_holder {
             record.shared.holder.clone_from(&old.holder);
+            // This cluster may number its links differently.
+            if let Some(holder) = &mut record.shared.holder
+                && record.link != ANY_LINK
+            {
+                Arc::make_mut(holder).binding.link = record.link;
+            }
         }
         let lease = old
             .lease
