@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{NETWORK, TIMEOUT, binary};
+use leasehold_tests::cluster::{NETWORK, TIMEOUT, binary, servers};
+use leasehold_tests::dhcp::Relay;
 use leasehold_tests::dhcp::kind::{RENEW, REQUEST, SOLICIT};
 use serde_json::json;
 
@@ -282,6 +283,59 @@ fn a_refused_router_does_not_cost_the_line_its_answer() {
         Router::new(3).on_line("port-1").bound(cluster).prefix(),
         FIRST
     );
+}
+
+#[test]
+#[ignore = "suite: system"]
+fn a_slowly_refused_router_does_not_get_the_answer_of_its_line() {
+    let (Site { cluster, .. }, system) =
+        &mut start("timeout = '30s'", "identify_by = 'interface_id'");
+    system.set("port-1", 200, json!({ "prefixes": [FIRST] }));
+    let mut first = Router::new(1).on_line("port-1").bound(cluster);
+
+    let mut second = Router::new(2).on_line("port-1").behind(1, 2);
+    system.set(&second.duid(), 403, "");
+    system.state().delay = Duration::from_secs(3);
+
+    // One socket for all transmissions, so that a late response is noticed too.
+    let relay = Relay::on_loopback(&servers(cluster)).unwrap();
+    for seconds in 0..6 {
+        assert!(
+            !second.send_through(&relay, SOLICIT),
+            "answered after {seconds} s"
+        );
+    }
+    assert_eq!(system.state().last["duid"], second.duid());
+
+    first.repeat(cluster, RENEW, |router| router.prefix() == FIRST);
+}
+
+#[test]
+#[ignore = "suite: system"]
+fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
+    const RESERVED: &str = "2001:db8:bb00::/56";
+    let (Site { cluster, .. }, system) = &mut start("", "identify_by = 'interface_id'");
+    system.set("2001:db8:1::2", 200, json!({ "prefixes": [FIRST] }));
+    system.set("2001:db8:1::3", 200, json!({ "prefixes": [SECOND] }));
+    system.set("port-5", 200, "{}");
+
+    // Frontends get events in order, so they have this before the answers below.
+    let add = format!("hosts add flat-5 --link lan --interface-id port-5 --prefix {RESERVED}");
+    admin_json(cluster, &Vec::from_iter(add.split(' ')));
+
+    let mut connect = |number, port, relay, peer| {
+        Router::new(number)
+            .on_line(port)
+            .behind(relay, peer)
+            .bound(cluster)
+            .prefix()
+    };
+    assert_eq!(connect(1, "port-1", 2, 0x12), FIRST);
+    assert_eq!(connect(1, "port-1", 3, 0x13), SECOND);
+
+    // A reservation names no relay, so the first line to ask gets it.
+    assert_eq!(connect(5, "port-5", 2, 0x52), RESERVED);
+    assert_ne!(connect(5, "port-5", 3, 0x53), RESERVED);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A relayed client that asks for an address and a prefix.
 
+use std::net::Ipv6Addr;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use leasehold_load::local::LocalCluster;
@@ -27,6 +28,8 @@ pub(super) struct Router {
     /// The last byte of its MAC address, which its DUID contains.
     number: u8,
     pub(super) line: Option<&'static str>,
+    /// Replaces the default link-address and link-local address.
+    level: Option<Level>,
     pub(super) extra_options: Vec<u8>,
     /// The last Advertise or Reply.
     last: Option<Parsed>,
@@ -44,6 +47,15 @@ impl Router {
     pub(super) fn on_line(self, interface_id: &'static str) -> Self {
         Self {
             line: Some(interface_id),
+            ..self
+        }
+    }
+
+    /// Uses the link-address `2001:db8:1::RELAY` and the link-local address `fe80::PEER`.
+    pub(super) fn behind(self, relay: u16, peer: u32) -> Self {
+        let link = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, relay);
+        Self {
+            level: Some(Level::new(link, peer)),
             ..self
         }
     }
@@ -74,6 +86,11 @@ impl Router {
 
     /// Sends one message to every frontend. Returns whether it was answered within a second.
     pub(super) fn send(&mut self, cluster: &LocalCluster, kind: u8) -> bool {
+        let relay = Relay::on_loopback(&servers(cluster)).expect("a free port");
+        self.send_through(&relay, kind)
+    }
+
+    pub(super) fn send_through(&mut self, relay: &Relay, kind: u8) -> bool {
         let mut message = Message::new(kind, TRANSACTIONS.fetch_add(1, Ordering::Relaxed))
             .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, self.number])
             .oro(&[17, 23, 24, 41, 59, 65000])
@@ -88,11 +105,13 @@ impl Router {
         }
         let held = |ia| last.map(|last| last.assigned_to(ia, 1)).unwrap_or_default();
         let message = message.na(1, &held(code::IA_NA)).pd(1, &held(code::IA_PD));
-        let mut level = Level::on("2001:db8:1::1");
+        let mut level = self
+            .level
+            .clone()
+            .unwrap_or_else(|| Level::on("2001:db8:1::1"));
         if let Some(line) = self.line {
             level = level.option(code::INTERFACE_ID, line);
         }
-        let relay = Relay::on_loopback(&servers(cluster)).unwrap();
         let Some(response) = relay.exchange(&level, &message).unwrap() else {
             return false;
         };

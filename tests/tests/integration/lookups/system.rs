@@ -1,20 +1,20 @@
 //! An outside system that answers lookups over HTTP.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
+use leasehold_tests::lookup::{LookupServer, Response};
 use serde_json::Value;
 
 use crate::site::append_config;
 
 #[derive(Default)]
 pub(super) struct State {
-    /// The status and body for each DUID or Interface-Id.
+    /// The status and body for each DUID, Interface-Id or link-address.
     answers: BTreeMap<String, (u16, String)>,
     /// Whether other clients get `{}` instead of 404.
     pub(super) accepts_all: bool,
@@ -28,7 +28,8 @@ pub(super) struct State {
 
 pub(super) struct System {
     port: u16,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
+    _server: LookupServer,
 }
 
 pub(super) fn write_secret(cluster: &LocalCluster, file: &str, secret: &str) {
@@ -40,18 +41,16 @@ pub(super) fn write_secret(cluster: &LocalCluster, file: &str, secret: &str) {
 impl System {
     pub(super) fn start() -> Arc<Self> {
         let listener = TcpListener::bind("[::1]:0").unwrap();
-        let system = Arc::new(Self {
-            port: listener.local_addr().unwrap().port(),
-            state: Mutex::default(),
-        });
-        let shared = Arc::clone(&system);
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten().map(BufReader::new) {
-                let shared = Arc::clone(&shared);
-                std::thread::spawn(move || while shared.serve(&mut stream).is_some() {});
-            }
-        });
-        system
+        let port = listener.local_addr().expect("a bound socket").port();
+        let state = Arc::default();
+        let shared = Arc::clone(&state);
+        let server = LookupServer::start(listener, move |request| respond(&shared, request));
+
+        Arc::new(Self {
+            port,
+            state,
+            _server: server.expect("a free file descriptor"),
+        })
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -79,39 +78,26 @@ impl System {
             append_config(cluster, name, &table);
         }
     }
+}
 
-    fn serve(&self, stream: &mut BufReader<TcpStream>) -> Option<()> {
-        let head = Vec::from_iter(
-            stream
-                .by_ref()
-                .lines()
-                .map_while(Result::ok)
-                .take_while(|l| !l.is_empty()),
-        );
-        let header = |name: &str| head.iter().find_map(|line| line.strip_prefix(name));
-        let mut body = vec![0; header("content-length: ")?.parse().ok()?];
-        stream.read_exact(&mut body).ok()?;
-        header("webhook-signature: v1,")?;
-        let request: Value = serde_json::from_slice(&body).ok()?;
-        let ((status, body), delay) = {
-            let mut state = self.state();
-            if state.is_down {
-                return None;
-            }
-            let known = ["duid", "interface_id"]
-                .iter()
-                .find_map(|key| state.answers.get(request[key].as_str()?));
-            let answer = known
-                .cloned()
-                .unwrap_or((if state.accepts_all { 200 } else { 404 }, "{}".to_owned()));
-            (state.requests, state.last) = (state.requests + 1, request);
-            (answer, state.delay)
-        };
-        std::thread::sleep(delay);
-        let response = format!(
-            "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}",
-            body.len()
-        );
-        stream.get_mut().write_all(response.as_bytes()).ok()
+fn respond(state: &Mutex<State>, request: Value) -> Response {
+    let mut state = state.lock().ok()?;
+    if state.is_down {
+        return None;
     }
+
+    let known = ["duid", "interface_id", "link_address"]
+        .iter()
+        .find_map(|key| state.answers.get(request[key].as_str()?));
+    let answer = known
+        .cloned()
+        .unwrap_or((if state.accepts_all { 200 } else { 404 }, "{}".to_owned()));
+    state.requests += 1;
+    state.last = request;
+
+    let delay = state.delay;
+    drop(state);
+    std::thread::sleep(delay);
+
+    Some(answer)
 }
