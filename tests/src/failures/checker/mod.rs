@@ -4,8 +4,11 @@
 //! a zero lifetime, on expiry, on the client's Release or Decline, or when the client renews another lease instead
 //! (R9). A Reply counts even if it may have been lost, so the checker is stricter than any client. Only Replies to a
 //! client that has just sent a Release or Decline are ignored.
+//!
+//! If a relay names the line, all routers on that line are one client, whatever their DUIDs.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
@@ -18,6 +21,7 @@ use leasehold_proto::time::{Lifetime, LocalTime};
 use leasehold_proto::types::Prefix;
 
 use super::assignments::Assignments;
+use crate::dhcp::{Parsed, code};
 use crate::netns::Datagram;
 
 /// At most this many findings are kept as text; further ones are only counted.
@@ -61,8 +65,42 @@ pub struct NewPromise {
     pub is_reused: bool,
 }
 
+/// Who a client really is, independently of how the servers identify it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Subscriber {
+    Duid(Vec<u8>),
+    /// A link-address and an Interface-Id.
+    Line(Ipv6Addr, Vec<u8>),
+}
+
+impl Subscriber {
+    fn of(datagram: &Datagram<'_>, duid: &[u8]) -> Self {
+        Self::line(datagram.payload).unwrap_or_else(|| Self::Duid(duid.to_vec()))
+    }
+
+    fn line(payload: &[u8]) -> Option<Self> {
+        let level = Parsed::new(payload).ok()?.levels.pop()?;
+        let port = level
+            .options
+            .into_iter()
+            .find(|option| option.code == code::INTERFACE_ID)?;
+        Some(Self::Line(level.link, port.data))
+    }
+}
+
+impl fmt::Display for Subscriber {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Duid(duid) => out.write_str(&hex(duid)),
+            Self::Line(relay, port) => write!(out, "{} of {relay}", port.escape_ascii()),
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Client {
+    /// On a line, that of the router that last got a lease.
+    duid: Vec<u8>,
     number: ClientNumber,
     transaction: Option<TransactionId>,
     waiting: BTreeMap<WaitKind, Duration>,
@@ -80,7 +118,7 @@ pub struct Withdrawal {
 
 #[derive(Debug, Default)]
 pub struct TrafficChecker {
-    clients: BTreeMap<Vec<u8>, Client>,
+    clients: BTreeMap<Subscriber, Client>,
     assignments: Assignments,
     waits: Vec<Wait>,
     new_promises: Vec<NewPromise>,
@@ -101,7 +139,7 @@ impl TrafficChecker {
             && datagram.payload.first() != Some(&msg::RELAY_REPLY)
         {
             match decode(datagram.payload) {
-                Ok(decoded) => self.on_client_message(datagram.at, &decoded.message),
+                Ok(decoded) => self.on_client_message(datagram, &decoded.message),
                 Err(_) => self.unreadable += 1,
             }
         } else if datagram.source.1 == SERVER_PORT {
@@ -112,17 +150,18 @@ impl TrafficChecker {
                 _ => Ok(datagram.payload),
             };
             match inner.and_then(ServerMessage::decode) {
-                Ok(message) => self.on_server_message(datagram.at, datagram.source.0, &message),
+                Ok(message) => self.on_server_message(datagram, &message),
                 Err(_) => self.unreadable += 1,
             }
         }
     }
 
-    fn on_client_message(&mut self, at: Duration, message: &ClientMessage<'_>) {
+    fn on_client_message(&mut self, datagram: &Datagram<'_>, message: &ClientMessage<'_>) {
+        let at = datagram.at;
         let Some(duid) = message.client_id else {
             return;
         };
-        let client = client(&mut self.clients, duid);
+        let client = client(&mut self.clients, &Subscriber::of(datagram, duid), duid);
         if client.transaction.replace(message.transaction_id) == Some(message.transaction_id) {
             self.retransmissions.push(at);
         }
@@ -162,7 +201,9 @@ impl TrafficChecker {
         }
     }
 
-    fn on_server_message(&mut self, at: Duration, from: Ipv6Addr, message: &ServerMessage<'_>) {
+    fn on_server_message(&mut self, datagram: &Datagram<'_>, message: &ServerMessage<'_>) {
+        let at = datagram.at;
+        let from = datagram.source.0;
         if message.kind != ServerMessageKind::Reply {
             return;
         }
@@ -170,11 +211,12 @@ impl TrafficChecker {
         let Some(duid) = message.client_id else {
             return;
         };
+        let subscriber = Subscriber::of(datagram, duid);
         let Client {
             number,
             has_left: false,
             ..
-        } = *client(&mut self.clients, duid)
+        } = *client(&mut self.clients, &subscriber, duid)
         else {
             return;
         };
@@ -199,7 +241,8 @@ impl TrafficChecker {
                 .remaining
                 .extend(self.assignments.held_by(local(at), number));
         }
-        if promised && let Some(client) = self.clients.get_mut(duid) {
+        if promised && let Some(client) = self.clients.get_mut(&subscriber) {
+            client.duid = duid.to_vec();
             for (kind, since) in std::mem::take(&mut client.waiting) {
                 self.waits.push(Wait {
                     duid: duid.to_vec(),
@@ -251,21 +294,27 @@ impl TrafficChecker {
         }
         if let Some(double) = self.assignments.promise(now, number, lease, valid) {
             self.duplicates += 1;
-            let owner = self
-                .clients
-                .iter()
-                .find(|(_, client)| client.number == double.owner);
-            let owner = owner.map(|(duid, _)| hex(duid)).unwrap_or_default();
+            let recipient = self.name_of(number);
+            let owner = self.name_of(double.owner);
             let left = double.held_until.saturating_since(now).as_secs_f64();
             self.add_example(|| {
                 format!(
-                    "{lease} promised to {} while {owner} holds {} for {left:.1} s",
-                    hex(duid),
+                    "{lease} promised to {recipient} while {owner} holds {} for {left:.1} s",
                     double.held
                 )
             });
         }
         true
+    }
+
+    fn name_of(&self, number: ClientNumber) -> String {
+        let found = self
+            .clients
+            .iter()
+            .find(|(_, client)| client.number == number);
+        found
+            .map(|(subscriber, _)| subscriber.to_string())
+            .unwrap_or_default()
     }
 
     fn add_example(&mut self, describe: impl FnOnce() -> String) {
@@ -325,11 +374,11 @@ impl TrafficChecker {
     /// The leases held at this time, with their clients' DUIDs in hex.
     #[must_use]
     pub fn held(&self, at: Duration) -> BTreeMap<Prefix, String> {
-        let held = self.clients.iter().flat_map(|(duid, client)| {
+        let held = self.clients.values().flat_map(|client| {
             self.assignments
                 .held_by(local(at), client.number)
                 .into_iter()
-                .map(|lease| (lease, hex(duid)))
+                .map(|lease| (lease, hex(&client.duid)))
         });
         held.collect()
     }
@@ -341,9 +390,9 @@ impl TrafficChecker {
             .iter()
             .filter(move |wait| wait.until >= Some(start))
             .cloned();
-        let open = self.clients.iter().flat_map(|(duid, client)| {
+        let open = self.clients.values().flat_map(|client| {
             client.waiting.iter().map(|(kind, since)| Wait {
-                duid: duid.clone(),
+                duid: client.duid.clone(),
                 kind: *kind,
                 since: *since,
                 until: None,
@@ -360,9 +409,14 @@ impl TrafficChecker {
     }
 }
 
-fn client<'a>(clients: &'a mut BTreeMap<Vec<u8>, Client>, duid: &[u8]) -> &'a mut Client {
+fn client<'a>(
+    clients: &'a mut BTreeMap<Subscriber, Client>,
+    subscriber: &Subscriber,
+    duid: &[u8],
+) -> &'a mut Client {
     let number = ClientNumber::try_from(clients.len()).unwrap_or(ClientNumber::MAX);
-    clients.entry(duid.to_vec()).or_insert_with(|| Client {
+    clients.entry(subscriber.clone()).or_insert_with(|| Client {
+        duid: duid.to_vec(),
         number,
         transaction: None,
         waiting: BTreeMap::new(),

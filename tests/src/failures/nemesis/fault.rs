@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use rand::Rng;
 
 use super::network::{Edit, HOSTS, reservable};
-use super::visitors::{VISITORS, duid};
+use super::visitors::VISITORS;
 use super::{FRONTENDS, RECOVERY_TIMEOUT, STORES, Trial, wall_clock};
 use crate::interop::{Deployment, name_of};
 use crate::netns::{Node, wait_until};
@@ -219,19 +219,24 @@ impl Fault {
                 Ok(())
             }
             Self::Reserved(first) => {
-                // The network file's hosts use the even-numbered visitors.
-                let row = |n: u16| {
-                    format!(
-                        "store-{n},{},{}\n",
-                        duid(((first + u32::from(18 * n)) % VISITORS) | 1),
-                        reservable(HOSTS + n)
-                    )
-                };
+                let mut csv = String::new();
+                for n in 0..HOSTS {
+                    // The network file's hosts use the even-numbered visitors.
+                    let visitor = ((first + u32::from(18 * n)) % VISITORS) | 1;
+                    let (keys, values): (Vec<_>, Vec<_>) = trial
+                        .network
+                        .provider
+                        .host_keys(visitor)
+                        .into_iter()
+                        .unzip();
+                    if n == 0 {
+                        csv += &format!("name,{},addresses\n", keys.join(","));
+                    }
+                    csv += &format!("store-{n},{},{}\n", values.join(","), reservable(HOSTS + n));
+                }
+
                 let file = lab.dir().join("hosts.csv");
-                std::fs::write(
-                    &file,
-                    "name,duid,addresses\n".to_owned() + &(0..HOSTS).map(row).collect::<String>(),
-                )?;
+                std::fs::write(&file, csv)?;
                 let _refused = cluster.admin(&["hosts", "import", &file.to_string_lossy()]);
                 Ok(())
             }

@@ -3,11 +3,13 @@
 //! A *trial* runs one cluster in its own lab, with the clients of a [`Site`] and `visitors`, for several rounds. Each
 //! round injects one to three concurrent faults for a few seconds and then reverts them. The store must then respond,
 //! and its state is compared with the captured Replies. The seed determines the faults but not their exact timing,
-//! since the processes are real. In the last round, a `disaster` also destroys store data.
+//! since the processes are real. In the last round, a `disaster` also destroys store data. The seed also
+//! selects the `provider` features of the visitors' link.
 
 mod disaster;
 mod fault;
 mod network;
+mod provider;
 mod verdict;
 mod visitors;
 mod wall_clock;
@@ -24,10 +26,12 @@ use rand::{Rng as _, SeedableRng as _};
 use super::site::{Site, Workload, is_generated, now, setup};
 use crate::disasters::Disaster;
 use crate::disks::Disks;
-use crate::interop::{Deployment, Setup};
+use crate::interop::{Deployment, ExtraConfig, Setup};
+use crate::lookup::LookupServer;
 use crate::netns::{Lab, Node, Side, wait_until};
 use fault::Fault;
 use network::RandomNetwork;
+use provider::Provider;
 use verdict::Round;
 use visitors::Visitors;
 
@@ -99,6 +103,7 @@ struct Trial<'lab> {
     network: RandomNetwork,
     /// The network's version when the round began.
     version: u64,
+    _lookup_servers: Vec<LookupServer>,
 }
 
 /// Runs one trial and adds its statistics to `tally`.
@@ -108,9 +113,13 @@ struct Trial<'lab> {
 /// If an address was assigned twice, a lease was lost, the faults do not explain a wait or a second lease, or the
 /// cluster does not recover.
 pub fn run_trial(lab: &Lab, seed: u64, rounds: u64, tally: &mut Tally) -> Result<()> {
+    // A separate generator keeps a seed's faults independent of the list of features.
+    let provider = Provider::draw(&mut SmallRng::seed_from_u64(!seed));
+    println!("seed {seed}: {provider:?}");
+
     let mut rng = SmallRng::seed_from_u64(seed);
-    let mut trial = Trial::start(lab, RandomNetwork::draw(&mut rng))?;
-    let visitors = Visitors::start(lab, seed)?;
+    let mut trial = Trial::start(lab, RandomNetwork::draw(&mut rng, provider))?;
+    let visitors = Visitors::start(lab, seed, provider)?;
     let mut is_degraded = false;
     for round in 0..rounds {
         let disaster =
@@ -173,11 +182,22 @@ impl<'lab> Trial<'lab> {
             };
             wrappers.push((node, [disk, wall_clock::wrapper(lab, node)?].concat()));
         }
+
+        let (lookup_servers, store) = if network.provider.has_lookup {
+            provider::start_lookup(lab)?
+        } else {
+            Default::default()
+        };
+
         let site = Site::start(
             lab,
             Setup {
                 wrappers,
                 network: Some(network.text()),
+                extra: ExtraConfig {
+                    store,
+                    ..ExtraConfig::default()
+                },
                 ..setup()
             },
             WORKLOAD,
@@ -188,6 +208,7 @@ impl<'lab> Trial<'lab> {
             site,
             network,
             version: 0,
+            _lookup_servers: lookup_servers,
         })
     }
 

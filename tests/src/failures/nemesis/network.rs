@@ -6,27 +6,35 @@ use std::net::Ipv6Addr;
 use leasehold_proto::types::Prefix;
 use rand::Rng;
 
-use super::visitors::duid;
+use super::provider::Provider;
 
 /// The network file has this many hosts, and the store up to as many.
 pub(super) const HOSTS: u16 = 8;
+/// The lookup gives this many lines a fixed address.
+pub(super) const ANSWERS: u16 = 30;
 
 /// The address reserved for a host. Even-numbered ones are inside the visitors' pool.
 pub(super) fn reservable(host: u16) -> Prefix {
     Prefix::address(Ipv6Addr::new(0x2001, 0xdb8, 2, 0, 1, 0, host % 2, 3 * host).to_bits())
 }
 
+/// The address in one of the lookup's answers. All are outside the pools.
+pub(super) fn answered(answer: u16) -> Prefix {
+    reservable(2 * (HOSTS + answer) + 1)
+}
+
 pub(super) fn is_outside_pools(lease: Prefix) -> bool {
-    (0..HOSTS).any(|n| reservable(2 * n + 1) == lease)
+    (0..HOSTS + ANSWERS).any(|n| reservable(2 * n + 1) == lease)
 }
 
 pub(super) fn is_reservable(lease: Prefix) -> bool {
-    (0..2 * HOSTS).any(|host| reservable(host) == lease)
+    (0..2 * HOSTS).any(|host| reservable(host) == lease) || is_outside_pools(lease)
 }
 
 /// A randomly chosen configuration, including later edits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RandomNetwork {
+    pub(super) provider: Provider,
     is_balanced: bool,
     /// Prefix lengths of the pools on the link `lan`.
     address_bits: u8,
@@ -62,8 +70,9 @@ impl Edit {
 }
 
 impl RandomNetwork {
-    pub(super) fn draw(rng: &mut impl Rng) -> Self {
+    pub(super) fn draw(rng: &mut impl Rng, provider: Provider) -> Self {
         Self {
+            provider,
             is_balanced: rng.random(),
             address_bits: if rng.random() { 96 } else { 113 },
             prefix_bits: 44,
@@ -117,20 +126,21 @@ impl RandomNetwork {
             2 * autonomy_secs
         );
         let host = |n: u16| {
-            let (duid, address) = (
-                duid(u32::from(18 * n)),
-                reservable((n + self.edits) % HOSTS),
-            );
-            format!(
-                "[[host]]\nname = \"file-{n}\"\nduid = \"{duid}\"\naddresses = [\"{address}\"]\n"
-            )
+            let address = reservable((n + self.edits) % HOSTS);
+            let mut table = format!("[[host]]\nname = \"file-{n}\"\naddresses = [\"{address}\"]\n");
+            for (key, value) in self.provider.host_keys(u32::from(18 * n)) {
+                table += &format!("{key} = \"{value}\"\n");
+            }
+            table
         };
+        let link_keys = self.provider.link_keys();
         let hosts: String = (0..HOSTS).map(host).collect();
         format!(
             r#"
 timing = {{ flight = "{flight_secs}s" }}
 lifetimes = {{ preferred = "16s", valid = "120s" }}
-link = [{{ name = "lan", prefixes = ["2001:db8:1::/64"] }}, {{ name = "far", prefixes = ["2001:db8:2::/64"] }}]
+link = [{{ name = "lan", prefixes = ["2001:db8:1::/64"] }}, {{ name = "far", prefixes = ["2001:db8:2::/64"]{link_keys} }}]
+class = [{{ name = "guests" }}]
 
 [[relationship]]
 name = "pair"

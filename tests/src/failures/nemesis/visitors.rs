@@ -20,11 +20,12 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::network::is_reservable;
-use crate::dhcp::{Level, Message, Relay, kind};
+use super::provider::{Provider, level, router_at};
+use crate::dhcp::{Message, Relay, kind};
 use crate::netns::{Lab, Side};
 
 /// Embedded in their DUIDs to distinguish them from other generated clients.
-const RUN: u32 = 3;
+pub(super) const RUN: u32 = 3;
 /// They arrive round-robin, so each returns every 30 seconds.
 pub(super) const VISITORS: u32 = 150;
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(200);
@@ -35,7 +36,7 @@ const BEHAVIOUR: Behaviour = Behaviour {
     renew_after: None,
 };
 
-/// A visitor's DUID in hex.
+/// The DUID of a visitor's first router in hex, unless that has the factory DUID.
 pub(super) fn duid(visitor: u32) -> String {
     crate::failures::checker::hex(ClientDuid::new(RUN, visitor).as_bytes())
 }
@@ -48,10 +49,11 @@ pub(super) struct Visitors {
 }
 
 impl Visitors {
-    pub(super) fn start(lab: &Lab, seed: u64) -> Result<Self> {
+    pub(super) fn start(lab: &Lab, seed: u64, provider: Provider) -> Result<Self> {
         let mut link = Link {
             relay: Relay::in_lab(lab, Ipv6Addr::UNSPECIFIED, &[Side::A, Side::B])?,
-            link_address: lab.relay_link_address(),
+            provider,
+            routers: (0..VISITORS).collect(),
             visits: BTreeMap::new(),
             skipped: Arc::default(),
         };
@@ -93,11 +95,16 @@ struct Visit {
     until: LocalTime,
     /// The type of its final message, or `None` to leave silently.
     last_message: Option<u8>,
+    /// The router is unplugged at the end, and a new one takes over while its lease lasts.
+    is_replaced: bool,
 }
 
 struct Link {
     relay: Relay,
-    link_address: Ipv6Addr,
+    provider: Provider,
+    /// The current router of each visitor.
+    routers: Vec<u32>,
+    /// By router.
     visits: BTreeMap<u32, Visit>,
     skipped: Arc<AtomicU64>,
 }
@@ -109,34 +116,50 @@ impl Link {
         while !stopping.load(Ordering::Relaxed) {
             if now() >= next_at {
                 (number, next_at) = ((number + 1) % VISITORS, next_at + ARRIVAL_INTERVAL);
-                let mut client =
-                    Client::new(ClientDuid::new(RUN, number), 1, &BEHAVIOUR, rng.random());
-                client.start(now());
-                let until = now() + Duration::from_millis(rng.random_range(100..6000));
-                let last_message = match rng.random_range(0..8) {
-                    0 => None,
-                    1 => Some(kind::DECLINE),
-                    _ => Some(kind::RELEASE),
-                };
-                self.visits.insert(
-                    number,
-                    Visit {
-                        client,
-                        until,
-                        last_message,
-                    },
-                );
+                self.arrive(self.routers[number as usize], &mut rng);
             }
-            self.visits.retain(|_, visit| visit.advance());
+
+            let ended = Vec::from_iter(self.visits.extract_if(.., |_, visit| !visit.advance()));
+            for (router, visit) in ended {
+                if visit.is_replaced {
+                    self.arrive(router + VISITORS, &mut rng);
+                }
+            }
+
             self.send()?;
             self.receive()?;
         }
         Ok(())
     }
 
+    fn arrive(&mut self, router: u32, rng: &mut SmallRng) {
+        let mut client = Client::new(self.provider.duid_of(router), 1, &BEHAVIOUR, rng.random());
+        client.start(now());
+
+        let until = now() + Duration::from_millis(rng.random_range(100..6000));
+        let is_replaced = self.provider.replaces_routers && rng.random_ratio(1, 8);
+        let last_message = match rng.random_range(0..8) {
+            _ if is_replaced => None,
+            0 => None,
+            1 => Some(kind::DECLINE),
+            _ => Some(kind::RELEASE),
+        };
+
+        self.routers[(router % VISITORS) as usize] = router;
+        self.visits.insert(
+            router,
+            Visit {
+                client,
+                until,
+                last_message,
+                is_replaced,
+            },
+        );
+    }
+
     fn send(&mut self) -> Result<()> {
         let mut inner = Vec::new();
-        for (number, visit) in &mut self.visits {
+        for (router, visit) in &mut self.visits {
             visit.client.poll(
                 now(),
                 &BEHAVIOUR,
@@ -149,10 +172,8 @@ impl Link {
             if let (kind::RELEASE, Some(last)) = (*kind, visit.last_message) {
                 *kind = last;
             }
-            self.relay.forward(
-                &Level::new(self.link_address, *number + 1),
-                &Message::from_bytes(&inner),
-            )?;
+            self.relay
+                .forward(&level(*router), &Message::from_bytes(&inner))?;
         }
         Ok(())
     }
@@ -163,9 +184,7 @@ impl Link {
         };
         let answer = ServerMessage::decode(&response.bytes);
         let answer = answer.map_err(|why| anyhow!("a visitor cannot read its answer: {why:?}"))?;
-        let number = answer
-            .client_id
-            .and_then(|duid| ClientDuid::client_of(RUN, duid));
+        let number = response.peer().and_then(router_at);
         if let Some(visit) = number.and_then(|number| self.visits.get_mut(&number))
             && let phase = visit.client.phase()
             && let ResponseOutcome::Invalid(fault) =
@@ -186,7 +205,7 @@ impl Link {
                 .map(|lease| Prefix::address(lease.bits))
                 .collect();
             println!(
-                "    visitor {number:?}, {phase:?}, got {assigned:?} but a listed lease was omitted"
+                "    router {number:?}, {phase:?}, got {assigned:?} but a listed lease was omitted"
             );
             let is_explained = phase == Phase::Rebinding || assigned.into_iter().any(is_reservable);
             self.skipped
