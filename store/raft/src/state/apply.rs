@@ -8,6 +8,7 @@
 //! install that snapshot, the old state is reloaded from the state database.
 
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
@@ -173,9 +174,13 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
                     (ApplyResponse::default(), Rows::default())
                 }
                 EntryPayload::Normal(payload) => {
-                    let applied = self
-                        .replica
-                        .apply(id.index, id.leader_id.term, &payload.0)?;
+                    // openraft reports an error of this task, but not a panic. The node would stay up and apply nothing.
+                    let apply = AssertUnwindSafe(|| {
+                        self.replica.apply(id.index, id.leader_id.term, &payload.0)
+                    });
+                    let applied = catch_unwind(apply).map_err(|_| {
+                        io::Error::other(format!("applying log entry {} panicked", id.index))
+                    })??;
                     (applied.outcome, applied.rows)
                 }
             };

@@ -185,6 +185,12 @@ async fn run_scenario(names: &[&str], scenario: impl AsyncFn(&mut Cluster, Strin
         let mut cluster = Cluster::start_steady(names).await;
         cluster.propose(0).await;
         cluster.converged(1).await;
+        // A node remembers a removal only if it has recorded the member before, which takes it up to 100 ms.
+        for name in names {
+            let roster = cluster.config(name).data_dir.join("members.json");
+            until("the members are recorded", || roster.exists()).await;
+        }
+
         let leader = cluster.leader().await;
         let result = scenario(&mut cluster, leader).await;
         cluster.stop().await;
