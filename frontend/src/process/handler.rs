@@ -33,7 +33,7 @@ use super::shed::ShedReporter;
 use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
 use super::unanswered::Unanswered;
-use crate::io::clock::{ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
+use crate::io::clock::{self, ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::link_layer::LinkLayerResolver;
 use crate::io::{
     InterfaceTable, Outbox, PacketCounts, PacketHandler, PacketStats, Received, ReplyPath,
@@ -260,14 +260,17 @@ impl EngineHandler {
         }
     }
 
-    /// Applies a bounded number of messages from the session.
-    fn receive_from_store(&mut self, now: LocalTime, out: &mut Outbox) {
+    /// Applies a bounded number of messages from the session. Returns the time at which the last one was applied.
+    fn receive_from_store(&mut self, mut now: LocalTime, out: &mut Outbox) -> LocalTime {
         let mut budget = RECORDS_PER_TICK;
         while budget > 0 {
             let Ok(event) = self.parts.from_session.try_recv() else {
                 self.more_from_session = false;
-                return;
+                return now;
             };
+
+            // The message may be newer than the round. With the round's time, its timestamp would suggest a stalled clock.
+            now = clock::now();
             match event {
                 FromSession::Connected(connection) => {
                     if self.connection.replace(connection).is_some() {
@@ -310,6 +313,7 @@ impl EngineHandler {
             }
         }
         self.more_from_session = true;
+        now
     }
 
     /// Drops any connection. The session task then reconnects.
@@ -510,7 +514,7 @@ impl PacketHandler for EngineHandler {
                 .engine
                 .handle(now, &message.packet(), &mut Sink(out));
         }
-        self.receive_from_store(now, out);
+        let now = self.receive_from_store(now, out);
         if let Some(version) = self
             .parts
             .journal
