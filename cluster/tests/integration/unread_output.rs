@@ -68,6 +68,7 @@ impl Drop for ChildGuard {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn sigpipe_ends_commands_but_not_nodes() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options {

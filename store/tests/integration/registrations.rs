@@ -34,6 +34,7 @@ async fn listed(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "suite: system"]
 async fn sv_381_registrations_are_streamed_loaded_listed_and_persisted() {
     let mut cluster = Cluster::start(None).await;
     let mut wire = network();

@@ -91,6 +91,7 @@ async fn restart(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "suite: system"]
 async fn search_follows_every_kind_of_record() {
     let mut cluster = Cluster::start(None).await;
     cluster.keeps_history = true;

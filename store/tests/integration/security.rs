@@ -175,6 +175,7 @@ async fn failure(node: &StoreHandle) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "suite: system"]
 async fn misconfigured_nodes_are_refused_with_a_reason() {
     let ca = TestCa::new();
     let as_frontend = ca.issue("berlin", Role::Frontend, "s9");

@@ -9,6 +9,7 @@ use leasehold_proto_grpc::identity::Role;
 use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "suite: system"]
 async fn fo_302_fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
     let mut cluster = Cluster::start(Some(TestCa::new())).await;
     assert_eq!(cluster.apply_network(network()).await, 1);
@@ -122,6 +123,7 @@ async fn fo_302_fo_902_fo_909_nothing_acknowledged_is_lost_when_leaders_die() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[ignore = "suite: system"]
 async fn fo_905_leader_without_quorum_disconnects_its_frontends() {
     let mut cluster = Cluster::start(None).await;
     cluster.apply_network(network()).await;

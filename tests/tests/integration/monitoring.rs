@@ -88,6 +88,7 @@ fn sec_02_check_warns_of_a_link_at_its_limit_until_that_is_raised() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documented() {
     let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
     let stores = STORES.map(|name| add_metrics(&cluster, name));

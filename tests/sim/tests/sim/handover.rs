@@ -587,6 +587,7 @@ fn check_sabotage(mechanism: Mechanism, has_duplicate: impl Fn() -> bool) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn r11_a_pool_with_shorter_lifetimes_waits_for_the_leases_of_the_former_one() {
     check_sabotage(Mechanism::FormerUses, || {
         let mut file = network(4, 0);

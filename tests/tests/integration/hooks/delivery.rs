@@ -212,6 +212,7 @@ fn latency_with_and_without_a_hook() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn failing_hooks_are_bounded_reported_and_kept_until_removed() {
     let ((mut cluster, _dir), endpoint) = (lay_out(1, &["fe-a"]), Endpoint::start());
     let add = |name, status, keys| {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::site::{Client, Response, Site};
 
 #[test]
+#[ignore = "suite: system"]
 fn the_network_is_managed_over_http() {
     let mut site = Site::start();
     let (admin, viewer) = (site.client("admin"), site.client("viewer"));

@@ -74,6 +74,7 @@ fn fo_409_fo_904_disconnected_frontend_keeps_serving_with_shrinking_lifetimes() 
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_410_infinite_lifetime_is_assigned_once_acknowledged() {
     let mut wire = network(16, 0);
     wire.pools[0].valid_lifetime_secs = u32::MAX;

@@ -168,6 +168,7 @@ fn fo_910_message_received_by_both_partners_is_answered_once() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_910_no_pattern_of_lost_datagrams_gives_a_client_two_leases() {
     // Eight datagrams cover a Request to both partners, its Replies and two retransmissions.
     for losses in 0..1 << 8 {

@@ -38,6 +38,7 @@ fn served_by_secondary(pair: &mut Pair) -> (Client, Prefix) {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn sv_363_released_or_expired_prefix_is_returned_from_every_range() {
     // Every pause up to the one after which the lease is free, and an expiry.
     for pause in (0..12).map(|steps| STEP * steps).chain([secs(60), LONG]) {

@@ -94,6 +94,7 @@ fn fo_910_retransmitted_request_gets_one_lease() {
 }
 
 #[test]
+#[ignore = "suite: system"]
 fn fo_910_request_gets_one_lease_whichever_datagrams_are_lost() {
     for losses in 0..128 {
         let mut pair = hot_standby();

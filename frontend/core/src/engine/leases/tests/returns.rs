@@ -257,7 +257,8 @@ proptest! {
     /// A partner randomly takes and returns some of 16 ranges. Once activity stops, this frontend's requests and
     /// returns must stop too, and no request may follow a return.
     #[test]
-    fn fo_605_requests_and_returns_do_not_oscillate(
+    #[ignore = "suite: system"]
+fn fo_605_requests_and_returns_do_not_oscillate(
         steps in proptest::collection::vec((0u8..8, 0u64..8000), 0..60)
     ) {
         let mut fx = Fixture::new();
