@@ -337,7 +337,7 @@ impl Fixture {
                 | ToStore::Heartbeat(_)
                 | ToStore::Trace(_)
                 | ToStore::Inquire(_)
-| ToStore::Referral(_)
+                | ToStore::Referral(_)
                 | ToStore::HostQueries(_)
                 | ToStore::HostRequest { .. }
                 | ToStore::Denied(_) => {}
@@ -368,7 +368,8 @@ impl Fixture {
             let stamp = self.cluster_now();
             self.event(StoreEvent::Batch(BatchOutcome {
                 sequence,
-                unseen: Default::default(), decides_lines: true,
+                unseen: Default::default(),
+                decides_lines: true,
                 stamp,
                 extended,
                 refused,
