@@ -92,17 +92,18 @@ impl World {
         self.fronts[slot].session = Epoch::NONE;
     }
 
-    /// Drops the ranges of pools that this frontend does not serve, since it assigns nothing from them.
+    /// Drops the ranges outside the pools that this frontend serves, since it assigns nothing from them.
     fn prune_claims(&mut self, slot: usize, network: &Network) {
         let front = &mut self.fronts[slot];
         let id = &front.id;
-        front.claims.ranges.retain(|range, _| {
-            network.pool(range.pool).is_some_and(|p| {
-                network
-                    .relationships
-                    .iter()
-                    .any(|r| r.id == p.relationship && r.has_partner(id))
-            })
+        front.claims.ranges.retain(|range, (first, _)| {
+            let Some(pool) = network.pool(range.pool) else {
+                return false;
+            };
+            let mut relationships = network.relationships.iter();
+            let is_served = relationships.any(|r| r.id == pool.relationship && r.has_partner(id));
+
+            is_served && *first <= pool.geometry.last_bits()
         });
     }
 

@@ -20,6 +20,8 @@ pub(in crate::sim) enum AccessChange {
     Random {
         seed: u64,
     },
+    /// From now on the inventory is imported regularly, which repairs the imports that were lost.
+    Import,
     /// A router that kept running beside its replacement is switched off.
     Retire {
         router: usize,
@@ -47,6 +49,10 @@ impl World {
     pub(in crate::sim) fn change_access(&mut self, change: AccessChange) {
         match change {
             AccessChange::Random { seed } => self.draw_change(&mut SmallRng::seed_from_u64(seed)),
+            AccessChange::Import => {
+                self.sync_inventory();
+                self.after(secs(120), Event::Script(Step::Access(change)));
+            }
             AccessChange::Retire { router, releases } => {
                 if releases
                     && self.subscribers.plugged.contains_key(&router)

@@ -181,6 +181,7 @@ impl Plan {
             // Some changes come within seconds of each other.
             at += rng.random_range(0..gap * 2) >> [0, 0, 4][rng.random_range(0..3)];
         }
+        self.script.push((at, Step::Access(AccessChange::Import)));
     }
 
     fn draw_slowness(&mut self, rng: &mut SmallRng) {
