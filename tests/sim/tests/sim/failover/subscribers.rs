@@ -377,3 +377,39 @@ fn an_ended_lease_behind_one_redundant_relay_does_not_hide_the_current_one() {
     next.rapid_commit = true;
     assert_eq!(boot(&mut pair, &mut next), current);
 }
+
+#[test]
+fn an_address_behind_one_redundant_relay_does_not_hide_the_prefix_behind_the_other() {
+    let mut network = network(256, 256);
+    network.links[0].identify_by = "interface_id".into();
+    network.links[0].rapid_commit = true;
+    let mut pair = Pair::serving(network, &BOTH);
+    let mut first = Client::new(2);
+    first.relays.push(Relay::new(1, "p1"));
+    boot(&mut pair, &mut first);
+    let current = boot(&mut pair, &mut twin(2, "p1"));
+
+    let mut next = router(3, "p1");
+    next.relays.push(Relay::new(2, "p1"));
+    next.rapid_commit = true;
+    assert_eq!(boot(&mut pair, &mut next), current);
+}
+
+#[test]
+fn a_new_router_with_two_replies_keeps_the_prefix_of_its_line() {
+    let mut pair = site();
+    pair.cut(A);
+    let mut first = router(1, "p1");
+    let prefix = boot_at(&mut pair, B, &mut first);
+    let mut next = router(2, "p1");
+    assert_ne!(boot_at(&mut pair, A, &mut next), prefix);
+
+    // The router accepts the other partner's Reply, which the store does not hear of.
+    pair.cut(B);
+    assert_eq!(boot_at(&mut pair, B, &mut next), prefix);
+    pair.crash(B);
+    pair.heal(A);
+    pair.advance(secs(5));
+
+    assert_renews(&mut pair, &mut next);
+}

@@ -47,10 +47,11 @@ pub(crate) fn find_leases(
         duid,
         relay: Some(relay),
     };
-    let is_listed = |prefix| {
+    let is_listed = |iaid, prefix| {
         message
             .ias
             .iter()
+            .filter(|ia| Iaid(ia.iaid) == iaid)
             .flat_map(listed_prefixes)
             .any(|listed| listed == prefix)
     };

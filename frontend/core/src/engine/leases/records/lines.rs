@@ -77,19 +77,18 @@ impl Lines {
         found
     }
 
-    /// Whether a line with the same value has records behind another relay.
-    fn has_namesake(&self, line: &ClientLine) -> bool {
+    /// The records of lines with the same value behind other relays.
+    fn of_namesakes(&self, line: &ClientLine) -> impl Iterator<Item = u32> {
         let first = LineKey {
             value: line.value,
             scope: 0,
         };
-        let keys = self
-            .records
+        self.records
             .range((first, 0)..)
-            .map(|(key, _)| key)
-            .take_while(|key| key.value == line.value);
-        keys.take(RECORDS_MAX)
-            .any(|key| !line.scopes.contains(&key.scope))
+            .take_while(|(key, _)| key.value == line.value)
+            .take(RECORDS_MAX)
+            .filter(|(key, _)| !line.scopes.contains(&key.scope))
+            .map(|(_, at)| *at)
     }
 }
 
@@ -197,21 +196,12 @@ impl Records {
                 .lines
                 .key_of(at)
                 .filter(|key| key.value == value && key.scope != scope)
-                && let Some(record) = self.slab.get(at)
+                && self
+                    .slab
+                    .get(at)
+                    .is_some_and(|record| is_of_router(record, router))
             {
-                let is_same_router = |relay: RelayData<'_>| {
-                    router.is_same_router(Identity {
-                        duid,
-                        relay: Some(relay),
-                    })
-                };
-                if record
-                    .extra()
-                    .and_then(|extra| extra.with_relay(is_same_router))
-                    == Some(true)
-                {
-                    recorded_scope = key.scope;
-                }
+                recorded_scope = key.scope;
             }
         }
         let scopes = [scope, recorded_scope, ANY_SCOPE];
@@ -222,21 +212,51 @@ impl Records {
             is_ambiguous: false,
         };
 
-        // An earlier router's ended lease says nothing: the line's current one may be recorded behind the other relay.
-        let is_known = self.on_line(&line).any(|record| {
-            record.state() == LeaseState::Active || record.binding.duid.as_bytes() == duid
-        });
-        line.is_ambiguous = !is_known && self.lines.has_namesake(&line);
+        line.is_ambiguous = self.is_ambiguous(&line, router, ias);
         line
     }
 
-    /// Chooses, for each IA without an active lease, the binding on its line whose leases it takes over.
+    /// Whether a redundant relay's copy of the message might find a lease that this copy does not. A line's prefix and
+    /// address can be recorded behind different relays, and then the prefix decides.
+    fn is_ambiguous(
+        &self,
+        line: &ClientLine,
+        router: Identity<'_>,
+        ias: &[(IaKind, Iaid)],
+    ) -> bool {
+        for kind in [IaKind::Pd, IaKind::Na] {
+            if !ias.iter().any(|(requested, _)| *requested == kind) {
+                continue;
+            }
+
+            // An earlier router's ended lease says nothing: the current one may be recorded behind the other relay.
+            let mut own = self
+                .on_line(line)
+                .filter(|record| record.binding.kind == kind);
+            if own
+                .any(|record| record.state() == LeaseState::Active || is_of_router(record, router))
+            {
+                return false;
+            }
+
+            let mut others = self
+                .lines
+                .of_namesakes(line)
+                .filter_map(|at| self.binding_of(at));
+            if others.any(|binding| binding.kind == kind) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Chooses, for each IA, the binding on its line whose leases it takes over.
     pub(crate) fn find_predecessors(
         &self,
         line: &mut ClientLine,
         (link, duid): (LinkId, &[u8]),
         ias: &[(IaKind, Iaid)],
-        is_listed: impl Fn(Prefix) -> bool,
+        is_listed: impl Fn(Iaid, Prefix) -> bool,
     ) {
         let on_line = self.lines.of(line);
         for &(kind, iaid) in ias {
@@ -249,9 +269,9 @@ impl Records {
                 limits: None,
                 line: Some(line),
             };
-            if self.has_lease(ia) {
-                continue;
-            }
+
+            // An IA with a lease takes over only what it lists. It may have accepted the partner's Reply instead (R9).
+            let has_lease = self.has_lease(ia);
             let is_available = |record: &&Record| {
                 let binding = &record.binding;
                 // An IA of this message with the same IAID has the better claim.
@@ -259,13 +279,14 @@ impl Records {
                 binding.kind == kind
                     && !has_heir
                     && IaRef::of(binding) != ia
+                    && (!has_lease || is_listed(iaid, record.prefix()))
                     && line.predecessors.iter().all(|(_, taken)| taken != binding)
             };
             let rank = |record: &&Record| {
                 let is_active = record.state() == LeaseState::Active;
                 (
                     is_active,
-                    is_listed(record.prefix()),
+                    is_listed(iaid, record.prefix()),
                     record.contact(),
                     record.valid_until(),
                 )
@@ -327,4 +348,15 @@ impl Records {
             .into_iter()
             .filter_map(|at| self.slab.get(at))
     }
+}
+
+fn is_of_router(record: &Record, router: Identity<'_>) -> bool {
+    let duid = record.binding.duid.as_bytes();
+    let is_same = |relay: RelayData<'_>| {
+        router.is_same_router(Identity {
+            duid,
+            relay: Some(relay),
+        })
+    };
+    record.extra().and_then(|extra| extra.with_relay(is_same)) == Some(true)
 }
