@@ -28,8 +28,6 @@ limit=${TEST_TIMEOUT:-$limit}
 case $suite in
 quick) slots=$(($(nproc) + 3)) ;;
 simulation) slots=2 ;;
-# Its longest test mostly waits, and must start at once.
-load) slots=4 ;;
 *) slots=$(($(nproc) + 1)) ;;
 esac
 slots=${TEST_JOBS:-$((slots < 12 ? slots : 12))}
