@@ -28,7 +28,7 @@ pub(super) struct Accepted {
     pub(super) prefix: Prefix,
     pub(super) router: usize,
     pub(super) line: Line,
-    /// The time of the last committed entry.
+    /// With faults, this is the time of the last committed entry.
     pub(super) at: ClusterTime,
 }
 
@@ -41,6 +41,7 @@ pub(super) struct Observed {
     replies: BTreeMap<(Prefix, Vec<u8>), (ClusterTime, ClusterTime)>,
 
     pub(super) accepted: Vec<Accepted>,
+    pub(super) last_entry_at: Nanos,
 }
 
 impl World {
@@ -66,11 +67,17 @@ impl World {
         let Some(&line) = self.subscribers.plugged.get(&router) else {
             return;
         };
+
+        // An idle store commits nothing for seconds. Without faults, its time runs on meanwhile.
+        let mut at = self.store.reference.time();
+        if self.plan.access.is_calm {
+            at = at + Duration::from_nanos(self.now - self.subscribers.observed.last_entry_at);
+        }
         self.subscribers.observed.accepted.push(Accepted {
             prefix,
             router,
             line,
-            at: self.store.reference.time(),
+            at,
         });
 
         let access = self.plan.access;
@@ -181,6 +188,7 @@ impl World {
             if let (Some(old), Some(new)) = (&change.old, &change.new)
                 && old.state == LeaseState::Active
                 && old.pool == new.pool
+ && old.binding.duid != new.binding.duid
                 && let Some((first_of_old, _)) = self.reply_times(old)
                 && let Some((_, last_of_new)) = self.reply_times(new)
                 && last_of_new < first_of_old
