@@ -231,3 +231,20 @@ fn a_description_stays_text_in_csv_and_on_the_terminal() {
         .collect();
     assert_eq!(stored, texts);
 }
+
+#[test]
+fn a_reserved_lease_passes_to_the_next_router_of_its_line() {
+    for setting in ["interface_id", "substring(relay6[0].option[18].hex, 0, 6)"] {
+        let (mut cluster, dir) = start();
+        let file = dir.path().join("network.toml");
+        let by_line = format!("identify_by = \"{setting}\"");
+        std::fs::write(&file, NETWORK.replace("rapid_commit = true", &by_line)).unwrap();
+        cluster.apply_network(&file).unwrap();
+        let prefix = connect(&mut cluster, 1);
+
+        let reserve = ["lease", "reserve", &prefix.to_string()];
+        assert_eq!(admin_json(&cluster, &reserve)["unchanged"], 0);
+        assert_eq!(connect(&mut cluster, 2), prefix, "{setting}");
+        assert_eq!(admin_json(&cluster, &reserve)["unchanged"], 1);
+    }
+}

@@ -124,7 +124,9 @@ impl WaitView {
                      (this risks a duplicate assignment if the lease is still in use)";
         }
         if let Some(duid) = &self.holder_duid {
-            line += &format!(". If client {duid} is this host, it is already being served");
+            line += &format!(
+                ". If client {duid} is this host, it is already being served, unless it has moved to another line"
+            );
         }
         line
     }

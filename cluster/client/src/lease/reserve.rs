@@ -1,11 +1,14 @@
 //! Turns a lease into a host reservation.
 
+use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_config::HostNotation;
+use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
 
+use super::reservation_key::key_for;
 use crate::StoreAccess;
 use crate::find::search;
 use crate::hosts::derived_name;
@@ -24,25 +27,26 @@ pub async fn reserve(
         );
         return Err(Failure::new(ExitKind::Refused, message));
     }
-    let duid = record.binding.unwrap_or_default().duid;
-    let new = v1::Host {
-        link: lease.link.clone(),
-        duid,
-        ..Default::default()
-    };
-    let expected = existing(access, &lease).await?;
+
+    let new = key_for(access, &lease, &record).await?;
+    let mut expected = existing(access, &lease, lease.duid.clone()).await?;
+    if expected.is_none() && new.duid.starts_with(&PSEUDO_DUID_TYPE) {
+        expected = existing(access, &lease, hex(&new.duid)).await?;
+    }
     let mut host = match expected.clone() {
         Some(old) => old,
         None => v1::Host {
             name: free_name(access, name.clone(), &lease, &new).await?,
-            ..new
+            ..new.clone()
         },
     };
     let missing = record
         .prefix
         .filter(|prefix| !host.fixed.contains(prefix) && !host.resolved.contains(prefix));
     // A reservation for a port or for all links also serves other clients or links.
-    let is_shared = host.link.is_empty() || host.duid.is_empty() && host.link_layer.is_empty();
+    let is_port = host.duid.is_empty() && host.link_layer.is_empty();
+    let is_own_line = new.duid.is_empty() && port_of(&host) == port_of(&new);
+    let is_shared = host.link.is_empty() || is_port && !is_own_line;
     if missing.is_some() && is_shared || name.is_some_and(|name| name != host.name) {
         let message = format!(
             "the client matches host `{}`; edit that reservation instead",
@@ -79,11 +83,19 @@ pub async fn reserve(
     ))
 }
 
+fn port_of(host: &v1::Host) -> [&[u8]; 3] {
+    [&host.interface_id, &host.remote_id, &host.subscriber_id]
+}
+
 /// The reservation that the client matches. A new one would override it, and so take away its addresses and options.
-async fn existing(access: &StoreAccess, lease: &ClientLease) -> Result<Option<v1::Host>, Failure> {
+async fn existing(
+    access: &StoreAccess,
+    lease: &ClientLease,
+    duid: String,
+) -> Result<Option<v1::Host>, Failure> {
     // In order of precedence.
     let identifiers = [
-        ("duid", Some(&lease.duid)),
+        ("duid", Some(&duid)),
         ("link_layer", lease.mac.as_ref()),
         ("subscriber_id", lease.subscriber_id.as_ref()),
         ("remote_id", lease.remote_id.as_ref()),

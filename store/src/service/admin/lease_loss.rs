@@ -5,6 +5,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use leasehold_model::host::{Host, HostKey};
+use leasehold_model::identity::Identity;
+use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
@@ -26,7 +28,7 @@ pub(super) fn displaced<'a>(
         .filter(move |(prefix, _)| machine.reservation(*prefix).is_none());
     let from_pools = added.flat_map(move |(prefix, host)| {
         pool_leases_at(machine, prefix)
-            .filter(move |lease| lease.prefix != prefix || !is_client_of(&host.key, lease))
+            .filter(move |lease| lease.prefix != prefix || !is_client_of(machine, &host.key, lease))
             .map(move |lease| (host, lease))
     });
     let fixed = old
@@ -35,7 +37,7 @@ pub(super) fn displaced<'a>(
             let lease = machine.fixed_lease(machine.reservation(prefix)?)?;
             let stays = new
                 .get(&prefix)
-                .is_some_and(|new| new.key == host.key || is_client_of(&new.key, &lease));
+                .is_some_and(|new| new.key == host.key || is_client_of(machine, &new.key, &lease));
             (!stays).then_some((host, lease))
         });
     fixed
@@ -75,7 +77,7 @@ fn pool_leases_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Arc
 }
 
 /// Whether the lease shows that its client matches the key.
-pub(super) fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
+pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> bool {
     let path = lease
         .extra
         .as_ref()
@@ -91,8 +93,14 @@ pub(super) fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
         ..,
     ] = key.fields();
     let client = Identifiers::of_lease(lease);
+    let pseudo_duid = pseudo_duid_of(machine, lease).filter(|pseudo| pseudo == duid);
     let identifiers: [(&[u8], &[u8]); 4] = [
-        (duid, lease.binding.duid.as_bytes()),
+        (
+            duid,
+            pseudo_duid
+                .as_deref()
+                .unwrap_or(lease.binding.duid.as_bytes()),
+        ),
         (interface_id, &path.interface_id),
         (remote_id, &path.remote_id),
         (subscriber_id, &path.subscriber_id),
@@ -105,4 +113,15 @@ pub(super) fn is_client_of(key: &HostKey, lease: &Lease) -> bool {
             || key
                 .link_layers()
                 .any(|typed| typed.get(2..) == client.mac()))
+}
+
+/// The DUID by which a reservation can name the line of a lease.
+fn pseudo_duid_of(machine: &Machine, lease: &Lease) -> Option<Vec<u8>> {
+    let link = machine.network()?.link(lease.binding.link)?;
+    let client = Identity::of(&lease.binding, lease.extra.as_ref());
+    let line = link
+        .identify_by
+        .as_ref()?
+        .line_of_lease(client.relay, client.duid)?;
+    Some([&PSEUDO_DUID_TYPE, &line.value[..]].concat())
 }

@@ -140,7 +140,7 @@ pub(super) fn check_hosts(machine: &Machine, hosts: &[&Host]) -> BTreeMap<usize,
                 };
                 for &at in by_value.get(&line.value[..]).into_iter().flatten() {
                     if ["", link].contains(&hosts[at].key.link())
-                        && is_client_of(&hosts[at].key, &lease)
+                        && is_client_of(machine, &hosts[at].key, &lease)
                     {
                         add(clients.entry(at).or_default(), line.clone(), &lease);
                     }

@@ -69,7 +69,7 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Du
         if key.iaid().is_some_and(|iaid| iaid != lease.binding.iaid.0) {
             return None;
         }
-        if is_host.is_none() && lease.binding.duid == *duid && is_client_of(key, &lease) {
+        if is_host.is_none() && lease.binding.duid == *duid && is_client_of(machine, key, &lease) {
             is_host = Some(true);
         }
     }
