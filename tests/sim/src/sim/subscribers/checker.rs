@@ -28,8 +28,10 @@ pub(super) struct Accepted {
     pub(super) prefix: Prefix,
     pub(super) router: usize,
     pub(super) line: Line,
-    /// With faults, this is the time of the last committed entry.
+    /// The time of the last committed entry.
     pub(super) at: ClusterTime,
+    /// The cluster time that is known to have passed since then.
+    pub(super) idle: Duration,
 }
 
 #[derive(Default)]
@@ -69,15 +71,17 @@ impl World {
         };
 
         // An idle store commits nothing for seconds. Without faults, its time runs on meanwhile.
-        let mut at = self.store.reference.time();
-        if self.plan.access.is_calm {
-            at = at + Duration::from_nanos(self.now - self.subscribers.observed.last_entry_at);
-        }
+        let idle = if self.plan.access.is_calm {
+            self.now - self.subscribers.observed.last_entry_at
+        } else {
+            0
+        };
         self.subscribers.observed.accepted.push(Accepted {
             prefix,
             router,
             line,
-            at,
+            at: self.store.reference.time(),
+            idle: Duration::from_nanos(idle),
         });
 
         let access = self.plan.access;

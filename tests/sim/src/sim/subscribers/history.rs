@@ -61,6 +61,7 @@ impl World {
             router,
             line,
             at,
+            idle,
         } in &self.subscribers.observed.accepted
         {
             let wire_prefix = Some(prefix.into());
@@ -89,7 +90,7 @@ impl World {
                 } else if named.is_some()
                     && !is_before_move
                     && holding.from_unix_ms < at.as_millis()
-                    && (at + COMMITTED_WITHIN).as_millis() < holding.until_unix_ms
+                    && (at + idle + COMMITTED_WITHIN).as_millis() < holding.until_unix_ms
                 {
                     return Some(format!(
                         "the history names {named:?} for {prefix} at {at:?}, when {line:?} had it"
