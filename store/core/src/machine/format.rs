@@ -104,7 +104,7 @@ pub(crate) const FORMAT_GRADUAL_RELEASE: u32 = 5;
 pub(crate) const FORMAT_HANDOVER_KEEPS_ACKS: u32 = 5;
 
 /// Since this format, a reservation belongs to one line at a time, and a lease shows the router that was heard last.
-/// Routers with one DUID are told apart, and a Release on a line does not override a crashed session.
+/// Routers with one DUID are distinguished, and a Release on a line does not override a crashed session.
 pub(crate) const FORMAT_SUBSCRIBERS: u32 = 6;
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader

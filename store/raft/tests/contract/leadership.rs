@@ -58,7 +58,7 @@ async fn a_transfer_does_not_wait_for_the_lease() {
     let cluster = without_timeouts().await;
     let term = cluster.nodes["a"].metrics().term;
 
-    // `c` is not told of the transfer, so both voters still honour the lease.
+    // `c` is not notified of the transfer, so both voters still honour the lease.
     cluster.network.cut("a", "c");
     cluster.nodes["a"].node.transfer_leader("b").await.unwrap();
 

@@ -133,7 +133,7 @@ impl World {
             return true;
         }
 
-        // A new router is recognised by its Interface-Id only through the relay on record, whose copy may be lost.
+        // A new router is recognised by its Interface-Id only through the recorded relay, whose copy may be lost.
         let access = self.plan.access;
         let is_first_router = router == line.0;
         if access.has_redundant_relays

@@ -248,7 +248,7 @@ pub(super) fn extend_held(
     entry.is_some()
 }
 
-/// Assigns a new lease from the client's pools, unless that is left to the partner.
+/// Assigns a new lease from the client's pools, unless that is deferred to the partner.
 #[inline]
 pub(super) fn create(
     cx: &Context<'_, '_>,
