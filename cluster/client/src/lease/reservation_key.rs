@@ -36,7 +36,11 @@ pub(super) async fn key_for(
         "remote_id" => host.remote_id = value,
         "interface_id" => {
             host.interface_id = value;
-            if let Some(relay) = line_of(record, "remote_id").filter(|_| record.relay.is_some()) {
+
+            // An imported lease has no relay data, and its pseudo-DUID is not a Remote-Id.
+            if record.relay.is_some()
+                && let Some(relay) = line_of(record, "remote_id")
+            {
                 host.remote_id = relay.value.to_vec();
             }
 

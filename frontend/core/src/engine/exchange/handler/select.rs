@@ -56,7 +56,9 @@ impl Handler<'_> {
         self.trace
             .update(|event| trace_event::server(event, at.relationship()));
 
-        let (host, line) = (profile.host.as_deref(), profile.line.as_ref());
+        let host = profile.host.as_deref();
+        let line = profile.line.as_ref();
+
         // A host's interfaces share a bucket, so that one partner decides which of them gets its addresses (R10).
         let client = host
             .filter(|host| host.key.has_several_link_layers())
