@@ -6,7 +6,6 @@ use crate::engine::leases::allocator::{Allocator, NewLease};
 use crate::engine::leases::api::{
     FixedRequest, IaRef, LeaseRequest, LeaseTerms, NoFixed, NoLease, NoRegistration, Owner,
 };
-use crate::engine::leases::claims::ClaimedLease;
 use crate::engine::leases::effects::ReplyEffects;
 use crate::engine::leases::handover::{HandoverState, client_of};
 use crate::engine::leases::journal::RangeUse;
@@ -14,7 +13,6 @@ use crate::engine::leases::records::{NewAssignment, Record};
 use leasehold_model::host::Host;
 use leasehold_model::host::HostKey;
 use leasehold_model::network::Limits;
-use leasehold_model::session::Inquiry;
 use leasehold_proto::lease::{LeaseExtra, LeaseState, StoredExtra, UpdateKind};
 use leasehold_proto::lifetimes::{LifetimeHint, Promise, Timers};
 use leasehold_proto::sabotage::{Mechanism, is_off};
@@ -28,9 +26,6 @@ use std::time::Duration;
 
 /// Kept slots checked before each batch of packets. One batch cannot use more than this.
 const KEPT_PER_BATCH: u32 = 512;
-
-/// As many inquiries as a partner can have outstanding.
-const POSTPONED_MAX: usize = 256;
 
 impl Leases {
     /// Starts a batch of Replies, to be checked against `Session::send_before`.
@@ -513,143 +508,6 @@ impl Leases {
         let vacancy = self.table.records().vacancy(prefix);
         let pool = self.table.network().pool_of(prefix);
         pool.is_some_and(|pool| self.allocator().has_affinity(now, pool, vacancy))
-    }
-
-    /// What the client would be promised after [`Leases::adopt`]. Sends no request.
-    pub(crate) fn offer_adoption(
-        &self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        prefix: Prefix,
-        lifetimes: LifetimeHint,
-        extra: Option<LeaseExtra>,
-    ) -> Option<LeaseTerms> {
-        let update = self.claims.adoptions.adoption(
-            &self.session,
-            &self.table,
-            now,
-            ClaimedLease {
-                ia,
-                prefix,
-                lifetimes,
-                extra,
-            },
-        )?;
-        let pool = self.table.network().pool(update.pool)?;
-        let timers = pool
-            .timers
-            .for_lifetime(update.valid, pool.desired(lifetimes).1);
-        Some(LeaseTerms {
-            prefix,
-            preferred: update.preferred,
-            valid: update.valid,
-            timers,
-        })
-    }
-
-    /// See `Claims::adopt`.
-    pub(crate) fn adopt(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        prefix: Prefix,
-        lifetimes: LifetimeHint,
-        extra: Option<LeaseExtra>,
-    ) -> bool {
-        // The client is waiting for the store's decision.
-        self.session.stop_gathering();
-        self.claims.adopt(
-            &self.session,
-            &self.table,
-            now,
-            ClaimedLease {
-                ia,
-                prefix,
-                lifetimes,
-                extra,
-            },
-        )
-    }
-
-    /// See `Claims::inquire`.
-    pub(crate) fn inquire(
-        &mut self,
-        now: LocalTime,
-        ia: IaRef<'_>,
-        prefix: Prefix,
-        wanted: Option<&LeaseRequest<'_>>,
-    ) -> bool {
-        self.claims
-            .inquire(&self.session, &self.table, now, ia, prefix, wanted)
-    }
-
-    /// Answers a partner's inquiry about a lease in one of this session's ranges.
-    pub(super) fn answer_inquiry(&mut self, now: LocalTime, inquiry: Inquiry) {
-        let Inquiry {
-            ref binding,
-            prefix,
-            pool,
-            may_assign,
-            is_returning,
-            ..
-        } = inquiry;
-        let ia = IaRef::of(binding);
-        // An authoritative answer requires a complete load, ownership of the range, and autonomy.
-        if !self.session.is_loaded()
-            || self.owner_of(prefix) != Owner::Me
-            || !self.is_autonomous(now, pool)
-        {
-            return;
-        }
-        let is_free = self
-            .table
-            .records()
-            .of(prefix)
-            .is_none_or(|record| record.state() == LeaseState::Free);
-        let is_theirs = self.table.records().has_record_of(ia, prefix);
-        if !is_free && is_theirs {
-            // The partner gets the record through its event stream.
-            return;
-        }
-        if is_free && may_assign && self.session.may_extend(now) {
-            let pools = [pool];
-            let wanted = LeaseRequest {
-                hint: Some(prefix),
-                is_returning,
-                extra: inquiry.extra.as_ref(),
-                ..LeaseRequest::of(&pools)
-            };
-            // The partner sends the Reply.
-            let mut effects = ReplyEffects::default();
-            let is_assignable = self
-                .offer(now, ia, &wanted, &mut effects)
-                .is_ok_and(|terms| terms.prefix == prefix);
-            let is_unrecorded = self.table.records().find(prefix).is_none();
-            if is_assignable && self.create(now, ia, &wanted, &mut effects).is_ok() {
-                // The partner counts only the renewals that are denied (R11).
-                if is_unrecorded {
-                    self.claims.unknown.record(now);
-                }
-                return;
-            }
-            if effects.awaits_range(ia.kind) && self.postponed_inquiries.len() < POSTPONED_MAX {
-                return self.postponed_inquiries.push(inquiry);
-            }
-        }
-        self.claims.inquiries.deny(inquiry);
-    }
-
-    pub(super) fn answer_postponed_inquiries(&mut self, now: LocalTime) {
-        for inquiry in std::mem::take(&mut self.postponed_inquiries) {
-            self.session.stop_gathering();
-            self.answer_inquiry(now, inquiry);
-        }
-    }
-
-    /// See `Claims::describe_claims`.
-    pub(crate) fn describe_claims(&self, link: LinkId, duid: &[u8]) -> Vec<String> {
-        self.claims
-            .describe_claims(&self.session, &self.table, link, duid)
     }
 
     /// See `Fixed::offer_fixed`.

@@ -1,8 +1,9 @@
 //! [`Leases`] owns the parts of the lease state, and lends each operation the parts that it needs.
 //!
-//! Its fields are visible only here, in `clients` (operations for clients' messages), in `receive` (messages from the
-//! store), in `send` (messages to it) and in `journal` (local files).
+//! Its fields are visible only here, in `clients` and `adoption` (operations for clients' messages), in `receive`
+//! (messages from the store), in `send` (messages to it), in `referrals` and in `journal` (local files).
 
+mod adoption;
 mod clients;
 mod journal;
 mod receive;
