@@ -216,7 +216,7 @@ impl World {
                 Source::Lookup
             }
             _ if !access.has_reservations => return,
-            Some(router) if self.clients[router].duid != FACTORY_DUID && rng.random_bool(0.2) => {
+            Some(router) if self.may_reserve_for_duid(router) && rng.random_bool(0.2) => {
                 Source::Router(router)
             }
             _ => Source::Line,
@@ -233,6 +233,11 @@ impl World {
         self.place(line, Order { prefix, source });
     }
 
+    /// Disconnected partners can choose different routers for a shared DUID (docs/design/safety.md#r10-reservations).
+    fn may_reserve_for_duid(&self, router: usize) -> bool {
+        self.plan.access.is_calm || self.clients[router].duid != FACTORY_DUID
+    }
+
     pub(super) fn prefix_of(&self, router: usize) -> Option<Prefix> {
         let ia = self.clients[router]
             .associations
@@ -247,7 +252,7 @@ impl World {
             let has_same_key = match order.source {
                 Source::Lookup => false,
                 Source::Line => other.source == Source::Line && self.look_alike(line, other_line),
-                Source::Router(_) => other.source == order.source,
+                Source::Router(router) => self.is_for_duid_of(other.source, router),
             };
             if has_same_key || other_line == line || other.prefix == order.prefix {
                 self.cancel(other_line);
@@ -263,9 +268,20 @@ impl World {
         self.subscribers
             .past_orders
             .insert((line, Some(order.prefix)));
-        if let Source::Router(_) = order.source {
-            self.subscribers.past_orders.insert((line, None));
+        if let Source::Router(router) = order.source {
+            // The reservation applies wherever its DUID appears.
+            let is_shared = self.clients[router].duid == FACTORY_DUID;
+            for affected in self.lines().filter(|other| is_shared || *other == line) {
+                self.subscribers.past_orders.insert((affected, None));
+            }
         }
+    }
+
+    pub(super) fn is_for_duid_of(&self, source: Source, router: usize) -> bool {
+        let Source::Router(named) = source else {
+            return false;
+        };
+        self.clients[named].duid == self.clients[router].duid
     }
 
     fn cancel(&mut self, line: Line) -> Option<Order> {

@@ -228,13 +228,14 @@ impl World {
                 continue;
             }
 
-            let holder = self
-                .oracle
-                .owner_of(self.now, order.prefix)
-                .map(|(router, _)| self.subscribers.plugged[&router]);
-            if holder.is_some_and(|holder| {
-                holder == line || order.source == Source::Line && self.look_alike(holder, line)
-            }) {
+            let owner = self.oracle.owner_of(self.now, order.prefix);
+            let is_fulfilled = owner.is_some_and(|(router, _)| {
+                let holder = self.subscribers.plugged[&router];
+                holder == line
+                    || order.source == Source::Line && self.look_alike(holder, line)
+                    || self.is_for_duid_of(order.source, router)
+            });
+            if is_fulfilled {
                 self.counts.fixed_held_at_end += 1;
             } else {
                 problems.push(format!("{line:?} does not have {}", order.prefix));

@@ -121,6 +121,94 @@ fn a_router_with_the_same_duid_and_port_name_can_neither_take_nor_end_a_lease() 
     }
 }
 
+/// A site with a reservation that matches router 1 and its twins, on this port or on all.
+fn site_with_shared_duid(port: &str) -> Pair {
+    let mut pair = site();
+    let by_duid = v1::Host {
+        duid: Client::new(1).duid,
+        ..host(port, reserved())
+    };
+    put(&mut pair, by_duid);
+    pair
+}
+
+#[test]
+fn a_reservation_for_a_shared_duid_is_leased_on_one_line_at_a_time() {
+    for (port, mut other) in [("", twin(1, "p2")), ("p1", twin(2, "p1"))] {
+        let mut pair = site_with_shared_duid(port);
+        let mut first = router(1, "p1");
+        assert_eq!(boot(&mut pair, &mut first), reserved());
+        for is_store_up in [false, true] {
+            pair.set_store_up(is_store_up);
+            pair.advance(secs(3));
+            assert_ne!(boot(&mut pair, &mut other), reserved());
+            assert_renews(&mut pair, &mut first);
+        }
+
+        // It passes on when it is released, and when it expires.
+        release(&mut pair, &mut first);
+        pair.advance(secs(1));
+        assert_eq!(boot(&mut pair, &mut other), reserved());
+        assert_ne!(boot(&mut pair, &mut first), reserved());
+        pair.idle(secs(650));
+        assert_eq!(boot(&mut pair, &mut first), reserved());
+        assert_eq!(duplicates(&pair), []);
+    }
+}
+
+#[test]
+fn a_reservation_for_a_duid_survives_a_move_or_a_new_link_local_address_without_the_store() {
+    let mut pair = site_with_shared_duid("");
+    pair.set_store_up(false);
+    for mut client in [router(1, "p1"), router(1, "p2"), twin(1, "p2")] {
+        assert_eq!(boot_at(&mut pair, A, &mut client), reserved());
+    }
+}
+
+#[test]
+fn a_prefix_that_was_reserved_for_a_shared_duid_waits_before_it_goes_to_another_line() {
+    let mut pair = site_with_shared_duid("");
+    assert_eq!(boot(&mut pair, &mut router(1, "p1")), reserved());
+
+    put(&mut pair, host("p2", reserved()));
+    let mut other = twin(1, "p2");
+    assert_ne!(boot(&mut pair, &mut other), reserved());
+    pair.idle(secs(650));
+    assert_eq!(boot(&mut pair, &mut other), reserved());
+}
+
+#[test]
+fn one_partner_decides_among_the_routers_that_match_a_reservation() {
+    for port in 2..8 {
+        let mut pair = site_with_shared_duid("");
+        pair.set_store_up(false);
+        assert_eq!(boot(&mut pair, &mut router(1, "p1")), reserved());
+        assert_ne!(
+            boot(&mut pair, &mut twin(1, &format!("p{port}"))),
+            reserved()
+        );
+    }
+}
+
+/// The guarantee excludes this, because a reservation for a DUID must be usable without the store.
+#[test]
+fn a_shared_duid_that_reaches_disconnected_partners_is_listed_and_ends_at_a_renewal() {
+    let mut pair = site_with_shared_duid("");
+    let mut first = router(1, "p1");
+    let mut other = twin(1, "p2");
+    pair.cut(A);
+    assert_eq!(boot_at(&mut pair, B, &mut first), reserved());
+    assert_eq!(boot_at(&mut pair, A, &mut other), reserved());
+
+    pair.heal(A);
+    pair.advance(secs(3));
+    assert_eq!(duplicates(&pair), [reserved()]);
+
+    let reply = first.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    assert_ne!(reply.lease(), Some(reserved()));
+    assert_renews(&mut pair, &mut other);
+}
+
 #[test]
 fn a_lease_that_the_partner_returns_records_its_line_from_the_start() {
     let mut pair = site();

@@ -160,16 +160,21 @@ pub(crate) fn is_ambiguous(
     host: Option<&Host>,
     line: Option<&ClientLine>,
 ) -> bool {
-    if let Some(host) = host.filter(|host| !host.fixed.is_empty())
-        && let Some(setting) = link.line_setting_of(host)
-    {
-        let is_behind_other_relay = |prefix: &Prefix| {
-            match_holder(leases, link, sender, host, *prefix) == LineMatch::Other
-                && has_value_of_holder(leases, &setting, sender, *prefix) == Some(true)
-        };
-        return setting.is_per_relay() && host.fixed.iter().any(is_behind_other_relay);
-    }
-    line.is_some_and(|line| line.is_ambiguous)
+    let has_ambiguous_pool_lease = line.is_some_and(|line| line.is_ambiguous);
+    let Some(host) = host.filter(|host| !host.fixed.is_empty()) else {
+        return has_ambiguous_pool_lease;
+    };
+
+    let of_host = link.line_setting_of(host);
+    let setting = of_host.as_deref().or(link.identify_by.as_deref());
+    let Some(setting) = setting.filter(|setting| setting.is_per_relay()) else {
+        return false;
+    };
+    let is_behind_other_relay = |prefix: &Prefix| {
+        is_leased_elsewhere(leases, link, sender, Some(host), *prefix)
+            && has_value_of_holder(leases, setting, sender, *prefix) == Some(true)
+    };
+    host.fixed.iter().any(is_behind_other_relay) || of_host.is_none() && has_ambiguous_pool_lease
 }
 
 fn has_value_of_holder(

@@ -4,7 +4,7 @@
 use super::assignment::{await_decision, extended, known_leases, omit};
 use super::context::Context;
 use super::foreign::{defers_to_other_servers, is_foreign};
-use super::interfaces::is_on_another;
+use super::interfaces::{is_on_another, is_on_another_line};
 use super::plan::{IaAnswer, Plan};
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::host::{self, ClientInterface};
@@ -80,6 +80,12 @@ fn answer_host(
         };
         let mut terms = leases.offer_fixed(cx.now, ia_ref, request, cx.lifetimes);
         if terms.is_ok() && !is_by_line && is_on_another(cx, leases, ia, (host, prefix), interface)
+        {
+            terms = Err(NoFixed::OtherClient);
+        }
+        if terms.is_ok()
+            && line == LineMatch::Unrestricted
+            && is_on_another_line(cx, leases, host, prefix)
         {
             terms = Err(NoFixed::OtherClient);
         }

@@ -6,10 +6,27 @@
 use super::context::Context;
 use crate::codec::{Ia, MessageKind};
 use crate::engine::exchange::admit::host::ClientInterface;
+use crate::engine::exchange::admit::line;
 use crate::engine::exchange::message::listed_prefixes;
 use crate::engine::leases::Leases;
 use leasehold_model::host::Host;
 use leasehold_proto::types::Prefix;
+
+/// Whether another router with the client's DUID may be using a reserved address or prefix. Routers with a factory DUID
+/// have the same IAID too, so only their lines tell them apart.
+pub(super) fn is_on_another_line(
+    cx: &Context<'_, '_>,
+    leases: &Leases,
+    host: &Host,
+    prefix: Prefix,
+) -> bool {
+    if !line::is_leased_elsewhere(leases, cx.link, cx.sender(), Some(host), prefix) {
+        return false;
+    }
+
+    let holder = leases.fixed().holder(leases.records(), prefix);
+    holder.is_some_and(|(binding, _)| binding.duid.as_bytes() == cx.duid)
+}
 
 /// Whether another interface of the host may be using a reserved address or prefix.
 pub(super) fn is_on_another(

@@ -16,6 +16,8 @@ use crate::engine::exchange::responder::selection::{
     Claim, ClientIdentity, Decision, Selection, choose_server, decide,
 };
 use crate::engine::packet::Packet;
+use leasehold_model::host::Host;
+use leasehold_model::network::Link;
 
 impl Handler<'_> {
     /// Decides whether to answer a message now. Returns `None` if it is held instead.
@@ -59,9 +61,9 @@ impl Handler<'_> {
         let host = profile.host.as_deref();
         let line = profile.line.as_ref();
 
-        // A host's interfaces share a bucket, so that one partner decides which of them gets its addresses (R10).
+        // The clients of one host share a bucket, so that one partner decides which of them gets its addresses (R10).
         let client = host
-            .filter(|host| host.key.has_several_link_layers())
+            .filter(|host| may_have_several_clients(topology.link(link), host))
             .map_or(identity.bytes(), |host| host.key.as_bytes());
         let leases = &*self.leases;
         let mut selection =
@@ -212,4 +214,10 @@ impl Handler<'_> {
         self.counters.held += 1;
         true
     }
+}
+
+/// Whether a host has several interfaces, or can match routers on lines with different identifiers.
+fn may_have_several_clients(link: &Link, host: &Host) -> bool {
+    let spans_lines = link.identify_by.is_some() && link.line_setting_of(host).is_none();
+    host.key.has_several_link_layers() || spans_lines && !host.fixed.is_empty()
 }

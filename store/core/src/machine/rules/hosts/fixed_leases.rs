@@ -264,11 +264,14 @@ fn claim(
         .lease
         .as_ref()
         .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
-    let may_share_binding = record
-        .shared
-        .host
-        .as_ref()
-        .is_some_and(|key| key.has_several_link_layers());
+    let has_lines =
+        cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(update.binding.link).is_some();
+    let may_share_binding = has_lines
+        || record
+            .shared
+            .host
+            .as_ref()
+            .is_some_and(|key| key.has_several_link_layers());
     let is_others = record
         .shared
         .lease

@@ -84,7 +84,10 @@ pub(crate) fn record_fixed_duplicates(
         let current = match writer.reservations.get(&update.prefix) {
             Some(record) => {
                 // All DUIDs that match one host are one client, unless lines tell them apart.
-                let has_lines = record.is_leased_by_line()
+                let lease = record.shared.lease.as_ref();
+                let is_same_duid =
+                    lease.is_some_and(|lease| lease.binding.duid == update.binding.duid);
+                let has_lines = (record.is_leased_by_line() || is_same_duid)
                     && writer.cluster.identify_by(update.binding.link).is_some();
                 if !has_lines && update.base_version >= record.oldest_since() {
                     continue;
