@@ -11,6 +11,7 @@ mod reserved_lines;
 mod returning;
 mod reuse;
 mod slow_commits;
+mod slow_lookups;
 mod subscribers;
 mod survival;
 mod unrecorded;

@@ -8,7 +8,7 @@ use crate::engine::exchange::admit::line;
 use crate::engine::exchange::config::topology::LinkAndServer;
 use crate::engine::exchange::locate::Location;
 use crate::engine::exchange::message::Sender;
-use crate::engine::exchange::responder::attempt::message_key;
+use crate::engine::exchange::responder::attempt::{Attempt, message_key};
 use crate::engine::exchange::responder::hold_queue::{HoldOutcome, WaitReason};
 use crate::engine::exchange::responder::offers::offered_by;
 use crate::engine::exchange::responder::rule::{Deferral, Hold, Rule, Verdict, partner_assigns};
@@ -48,8 +48,17 @@ impl Handler<'_> {
             .exchange
             .unanswered
             .attempt(key, message, is_new.then_some(now));
+
+        // The client's own relationship has waited for the lookup too, so the delay is no reason for another to answer.
+        let host = profile.host.as_deref();
+        let was_looked_up = trigger == Trigger::Admitted && host.and_then(Host::answer).is_some();
+        let delay = if was_looked_up {
+            Attempt::default()
+        } else {
+            attempt
+        };
         let is_reserved = |lease| self.leases.records().is_reserved(lease);
-        let server = choose_server(topology, message, link, identity, attempt, is_reserved)?;
+        let server = choose_server(topology, message, link, identity, delay, is_reserved)?;
         let at = LinkAndServer {
             topology,
             link,
@@ -58,7 +67,6 @@ impl Handler<'_> {
         self.trace
             .update(|event| trace_event::server(event, at.relationship()));
 
-        let host = profile.host.as_deref();
         let line = profile.line.as_ref();
 
         // The clients of one host share a bucket, so that one partner decides which of them gets its addresses (R10).
