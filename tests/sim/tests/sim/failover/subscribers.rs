@@ -501,3 +501,52 @@ fn a_new_router_with_two_replies_keeps_the_prefix_of_its_line() {
 
     assert_renews(&mut pair, &mut next);
 }
+
+#[test]
+fn an_adopted_lease_is_kept_for_a_router_that_only_the_disconnected_partner_served() {
+    // A running frontend reads the adoption before it reports. A restarted one reports its journal first.
+    for restarts in [false, true] {
+        let mut pair = site();
+        pair.cut(A);
+        let prefix = boot_at(&mut pair, A, &mut router(1, "p1"));
+        let mut second = router(2, "p1");
+        assert_eq!(boot_at(&mut pair, A, &mut second), prefix);
+        let reply = second.exchange_at(&mut pair, Some(B), msg::RENEW, TIMEOUT);
+        assert_eq!(reply.unwrap().lease(), Some(prefix));
+
+        pair.idle(secs(10));
+        let mut third = router(3, "p1");
+        assert_eq!(boot_at(&mut pair, A, &mut third), prefix);
+        if restarts {
+            pair.crash(A);
+            pair.start(A);
+        }
+        pair.heal(A);
+        pair.advance(secs(3));
+
+        let lease = pair.lease(prefix).unwrap();
+        assert_eq!(lease.binding.duid.as_bytes(), third.duid, "{restarts}");
+        assert_eq!(duplicates(&pair), []);
+
+        assert_renews(&mut pair, &mut second);
+        release(&mut pair, &mut second);
+        pair.advance(secs(3));
+        assert_eq!(pair.state(prefix), Some(LeaseState::Released));
+    }
+}
+
+#[test]
+fn a_prefix_that_a_replaced_router_has_released_can_be_reserved_for_its_line() {
+    let mut pair = site();
+    let (mut old, prefix) = first_subscriber(&mut pair, false);
+    let mut new = router(2, "p1");
+    assert_eq!(boot(&mut pair, &mut new), prefix);
+    assert_renews(&mut pair, &mut old);
+    release(&mut pair, &mut old);
+    pair.advance(secs(1));
+    assert_eq!(pair.state(prefix), Some(LeaseState::Released));
+
+    put(&mut pair, host("p1", prefix));
+    assert_ne!(boot(&mut pair, &mut twin(2, "p1")), prefix);
+    assert_renews(&mut pair, &mut new);
+}

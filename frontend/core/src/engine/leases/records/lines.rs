@@ -10,7 +10,7 @@ use crate::engine::leases::api::{ClientLine, IaRef, LineKey};
 use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Link;
-use leasehold_proto::lease::{LeaseState, RelayData};
+use leasehold_proto::lease::{Lease, LeaseState, RelayData, StoredExtra};
 use leasehold_proto::types::{IaKind, Iaid, LinkId, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;
@@ -166,6 +166,19 @@ impl Records {
         self.find(prefix)
             .and_then(|at| self.lines.key_of(at))
             .is_some()
+    }
+
+    /// Whether a record and the store's lease belong to one subscriber's line.
+    pub(in crate::engine::leases) fn is_on_line_of(&self, record: &Record, lease: &Lease) -> bool {
+        let link = record.binding.link;
+        let Some(setting) = self.lines.settings.get(&link) else {
+            return false;
+        };
+
+        let extra = record.extra().map(StoredExtra::unpack);
+        let own = Identity::of(&record.binding, extra.as_ref());
+        let stored = Identity::of(&lease.binding, lease.extra.as_ref());
+        link == lease.binding.link && own.is_same_subscriber(stored, Some(setting))
     }
 
     /// Finds the records of the line from which a client has sent a message. This is the indexed form of

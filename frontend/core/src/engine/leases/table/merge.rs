@@ -37,6 +37,7 @@ impl LeaseTable {
         if self.dirty.has_pending_promise(&self.records, at) {
             let is_same_assignment = self.records.get(at).is_some_and(|record| {
                 record.is_same_assignment(&lease.binding, lease.extra.as_ref())
+                    || self.records.is_on_line_of(record, lease)
             });
             if is_same_assignment || lease.state == LeaseState::Free {
                 let with_extra =

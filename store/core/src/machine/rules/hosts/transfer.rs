@@ -9,7 +9,7 @@ use crate::machine::tables::{
     ReservationTable, SessionTable,
 };
 use leasehold_model::host::{Access, Holder, Host};
-use leasehold_proto::lease::{Lease, LeaseState};
+use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::lifetimes::LifetimeHint;
 use leasehold_proto::types::{Duid, Prefix};
 use std::sync::Arc;
@@ -236,12 +236,18 @@ impl HostWriter<'_> {
 
     /// The client of a pool lease, if it certainly holds it.
     fn client_of(&self, lease: &Lease) -> Option<CurrentClient> {
-        if lease.state != LeaseState::Active || !lease.confirmation.is_confirmed() {
+        let is_by_line = self.cluster.format >= FORMAT_SUBSCRIBERS
+            && self.cluster.identify_by(lease.binding.link).is_some();
+
+        // After one router's Release, the lease is kept for the others on its line.
+        let is_kept_for_line = is_by_line
+            && lease.state == LeaseState::Released
+            && LeaseExtra::first_binding(lease.extra.as_ref()) != 0;
+        let is_held = lease.state == LeaseState::Active || is_kept_for_line;
+        if !is_held || !lease.confirmation.is_confirmed() {
             return None;
         }
 
-        let is_by_line = self.cluster.format >= FORMAT_SUBSCRIBERS
-            && self.cluster.identify_by(lease.binding.link).is_some();
         Some(CurrentClient {
             duid: lease.binding.duid.clone(),
             line: is_by_line.then(|| Arc::new(Holder::new(&lease.binding, lease.extra.as_ref()))),

@@ -36,10 +36,23 @@ impl LeasePool {
 pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
     let [recorded, reported] =
         [&record.extra, &update.extra].map(|extra| LeaseExtra::first_binding(extra.as_ref()));
-    record
+    let is_same_client = record
         .binding
         .shares_assignment(recorded, &update.binding, reported)
-        && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
+        || is_on_same_line(cluster, record, update);
+    is_same_client && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
+}
+
+/// An adopted lease lacks the first binding, so only its line connects it with the original frontend's late reports.
+fn is_on_same_line(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
+    let setting = cluster.identify_by(record.binding.link);
+    let recorded = Identity::of(&record.binding, record.extra.as_ref());
+    let reported = Identity::of(&update.binding, update.extra.as_ref());
+
+    cluster.format >= FORMAT_SUBSCRIBERS
+        && setting.is_some()
+        && record.binding.link == update.binding.link
+        && reported.is_same_subscriber(recorded, setting)
 }
 
 /// Whether an update is older than the record, and stems from another router or another line.
@@ -252,9 +265,14 @@ fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease
             lease.extra.clone_from(&update.extra);
         }
     }
-    let first_binding = match LeaseExtra::first_binding(record.extra.as_ref()) {
-        0 => LeaseExtra::first_binding(update.extra.as_ref()),
-        recorded => recorded,
+
+    // A first binding also shows that an earlier router may still use the lease (R2).
+    let recorded = LeaseExtra::first_binding(record.extra.as_ref());
+    let reported = LeaseExtra::first_binding(update.extra.as_ref());
+    let first_binding = match (recorded, reported) {
+        (0, 0) if update.binding != record.binding => record.binding.id(),
+        (0, _) => reported,
+        _ => recorded,
     };
     lease.extra = LeaseExtra::with_first_binding(lease.extra, first_binding);
     lease
