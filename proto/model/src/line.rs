@@ -42,6 +42,12 @@ pub struct Line {
 }
 
 impl Line {
+    /// The DUID by which a reservation, or a lease in Kea, names this line.
+    #[must_use]
+    pub fn pseudo_duid(&self) -> Vec<u8> {
+        [&PSEUDO_DUID_TYPE, &self.value[..]].concat()
+    }
+
     /// The line of a lease that was imported from Kea, and that its client has not renewed yet.
     #[must_use]
     pub fn of_pseudo_duid(duid: &[u8]) -> Option<Self> {

@@ -1,7 +1,7 @@
 //! Chooses what the reservation of a lease is for: the client's line if its link has `identify_by`, or else its DUID.
 
 use leasehold_common::exit::Failure;
-use leasehold_model::line::{IdentifyBy, Line, PSEUDO_DUID_TYPE};
+use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
@@ -49,7 +49,7 @@ pub(super) async fn key_for(
                 host.duid = duid;
             }
         }
-        _ => host.duid = [&PSEUDO_DUID_TYPE, &value[..]].concat(),
+        _ => host.duid = line.pseudo_duid(),
     }
     Ok(host)
 }

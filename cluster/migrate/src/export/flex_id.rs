@@ -1,6 +1,6 @@
 //! How Kea's `flex_id` hook identifies the client of a lease.
 
-use leasehold_model::line::{IdentifyBy, PSEUDO_DUID_TYPE};
+use leasehold_model::line::IdentifyBy;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use serde_json::Value;
 
@@ -46,7 +46,7 @@ impl FlexId {
             .as_ref()
             .and_then(|setting| setting.line_of_lease(relay, duid))
         {
-            Some(line) => [&PSEUDO_DUID_TYPE, &line.value[..]].concat(),
+            Some(line) => line.pseudo_duid(),
             None => duid.to_vec(),
         };
         (

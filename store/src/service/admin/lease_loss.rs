@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use leasehold_model::host::{Host, HostKey};
 use leasehold_model::identity::Identity;
-use leasehold_model::line::PSEUDO_DUID_TYPE;
+use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
@@ -78,6 +78,10 @@ fn pool_leases_at(machine: &Machine, prefix: Prefix) -> impl Iterator<Item = Arc
 
 /// Whether the lease shows that its client matches the key.
 pub(super) fn is_client_of(machine: &Machine, key: &HostKey, lease: &Lease) -> bool {
+    if answer_key_of(machine, lease).as_ref() == Some(key) {
+        return true;
+    }
+
     let path = lease
         .extra
         .as_ref()
@@ -123,5 +127,12 @@ fn pseudo_duid_of(machine: &Machine, lease: &Lease) -> Option<Vec<u8>> {
         .identify_by
         .as_ref()?
         .line_of_lease(client.relay, client.duid)?;
-    Some([&PSEUDO_DUID_TYPE, &line.value[..]].concat())
+    Some(line.pseudo_duid())
+}
+
+/// The key under which a lookup stores the answer for the client of a lease.
+fn answer_key_of(machine: &Machine, lease: &Lease) -> Option<HostKey> {
+    let link = machine.network()?.link(lease.binding.link)?;
+    let client = Identity::of(&lease.binding, lease.extra.as_ref());
+    Some(AnswerKeys::of_client(link, client.duid, client.relay)?.key)
 }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use leasehold_model::host::{Access, Host, Reservation};
+use leasehold_model::line::has_pseudo_duid;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Prefix};
@@ -61,7 +62,13 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Du
     let (Access::Only(duid), Some(key)) = (&reservation.access, &reservation.host) else {
         return None;
     };
-    let mut is_host = key.matches(duid, &[]);
+
+    // Only a lease's relay data shows whether its client is on the line that a pseudo-DUID names.
+    let mut is_host = if has_pseudo_duid(key) {
+        None
+    } else {
+        key.matches(duid, &[])
+    };
     for (obstacle, _) in machine.obstacles_of(reservation.prefix) {
         let Obstacle::Lease(lease) = obstacle else {
             continue;

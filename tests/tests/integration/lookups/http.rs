@@ -339,6 +339,24 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
 }
 
 #[test]
+#[ignore = "suite: system"]
+fn an_answer_with_the_current_prefix_of_its_line_is_not_shown_as_waiting() {
+    let (Site { cluster, .. }, system) = &mut start("", "identify_by = 'interface_id'");
+    system.set("port-1", 200, "{}");
+    let prefix = Router::new(1).on_line("port-1").bound(cluster).prefix();
+    expect_output(cluster, &["leases"], &prefix);
+
+    system.set("port-1", 200, json!({ "prefixes": [prefix] }));
+    let refresh = admin_json(cluster, &["lookups", "refresh", &prefix]);
+    assert_eq!(refresh["changed"], true);
+
+    assert_eq!(
+        admin_json(cluster, &["hosts", "--waiting"])["waits"],
+        json!([])
+    );
+}
+
+#[test]
 fn a_router_that_moves_is_looked_up_again() {
     // The system knows the port, whereas the link identifies clients by DUID.
     let (Site { cluster, .. }, system) = &mut start("", "");

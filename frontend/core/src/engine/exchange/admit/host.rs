@@ -97,7 +97,7 @@ fn try_fields<T>(
     ];
     if let Some(setting) = &link.identify_by {
         if let Some(line) = line::of_sender(setting, sender) {
-            let pseudo_duid = [&PSEUDO_DUID_TYPE, &line.value[..]].concat();
+            let pseudo_duid = line.pseudo_duid();
             let mut key = key;
             key[KeyField::Duid as usize] = &pseudo_duid;
             if let Some(found) = visit(key, &[], true) {

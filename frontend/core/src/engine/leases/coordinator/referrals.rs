@@ -74,7 +74,6 @@ impl Leases {
                 requester: Epoch::NONE,
             },
             is_hint: hint.is_some(),
-
             is_complete: false,
         })
     }
