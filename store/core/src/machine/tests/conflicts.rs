@@ -58,6 +58,8 @@ fn r9_two_addresses_from_two_sessions_are_kept_and_recorded() {
             earlier: address(0x10)
         }]
     );
+    assert_eq!(fx.machine.counters().conflicts_two_addresses, 1);
+
     // Two addresses from the same session are not a conflict.
     fx.promise(a, address(0x11), 2).unwrap();
     fx.promise(a, address(0x12), 2).unwrap();

@@ -152,3 +152,19 @@ fn r7_r12_a_reopened_range_allows_adoption() {
     let adopted = fx.report(b, fx.update(UpdateKind::Adopt, address(0x10), 1));
     assert_eq!(adopted.err(), None);
 }
+
+/// A machine that was reverted with its memory reuses the numbers of the batches that it has forgotten.
+#[test]
+fn r12_journal_continues_only_from_the_batch_that_the_store_applied() {
+    let (_, author) = crashed();
+    let journal = JournalSummary {
+        author,
+        last_batch: UpdateSeq(2),
+        nonces: vec![11, 22],
+        is_sealed: false,
+    };
+
+    assert!(journal.continues(UpdateSeq(1), 11));
+    assert!(!journal.continues(UpdateSeq(1), 22));
+    assert!(journal.continues(UpdateSeq(1), 0), "an unknown nonce");
+}

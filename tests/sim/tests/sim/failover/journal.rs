@@ -582,3 +582,20 @@ fn r12_sealed_journal_is_refused_after_a_boot_on_other_hardware() {
         assert_eq!(closed_ranges(&pair) == 0, is_accepted, "{written_on}");
     }
 }
+
+#[test]
+fn r12_session_that_reported_a_journal_writes_its_own() {
+    let mut pair = site(64, &[A]);
+
+    for number in 1..=2 {
+        pair.set_store_up(false);
+        let lease = serve(&mut pair, number, 1)[0].lease().unwrap();
+
+        pair.crash(A);
+        restart(&mut pair, A);
+        pair.advance(secs(3));
+
+        assert_eq!(pair.state(lease), Some(LeaseState::Active));
+        assert_eq!(closed_ranges(&pair), 0);
+    }
+}

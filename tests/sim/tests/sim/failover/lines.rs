@@ -347,3 +347,28 @@ fn a_lease_with_a_pseudo_duid_passes_to_the_router_on_its_line() {
         []
     );
 }
+
+#[test]
+fn r9_a_renewal_does_not_release_a_lease_of_another_router_on_the_line() {
+    let mut network = network(0, 256);
+    network.links[0].identify_by = "interface_id".into();
+    let mut pair = Pair::serving(network, &BOTH);
+
+    // Each partner gives the first router a prefix.
+    pair.set_store_up(false);
+    let mut first = router(1, "p1");
+    let [unlisted, _] = BOTH.map(|frontend| {
+        first.forget();
+        first.obtain_at(&mut pair, Some(frontend), TIMEOUT);
+        first.lease().unwrap()
+    });
+    pair.set_store_up(true);
+    pair.advance(secs(15));
+
+    let mut next = router(2, "p1");
+    next.leases.clone_from(&first.leases);
+    next.exchange(&mut pair, msg::REBIND, TIMEOUT).unwrap();
+    pair.advance(secs(1));
+
+    assert_eq!(pair.state(unlisted), Some(LeaseState::Active));
+}

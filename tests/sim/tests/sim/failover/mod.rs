@@ -3,6 +3,7 @@
 //! their requirements.
 
 mod churn;
+mod fixed_leases;
 mod journal;
 mod lifetimes;
 mod lines;

@@ -23,6 +23,7 @@ mod handover;
 mod hostile;
 mod hostile_relays;
 mod inquiry;
+mod journal;
 mod lease_churn;
 mod legacy;
 mod lifetimes;

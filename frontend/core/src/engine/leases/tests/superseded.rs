@@ -98,3 +98,21 @@ fn r2_session_refused_as_superseded_extends_streamed_leases() {
     assert!(fx.extend(9, before).is_some());
     assert_eq!(fx.create(3), Err(NoLease::Unavailable));
 }
+
+#[test]
+fn r2_a_refused_release_does_not_drop_a_later_promise() {
+    let mut fx = Fixture::ready();
+    let record = fx.record(address(200), 9, LeaseState::Active, ClusterTime::ZERO);
+    fx.lease(&record);
+    fx.release(9, address(200));
+    fx.drain();
+
+    // The partner's extension overtakes the Release, and the client then renews here.
+    fx.lease(&record);
+    fx.extend(9, address(200)).unwrap();
+    fx.answer(&[(address(200), UpdateRefusal::ChangedSince)]);
+
+    fx.ms += 200;
+    let reported: usize = fx.drain().iter().map(|batch| batch.updates.len()).sum();
+    assert_eq!(reported, 1);
+}

@@ -45,3 +45,17 @@ fn r2_an_import_never_shortens_a_fixed_lease() {
     assert_eq!(import(&mut fx, lease(INSIDE, 1, 10), true), Taken);
     assert_eq!(fx.lease(address(INSIDE)).valid_until, promised);
 }
+
+#[test]
+fn r2_a_fixed_lease_keeps_the_longest_of_its_imported_lifetimes() {
+    let (mut fx, _, _) = serving(host("h", 1, INSIDE));
+
+    for secs in [100, 500, 200] {
+        let mut imported = lease(INSIDE, 1, secs);
+        imported.valid_lifetime_secs = secs;
+        import(&mut fx, imported, false);
+    }
+
+    fx.remove_host("h").unwrap();
+    assert_eq!(fx.obstacles(address(INSIDE))[0], "lease 507500");
+}

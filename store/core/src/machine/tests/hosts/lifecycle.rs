@@ -2,7 +2,7 @@
 
 use super::{INSIDE, OUTSIDE, duid, host, serving};
 use crate::machine::Command;
-use crate::machine::tests::fixture::{Fixture, address, ending_at};
+use crate::machine::tests::fixture::{Fixture, address, ending_at, network};
 use leasehold_model::host::Access::{Nobody, Only, Open};
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::LeaseState;
@@ -250,5 +250,45 @@ fn r10_release_does_not_end_promise_to_hosts_other_duid() {
         fx.report_now(a, Promise, OUTSIDE, 2);
         fx.report_now(a, Release, OUTSIDE, 2);
         assert_eq!(fx.fixed_state(OUTSIDE), state);
+    }
+}
+
+#[test]
+fn r10_the_end_waits_for_a_session_that_was_superseded_during_an_earlier_wait() {
+    let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
+    fx.report_now(a, Promise, OUTSIDE, 1);
+    let on_port = v1::Host {
+        interface_id: "p".into(),
+        ..host("printer", 1, OUTSIDE)
+    };
+    fx.put(on_port).unwrap();
+
+    // The session may serve the current client during the wait, and never report it.
+    fx.acknowledge(b);
+    fx.open("b");
+    fx.report_now(a, Release, OUTSIDE, 1);
+    fx.acknowledge(a);
+    assert_eq!(fx.access(OUTSIDE), Some(Open));
+
+    fx.remove_host("printer").unwrap();
+    fx.acknowledge(a);
+    assert_eq!(fx.obstacles(address(OUTSIDE)), ["b 907900"]);
+}
+
+#[test]
+fn r10_the_end_waits_for_a_frontend_until_it_knows_that_it_has_left_the_link() {
+    for (has_acknowledged, expected) in [(false, &["b 907900"][..]), (true, &[])] {
+        let (mut fx, a, b) = serving(host("printer", 1, OUTSIDE));
+        let mut without_b = network();
+        without_b.relationships[0].secondary.clear();
+        fx.configure(&without_b);
+        if has_acknowledged {
+            fx.acknowledge(b);
+        }
+
+        fx.remove_host("printer").unwrap();
+        fx.acknowledge(a);
+
+        assert_eq!(fx.obstacles(address(OUTSIDE)), expected);
     }
 }

@@ -5,6 +5,7 @@ mod answers;
 mod edit;
 mod imported;
 mod lifecycle;
+mod lines;
 mod ports;
 mod renumber;
 mod rows;
