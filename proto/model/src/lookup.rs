@@ -14,7 +14,8 @@ use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
 
 /// A longer line value would not fit in a DUID, together with a hash.
-pub const VALUE_LEN_MAX: usize = 96;
+const VALUE_LEN_MAX: usize = 96;
+const HASH_LEN: usize = 16;
 const CLIENT_ID: u16 = 1;
 
 /// A link's lookup settings. Each list has at most one class, and is empty if those clients are not served.
@@ -25,6 +26,15 @@ pub struct LinkLookup {
     pub unknown: Vec<String>,
     /// For new clients while lookups fail.
     pub fallback: Vec<String>,
+}
+
+/// Whether the value in an answer's pseudo-DUID may stand for a line with this value, behind any relay.
+#[must_use]
+pub fn is_hashed_form(in_pseudo_duid: &[u8], value: &[u8]) -> bool {
+    let start = &value[..value.len().min(VALUE_LEN_MAX)];
+    in_pseudo_duid
+        .strip_prefix(start)
+        .is_some_and(|hash| hash.len() == HASH_LEN)
 }
 
 /// The keys of a client's answer.
@@ -64,11 +74,10 @@ impl AnswerKeys {
         let mut pseudo_duid =
             [&PSEUDO_DUID_TYPE, &value[..value.len().min(VALUE_LEN_MAX)]].concat();
         if !scope.is_empty() || value.len() > VALUE_LEN_MAX {
-            pseudo_duid.extend(
-                SipHasher13::new()
-                    .hash(&[&scope[..], value].concat())
-                    .as_bytes(),
-            );
+            let hash: [u8; HASH_LEN] = SipHasher13::new()
+                .hash(&[&scope[..], value].concat())
+                .as_bytes();
+            pseudo_duid.extend(hash);
         }
         let has_alias = !scope.is_empty() && value.len() <= HostKey::FIELD_LEN_MAX;
         Some(Self {

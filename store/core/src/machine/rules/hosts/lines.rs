@@ -9,7 +9,7 @@ use std::sync::Arc;
 use leasehold_model::host::{Access, Holder, HostKey, KeyField};
 use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
-use leasehold_model::lookup::VALUE_LEN_MAX;
+use leasehold_model::lookup::is_hashed_form;
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate};
 use leasehold_proto::types::{BindingKey, Iaid, LinkId, PoolId};
 
@@ -170,16 +170,10 @@ fn may_match(key: &HostKey, client: Identity<'_>, setting: &IdentifyBy) -> bool 
     };
     let fields = key.fields();
 
-    // The pseudo-DUID of an answer ends with a hash, and may have only the start of a long value.
     if let Some(own) = Line::of_pseudo_duid(fields[KeyField::Duid as usize]) {
         let line = setting.line(relay, client.duid);
-        return line.is_none_or(|line| {
-            own.value
-                .iter()
-                .zip(&line.value)
-                .take(VALUE_LEN_MAX)
-                .all(|(a, b)| a == b)
-        });
+        return line
+            .is_none_or(|line| own.value == line.value || is_hashed_form(&own.value, &line.value));
     }
 
     let line =

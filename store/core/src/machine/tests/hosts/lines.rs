@@ -133,6 +133,12 @@ fn r10_a_reservation_stays_with_the_line_that_could_use_it_during_its_wait() {
         (port("p2", INSIDE), None),
         (by_pseudo_duid(b"\0\0p1"), Some(duid(FIRST.client))),
         (by_pseudo_duid(b"\0\0p2"), None),
+        (by_pseudo_duid(b"\0\0p10"), None),
+        (
+            by_pseudo_duid(b"\0\0p1-hash-of-a-relay"),
+            Some(duid(FIRST.client)),
+        ),
+        (by_pseudo_duid(b"\0\0p10-hash-of-a-relay"), None),
     ] {
         let (mut fx, a) = with_pool_lease();
         identify_by_port(&mut fx);
