@@ -224,3 +224,47 @@ fn r10_an_unreported_return_to_a_released_lease_keeps_a_router_with_the_same_dui
     twin.duid.clone_from(&first.duid);
     assert_ne!(boot(&mut pair, &mut twin), reserved());
 }
+
+#[test]
+fn r10_a_new_router_takes_over_when_the_reservation_for_a_duid_becomes_that_of_its_line() {
+    for has_moved in [false, true] {
+        let mut network = network(0, 16);
+        network.links[0].identify_by = "interface_id".into();
+        let (mut pair, mut first) = leased_in(network, host_of(&router(1, "p1")));
+
+        // A disconnected frontend still lets the first router take the prefix elsewhere.
+        pair.cut(B);
+        put(&mut pair, port_host());
+        if has_moved {
+            first.relays[0].interface_id = "p2".into();
+            let reply = first.obtain_at(&mut pair, Some(B), TIMEOUT).unwrap();
+            assert_eq!(reply.lease(), Some(reserved()));
+        }
+        let mut next = router(2, "p1");
+        assert_ne!(boot(&mut pair, &mut next), reserved());
+
+        pair.heal(B);
+        pair.advance(secs(3));
+        let mut stranger = router(3, "p1");
+        stranger.relays[0].number = 2;
+        assert_ne!(boot(&mut pair, &mut stranger), reserved());
+        assert_eq!(boot(&mut pair, &mut next) == reserved(), !has_moved);
+    }
+}
+
+#[test]
+fn r10_a_router_is_recognised_on_another_line_by_the_mac_address_from_its_relay() {
+    let mut network = network(0, 16);
+    network.links[0].identify_by = "interface_id".into();
+    let (mut pair, mut first) = leased_in(network, host_of(&router(1, "p1")));
+    first.relays[0].mac = Some([2, 0, 0, 0, 0, 7]);
+    assert_eq!(boot(&mut pair, &mut first), reserved());
+
+    // Both have another link-local address.
+    for (last_byte, is_same) in [(8, false), (7, true)] {
+        let mut moved = router(2, "p2");
+        moved.duid.clone_from(&first.duid);
+        moved.relays[0].mac = Some([2, 0, 0, 0, 0, last_byte]);
+        assert_eq!(boot(&mut pair, &mut moved) == reserved(), is_same);
+    }
+}

@@ -110,7 +110,7 @@ fn answer_host(
                 .ok_or(NoFixed::Unavailable);
         }
         let line_data = || {
-            if line == LineMatch::Unrestricted {
+            if line == LineMatch::Unrestricted && !is_by_line {
                 None
             } else {
                 cx.extra()

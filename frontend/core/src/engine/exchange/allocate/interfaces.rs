@@ -24,8 +24,12 @@ pub(super) fn is_on_another_line(
         return false;
     }
 
-    let holder = leases.fixed().holder(leases.records(), prefix);
-    holder.is_some_and(|(binding, _)| binding.duid.as_bytes() == cx.duid)
+    let Some((holder, interface)) = leases.fixed().holder(leases.records(), prefix) else {
+        return false;
+    };
+    let own = ClientInterface::of(cx.sender());
+    let has_same_mac = own.is_mac() && own == ClientInterface(interface);
+    holder.duid.as_bytes() == cx.duid && !has_same_mac
 }
 
 /// Whether another interface of the host may be using a reserved address or prefix.

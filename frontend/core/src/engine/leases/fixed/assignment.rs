@@ -74,7 +74,7 @@ impl Fixed {
             Access::Open if !is_port => {}
             Access::Open => return Err(NoFixed::Unclaimed),
             Access::Paused(duid) if duid.as_bytes() == ia.duid => return Err(NoFixed::Unclaimed),
-            Access::Only(_) if is_port => return Err(NoFixed::OtherClient),
+            Access::Only(_) if is_port || is_by_line => return Err(NoFixed::OtherClient),
             Access::Only(_) | Access::Paused(_) | Access::Nobody => return Err(NoFixed::Withheld),
         }
         let (extended_from, network) = self

@@ -81,7 +81,17 @@ pub(super) fn claim(
             record.allow(Access::Paused(holder.binding.duid.clone()), cluster.applied);
             record.shared.holder = Some(holder);
         }
-        (Access::Only(_), false) if has_moved(obstacles, &record, &holder, claimant.identity()) => {
+        // The reservation was for one router and is now for its line, which that router can no longer take it from.
+        (Access::Only(_), true)
+            if record.shared.holder.is_none()
+                && is_used_only_by(obstacles, &record, &holder, holder.identity()) =>
+        {
+            record.shared.holder = Some(holder)
+        }
+        // The router has taken the reservation along to another line.
+        (Access::Only(_), false)
+            if is_used_only_by(obstacles, &record, &holder, claimant.identity()) =>
+        {
             record.shared.holder = Some(claimant)
         }
         _ => return None,
@@ -89,8 +99,8 @@ pub(super) fn claim(
     Some(record)
 }
 
-/// Whether a waiting reservation is used only by this router, which has taken it along to another line.
-fn has_moved(
+/// Whether a waiting reservation is used only by this router.
+fn is_used_only_by(
     obstacles: Obstacles<'_>,
     record: &ReservationRecord,
     holder: &Holder,
