@@ -1,8 +1,8 @@
 //! Chooses what the reservation of a lease is for: the client's line if its link has `identify_by`, or else its DUID.
 
 use leasehold_common::exit::Failure;
+use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
-use leasehold_proto::lease::RelayData;
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
@@ -11,12 +11,18 @@ use crate::StoreAccess;
 use crate::find::search;
 use crate::network::active_network;
 
-/// Returns a host that has only a link and identifiers.
+pub(super) struct ReservationKey {
+    /// It has only a link and identifiers.
+    pub(super) host: v1::Host,
+    /// The lease of another subscriber who would match it too.
+    pub(super) rival: Option<ClientLease>,
+}
+
 pub(super) async fn key_for(
     access: &StoreAccess,
     lease: &ClientLease,
     record: &v1::Lease,
-) -> Result<v1::Host, Failure> {
+) -> Result<ReservationKey, Failure> {
     let duid = record.binding.clone().unwrap_or_default().duid;
     let mut host = v1::Host {
         link: lease.link.clone(),
@@ -27,9 +33,11 @@ pub(super) async fn key_for(
     let link = network.links.iter().find(|link| link.name == lease.link);
     let setting = link.map_or("", |link| &link.identify_by);
     let Some(line) = line_of(record, setting) else {
-        return Ok(v1::Host { duid, ..host });
+        host.duid = duid;
+        return Ok(ReservationKey { host, rival: None });
     };
 
+    let mut rival = None;
     let value = line.value.to_vec();
     match setting {
         "subscriber_id" => host.subscriber_id = value,
@@ -45,31 +53,32 @@ pub(super) async fn key_for(
             }
 
             // A reservation cannot name a relay, and must not apply to another relay's subscriber.
-            if is_port_name_shared(access, lease).await? {
+            let others = on_ports_with_same_name(access, lease, record).await?;
+            if !others.is_empty() {
                 host.duid = duid;
             }
+            rival = others.into_iter().find(|other| other.duid == lease.duid);
         }
         _ => host.duid = line.pseudo_duid(),
     }
-    Ok(host)
+    Ok(ReservationKey { host, rival })
 }
 
 /// `None` if the setting is empty, or if the lease lacks the identifier.
 fn line_of(record: &v1::Lease, setting: &str) -> Option<Line> {
     let setting = IdentifyBy::parse(setting).ok()?;
-    let relay = record
-        .relay
-        .as_ref()
-        .map(RelayData::try_from)
-        .transpose()
-        .ok()?;
-    setting.line_of_lease(relay, &record.binding.as_ref()?.duid)
+    let client = identity_of(record);
+    setting.line_of_lease(client.relay, client.duid)
 }
 
-/// Whether another client has an active lease on a port with the same identifiers, behind another relay.
-async fn is_port_name_shared(access: &StoreAccess, own: &ClientLease) -> Result<bool, Failure> {
+/// The active leases of other subscribers on ports with the same identifiers, behind other relays.
+async fn on_ports_with_same_name(
+    access: &StoreAccess,
+    own: &ClientLease,
+    own_record: &v1::Lease,
+) -> Result<Vec<ClientLease>, Failure> {
     let Some(text) = own.interface_id.clone() else {
-        return Ok(false);
+        return Ok(Vec::new());
     };
     let request = v1::SearchRequest {
         text,
@@ -77,22 +86,34 @@ async fn is_port_name_shared(access: &StoreAccess, own: &ClientLease) -> Result<
         ..Default::default()
     };
 
+    let setting = IdentifyBy::named("interface_id");
+    let mut found = Vec::new();
     for result in search(access, &request).await?.results {
         let Some(Record::Lease(info)) = result.record else {
             continue;
         };
         let other = ClientLease::from(&*info);
-        let is_active = info
-            .lease
-            .is_some_and(|lease| lease.state() == v1::LeaseState::Active);
+        let record = info.lease.unwrap_or_default();
+        let is_active = record.state() == v1::LeaseState::Active;
         let is_same_name = other.link == own.link
             && other.interface_id == own.interface_id
             && (own.remote_id.is_none() || other.remote_id == own.remote_id);
 
-        // The DUID helps only if it differs. Otherwise the store has to keep the two lines apart.
-        if is_active && is_same_name && other.relay != own.relay && other.duid != own.duid {
-            return Ok(true);
+        let is_own =
+            identity_of(&record).is_same_subscriber(identity_of(own_record), setting.as_ref());
+        if is_active && is_same_name && !is_own {
+            found.push(other);
         }
     }
-    Ok(false)
+    Ok(found)
+}
+
+fn identity_of(record: &v1::Lease) -> Identity<'_> {
+    Identity {
+        duid: record.binding.as_ref().map_or(&[], |binding| &binding.duid),
+        relay: record
+            .relay
+            .as_ref()
+            .and_then(|relay| relay.try_into().ok()),
+    }
 }

@@ -8,7 +8,7 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::lease::ClientLease;
 
-use super::reservation_key::key_for;
+use super::reservation_key::{ReservationKey, key_for};
 use crate::StoreAccess;
 use crate::find::search;
 use crate::hosts::derived_name;
@@ -28,7 +28,7 @@ pub async fn reserve(
         return Err(Failure::new(ExitKind::Refused, message));
     }
 
-    let new = key_for(access, &lease, &record).await?;
+    let ReservationKey { host: new, rival } = key_for(access, &lease, &record).await?;
     let mut expected = existing(access, &lease, lease.duid.clone()).await?;
     if expected.is_none() && new.duid.starts_with(&PSEUDO_DUID_TYPE) {
         expected = existing(access, &lease, hex(&new.duid)).await?;
@@ -43,6 +43,19 @@ pub async fn reserve(
     let missing = record
         .prefix
         .filter(|prefix| !host.fixed.contains(prefix) && !host.resolved.contains(prefix));
+
+    if let Some(rival) = rival
+        && missing.is_some()
+        && host.link_layer.is_empty()
+    {
+        let message = format!(
+            "the router with {} has the same DUID and Interface-Id behind another relay, and would match this \
+             reservation too; reserve by MAC address with `hosts add`, or make the relays send a Remote-Id",
+            rival.address
+        );
+        return Err(Failure::new(ExitKind::Refused, message));
+    }
+
     // A reservation for a port or for all links also serves other clients or links.
     let is_port = host.duid.is_empty() && host.link_layer.is_empty();
     let is_own_line = new.duid.is_empty() && port_of(&host) == port_of(&new);

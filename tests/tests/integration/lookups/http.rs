@@ -335,7 +335,20 @@ fn one_duid_and_port_name_behind_two_relays_are_two_subscribers() {
 
     // A reservation names no relay, so the first line to ask gets it.
     assert_eq!(connect(5, "port-5", 2, 0x52), RESERVED);
-    assert_ne!(connect(5, "port-5", 3, 0x53), RESERVED);
+    let from_pool = connect(5, "port-5", 3, 0x53);
+    assert_ne!(from_pool, RESERVED);
+
+    // Reserving the second line's prefix would add it to the first line's host.
+    expect_output(cluster, &["leases"], RESERVED);
+    expect_output(
+        cluster,
+        &["lease", "reserve", &from_pool],
+        "has the same DUID and Interface-Id",
+    );
+    assert_eq!(
+        admin_json(cluster, &["lease", "reserve", RESERVED])["unchanged"],
+        1
+    );
 }
 
 #[test]
