@@ -1,9 +1,9 @@
 //! Determinism: a replica rebuilt from rows stays identical to one that applied every entry.
 
-use super::fixture::{address, frontend, network, network_command};
+use super::fixture::{AUTONOMY_SECS, Fixture, address, frontend, network, network_command};
 use crate::machine::{Bootstrap, Command, CommandBatch, Machine, invariants};
 use leasehold_model::session::{HostProof, RangeRequest, SessionBatch};
-use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, ClusterId, Duid, FrontendId, IaKind, Iaid, LogIndex, RangeId, UpdateSeq,
@@ -280,4 +280,26 @@ fn rows_from_newer_release_are_refused() {
             .to_string()
             .contains("format 99")
     );
+}
+
+#[test]
+fn the_timer_of_a_revived_lease_does_not_make_replicas_differ() {
+    let mut fx = Fixture::new();
+    let a = fx.open("a");
+    fx.grant(a, 1);
+    fx.report(a, fx.update(UpdateKind::Promise, address(0x11), 1))
+        .unwrap();
+
+    // The expired lease gets a timer, which a restarted replica no longer has after the revival.
+    fx.advance(AUTONOMY_SECS + 10);
+    assert_eq!(fx.state(address(0x11)), LeaseState::Expired);
+    for (at, client) in [(0x11, 1), (0x10, 2), (0x12, 3)] {
+        fx.wait(1);
+        fx.report(a, fx.update(UpdateKind::Promise, address(at), client))
+            .unwrap();
+    }
+
+    let mut restarted = fx.restarted();
+    assert_eq!(fx.advance(100_000), restarted.advance(100_000));
+    assert_eq!(fx.state(address(0x11)), LeaseState::Free);
 }

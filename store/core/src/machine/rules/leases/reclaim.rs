@@ -5,7 +5,9 @@
 //! session's full expiry.
 
 use super::writer::{LeaseWriter, stamp};
-use crate::machine::format::{FORMAT_FREE_BOUNDED, FORMAT_REGISTRATION_LIFETIMES, STEP_MAX};
+use crate::machine::format::{
+    FORMAT_FREE_BOUNDED, FORMAT_REGISTRATION_LIFETIMES, FORMAT_SUBSCRIBERS, STEP_MAX,
+};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{active_watermark, blocked_until, may_free};
 use crate::machine::rules::ranges::grants::replace_range;
@@ -94,6 +96,17 @@ impl Reclaimer<'_> {
             out.record_violation("a lease that is due to be freed has no pool");
             return false;
         };
+
+        // The timer is left over from an earlier end of this lease. A restarted replica does not have it.
+        let is_stale = lease.version == self.cluster.applied
+            && !self
+                .leases
+                .queues
+                .is_blocked(relationship, (lease.version, prefix));
+        if is_stale && self.cluster.format >= FORMAT_SUBSCRIBERS {
+            return false;
+        }
+
         if may_free(
             self.cluster,
             self.sessions,

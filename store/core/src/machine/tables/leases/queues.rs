@@ -40,6 +40,12 @@ impl FreeingQueues {
         self.blocked.entry(relationship).or_default().insert(key);
     }
 
+    pub(crate) fn is_blocked(&self, relationship: RelationshipId, key: QueueKey) -> bool {
+        self.blocked
+            .get(&relationship)
+            .is_some_and(|queue| queue.contains(&key))
+    }
+
     /// Moves a blocked lease back to await acknowledgements and be rescanned.
     pub(crate) fn requeue(&mut self, relationship: RelationshipId, key: QueueKey) {
         self.remove(relationship, key);
