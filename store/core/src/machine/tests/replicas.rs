@@ -290,7 +290,7 @@ fn the_timer_of_a_revived_lease_does_not_make_replicas_differ() {
     fx.report(a, fx.update(UpdateKind::Promise, address(0x11), 1))
         .unwrap();
 
-    // The expired lease gets a timer, which a restarted replica no longer has after the revival.
+    // The expired lease's timer outlives its revival, except on a replica that restarts.
     fx.advance(AUTONOMY_SECS + 10);
     assert_eq!(fx.state(address(0x11)), LeaseState::Expired);
     for (at, client) in [(0x11, 1), (0x10, 2), (0x12, 3)] {

@@ -192,7 +192,7 @@ impl World {
             if let (Some(old), Some(new)) = (&change.old, &change.new)
                 && old.state == LeaseState::Active
                 && old.pool == new.pool
- && old.binding.duid != new.binding.duid
+                && old.binding.duid != new.binding.duid
                 && let Some((first_of_old, _)) = self.reply_times(old)
                 && let Some((_, last_of_new)) = self.reply_times(new)
                 && last_of_new < first_of_old

@@ -264,6 +264,8 @@ fn claim(
         .lease
         .as_ref()
         .is_some_and(|lease| cluster.time < fixed_lease_expiry(cluster, lease));
+
+    // Routers on different lines may have the same DUID and IAID, as may the interfaces of one host.
     let has_lines =
         cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(update.binding.link).is_some();
     let may_share_binding = has_lines

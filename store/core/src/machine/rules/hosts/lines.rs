@@ -81,7 +81,7 @@ pub(super) fn claim(
             record.allow(Access::Paused(holder.binding.duid.clone()), cluster.applied);
             record.shared.holder = Some(holder);
         }
-        // The reservation was for one router and is now for its line, which that router can no longer take it from.
+        // A line inherits its router's lease once no frontend can let that router take the lease elsewhere.
         (Access::Only(_), true)
             if record.shared.holder.is_none()
                 && is_used_only_by(obstacles, &record, &holder, holder.identity()) =>
