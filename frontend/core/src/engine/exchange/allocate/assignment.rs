@@ -260,7 +260,7 @@ pub(super) fn create(
     if refer(cx, leases, ia, wanted) {
         return Err(NoLease::Unavailable);
     }
-    search_once(cx, ia, || {
+    search_once(cx, ia, wanted, || {
         leases.create(cx.now, cx.ia_ref(ia), wanted, effects)
     })
 }
@@ -283,27 +283,23 @@ pub(super) fn refer(
     false
 }
 
-/// Searches the client's pools, unless an earlier IA of the same kind found nothing. The result would be the same,
-/// and a link may have hundreds of pools.
+/// Searches the client's pools, unless an earlier IA of the same kind was refused. The result would be the same, but a
+/// link may have hundreds of pools, and checking the client's limit reads all the IAs of its message.
 pub(super) fn search_once(
     cx: &Context<'_, '_>,
     ia: &Ia<'_>,
+    wanted: &LeaseRequest<'_>,
     search: impl FnOnce() -> Result<LeaseTerms, NoLease>,
 ) -> Result<LeaseTerms, NoLease> {
     let cached = &cx.refusals[usize::from(ia.kind == IaKind::Pd)];
-    if let Some(refusal) = cached.get() {
-        return Err(refusal);
+    match cached.get() {
+        // A replacement is allowed at the limit.
+        Some(NoLease::TooMany) if wanted.limit_correction.replaces > 0 => {}
+        Some(refusal) => return Err(refusal),
+        None => {}
     }
-    let found = search();
-    // Do not cache a limit refusal: one IA may be replacing an old lease while another is not.
-    cached.set(
-        found
-            .as_ref()
-            .err()
-            .copied()
-            .filter(|refusal| *refusal != NoLease::TooMany),
-    );
-    found
+
+    search().inspect_err(|refusal| cached.set(Some(*refusal)))
 }
 
 /// R7: requests adoption of these leases. Returns whether any request is pending.

@@ -56,7 +56,7 @@ pub(super) fn answer(
             };
             let mut search = || leases.offer(cx.now, cx.ia_ref(ia), &wanted, effects);
             let terms = if scope == Scope::AllPools {
-                search_once(cx, ia, search)
+                search_once(cx, ia, &wanted, search)
             } else {
                 search()
             };
