@@ -299,3 +299,38 @@ fn test_clients_receive_only_their_own_replies() {
     let second: Option<Prefix> = two.obtain(&mut pair, TIMEOUT).unwrap().lease();
     assert_ne!(first, second);
 }
+
+#[test]
+fn a_former_partner_does_not_withdraw_a_lease_because_its_own_copy_has_expired() {
+    let mut wire = network(16, 16);
+    let mut pair = Pair::serving(wire.clone(), &BOTH);
+    let mut client = Client::with_both(1);
+    client.obtain(&mut pair, TIMEOUT).unwrap();
+    pair.advance(secs(1));
+    let [address, prefix] = client.leases[..] else {
+        panic!("it has two leases")
+    };
+
+    let first = &mut wire.relationships[0];
+    let second = v1::Relationship {
+        name: "second".into(),
+        primary: std::mem::take(&mut first.secondary),
+        pools: first.pools.split_off(1),
+        ..first.clone()
+    };
+    wire.relationships.push(second);
+    pair.configure(wire);
+    pair.advance(secs(3));
+
+    // Only `fe-a` learns that the address is extended.
+    let mut renewing = client.clone();
+    renewing.kinds = vec![address.0];
+    assert_renews(&mut pair, &mut renewing);
+    pair.idle(secs(90));
+
+    client.leases = vec![address, prefix];
+    let reply = client
+        .exchange_at(&mut pair, Some("fe-b"), msg::REBIND, TIMEOUT)
+        .unwrap();
+    assert!(!reply.leases.contains(&(address.1, 0)), "{reply:?}");
+}

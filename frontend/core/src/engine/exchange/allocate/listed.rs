@@ -256,8 +256,15 @@ pub(super) fn extend_recorded(
             && leases.table().is_orphaned(prefix)
     };
     match record.map(|record| record.state) {
-        // Its pool was removed, and it has expired.
-        Some(LeaseState::Active) if record.is_some_and(has_expired) => ListedLease::NotTheirs,
+        Some(LeaseState::Active) if record.is_some_and(has_expired) => match cx
+            .topology
+            .pool_of(prefix)
+        {
+            // Other frontends have taken over its pool, and this one does not see their extensions.
+            Some(pool) if cx.topology.own_server_of_pool(pool.id).is_none() => ListedLease::Skipped,
+            // Its pool was removed.
+            _ => ListedLease::NotTheirs,
+        },
         // The client holds it, but nothing more may be promised and no time is left. The client follows its own timers
         // (SV-333).
         Some(LeaseState::Active) => ListedLease::Unknown(Discard::AutonomyEnded),
