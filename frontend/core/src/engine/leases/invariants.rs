@@ -64,7 +64,10 @@ fn check_record(table: &LeaseTable, at: u32, record: &Record) -> Result<(), Viol
     if record.dirty_at() != 0 && table.dirty().record_at(record.dirty_at()) != Some(at) {
         return Err(Violation::UpdateLost(prefix));
     }
+
+    // During a reload, a fresh range can be newer than a record that the load will drop.
     if record.state() != LeaseState::Free
+        && !table.records().is_unconfirmed(at)
         && let Some(pool) = table.ranges().pool(record.pool())
         && pool.lists_as_free(prefix)
     {

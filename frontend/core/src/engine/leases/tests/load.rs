@@ -107,6 +107,28 @@ fn order_nothing_is_acknowledged_before_the_load_is_done() {
 }
 
 #[test]
+fn an_outdated_record_in_a_fresh_range_is_no_violation_during_a_reload() {
+    let mut fx = Fixture::new();
+    fx.welcome(ME, false, 0);
+    let released = fx.record(address(16), 9, LeaseState::Released, ClusterTime::ZERO);
+    fx.load_done(&[released], &[]);
+
+    // The store frees and forgets the lease while this frontend is disconnected.
+    fx.welcome(ME, false, 0);
+    fx.drain();
+    fx.answer_all();
+    fx.grant(POOL, 1, true);
+    assert_eq!(fx.leases.check_invariants(), Ok(()));
+    for client in 10..25 {
+        assert_ne!(fx.create(client).unwrap().prefix, address(16));
+    }
+    assert_eq!(fx.create(25), Err(NoLease::Unavailable));
+
+    fx.load_done(&[], &[]);
+    assert_eq!(fx.create(25).unwrap().prefix, address(16));
+}
+
+#[test]
 fn reload_drops_unconfirmed_records() {
     let mut fx = Fixture::ready();
     let reported = fx.create(1).unwrap().prefix;
