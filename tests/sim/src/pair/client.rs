@@ -220,8 +220,13 @@ impl Client {
 
     /// Sends a message once, without waiting for a response.
     pub fn send(&mut self, pair: &mut Pair, kind: u8) {
+        self.send_late(pair, kind, Duration::ZERO);
+    }
+
+    /// Like [`Client::send`], but with this Elapsed Time.
+    pub fn send_late(&mut self, pair: &mut Pair, kind: u8, elapsed: Duration) {
         self.transaction += 1;
-        let message = self.message(kind, Duration::ZERO);
+        let message = self.message(kind, elapsed);
         self.transmit(pair, None, &message);
     }
 

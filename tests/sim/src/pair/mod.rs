@@ -99,6 +99,8 @@ pub struct Pair {
     proposals: VecDeque<(Token, Command)>,
     /// Sent responses in order, drained by [`Pair::take_replies`].
     replies: Vec<SentReply>,
+    /// The lookups that frontends have requested. Only the scenario answers them.
+    pub queries: Vec<v1::HostQuery>,
     /// Log entries between checks of the machine's invariants, whose cost grows with the number of leases.
     pub entries_per_check: u64,
 }
@@ -122,6 +124,7 @@ impl Pair {
             stalled_until: now,
             proposals: VecDeque::new(),
             replies: Vec::new(),
+            queries: Vec::new(),
             entries_per_check: 1,
         };
         let bootstrap = Bootstrap {
@@ -463,6 +466,10 @@ impl Pair {
             let raw =
                 v1::FrontendMessage::decode(&bytes[..]).expect("a frontend's messages can be read");
             let message = ToStore::try_from(&raw).expect("a frontend's messages are valid");
+            if let ToStore::HostQueries(queries) = &message {
+                self.queries
+                    .extend(queries.iter().filter_map(|tagged| tagged.query.clone()));
+            }
             self.manager.receive(now, id, message, &self.machine);
         }
         self.pump_manager();

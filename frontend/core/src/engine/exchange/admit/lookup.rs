@@ -79,11 +79,8 @@ impl Queries {
         let duid = message.client_id.ok_or(Discard::LookupRefused)?;
         let keys = AnswerKeys::new(client.link, duid, client.sender.peer_address(), client.line)
             .ok_or(Discard::LookupRefused)?;
-        let host = leases
-            .fixed()
-            .hosts()
-            .and_then(|hosts| hosts.answer(&keys))
-            .cloned();
+        let hosts = leases.fixed().hosts();
+        let host = hosts.and_then(|hosts| hosts.answer(&keys)).cloned();
         // These need no permission. The policy's class may be required to use the link at all.
         if matches!(
             message.kind,
@@ -105,7 +102,10 @@ impl Queries {
             && !is_other_router
         {
             // A router that has been unplugged starts with one of these.
-            if !matches!(message.kind, MessageKind::Solicit | MessageKind::Rebind) {
+            let may_have_moved = matches!(message.kind, MessageKind::Solicit | MessageKind::Rebind);
+            // Only a lookup removes the outdated one. The router would otherwise alternate between them.
+            let has_two_answers = hosts.is_some_and(|hosts| hosts.has_two_answers(&keys));
+            if !may_have_moved && !has_two_answers {
                 return Ok(Admission::Serve(host, &[]));
             }
             let Sender { relay, packet, .. } = client.sender;

@@ -49,10 +49,10 @@ impl Handler<'_> {
             .unanswered
             .attempt(key, message, is_new.then_some(now));
 
-        // The client's own relationship has waited for the lookup too, so the delay is no reason for another to answer.
+        // Elapsed Time may include the wait for a lookup, which is no reason for another relationship to answer.
         let host = profile.host.as_deref();
-        let was_looked_up = trigger == Trigger::Admitted && host.and_then(Host::answer).is_some();
-        let delay = if was_looked_up {
+        let was_looked_up = host.and_then(Host::answer).is_some();
+        let delay = if was_looked_up && !attempt.was_seen_before() {
             Attempt::default()
         } else {
             attempt

@@ -25,7 +25,7 @@ impl Attempt {
         self.was_seen_before() || self.is_late(relationship)
     }
 
-    pub(super) fn was_seen_before(self) -> bool {
+    pub(crate) fn was_seen_before(self) -> bool {
         self.observed >= DUPLICATE_WINDOW
     }
 

@@ -99,6 +99,15 @@ impl Hosts {
             .filter(|host| host.answer().is_some())
     }
 
+    /// Whether the line has an answer behind this relay, and the router has another behind a different one.
+    pub(crate) fn has_two_answers(&self, keys: &AnswerKeys) -> bool {
+        let of_router = keys
+            .alias
+            .as_ref()
+            .and_then(|alias| self.by_alias.get(alias));
+        of_router.is_some_and(|key| *key != keys.key) && self.stored(keys.key.as_bytes()).is_some()
+    }
+
     pub(super) fn with_key(&self, key: &HostKey) -> Option<&Arc<Host>> {
         self.from_file
             .get(key.as_bytes())
