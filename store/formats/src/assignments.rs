@@ -93,9 +93,13 @@ impl Assignments {
 
         // The pool's record of a lease that has since been reserved runs out, but the client keeps the lease.
         let is_fixed = holder.pool.is_empty() && holder.kind != 0;
+        // If the fixed lease ends first, the client can renew the pool's lease again.
+        let resumes = kind == ChangeKind::Renewed
+            && !change.frontend.is_empty()
+            && !self.open.contains_key(&key);
         if is_fixed && self.open.get(&key).is_some_and(is_from_pool) {
             self.reserved_keys.insert(key.clone());
-        } else if !is_fixed && starts {
+        } else if !is_fixed && (starts || resumes) {
             self.reserved_keys.remove(&key);
         } else if !is_fixed && self.reserved_keys.contains(&key) {
             return;
@@ -303,6 +307,17 @@ mod tests {
             change(ChangeKind::Ended, 2, "", 20, 20),
         ];
         assert_eq!([15, 25].map(|time| holders_at(time, &changes)), [2, 0]);
+    }
+
+    #[test]
+    fn a_pool_lease_that_is_renewed_after_its_reservation_counts_again() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "pool", 0, 100),
+            change(ChangeKind::Leased, 1, "", 50, 150),
+            change(ChangeKind::Released, 1, "", 60, 60),
+            change(ChangeKind::Renewed, 1, "pool", 90, 190),
+        ];
+        assert_eq!([175, 200].map(|time| holders_at(time, &changes)), [1, 0]);
     }
 
     #[test]
