@@ -503,36 +503,43 @@ fn a_new_router_with_two_replies_keeps_the_prefix_of_its_line() {
 }
 
 #[test]
-fn an_adopted_lease_is_kept_for_a_router_that_only_the_disconnected_partner_served() {
-    // A running frontend reads the adoption before it reports. A restarted one reports its journal first.
-    for restarts in [false, true] {
+fn a_router_cannot_take_an_unreported_lease_to_another_line() {
+    for kind in [msg::RENEW, msg::REBIND] {
         let mut pair = site();
         pair.cut(A);
-        let prefix = boot_at(&mut pair, A, &mut router(1, "p1"));
-        let mut second = router(2, "p1");
-        assert_eq!(boot_at(&mut pair, A, &mut second), prefix);
-        let reply = second.exchange_at(&mut pair, Some(B), msg::RENEW, TIMEOUT);
-        assert_eq!(reply.unwrap().lease(), Some(prefix));
+        let mut moved = router(1, "p1");
+        let prefix = boot_at(&mut pair, A, &mut moved);
+        let mut next = router(2, "p1");
+        assert_eq!(boot_at(&mut pair, A, &mut next), prefix);
 
-        pair.idle(secs(10));
-        let mut third = router(3, "p1");
-        assert_eq!(boot_at(&mut pair, A, &mut third), prefix);
-        if restarts {
-            pair.crash(A);
-            pair.start(A);
-        }
+        moved.relays = vec![Relay::new(1, "p2")];
+        let reply = moved.exchange_at(&mut pair, Some(B), kind, secs(5));
+        assert_ne!(reply.and_then(|reply| reply.lease()), Some(prefix));
+
         pair.heal(A);
         pair.advance(secs(3));
-
-        let lease = pair.lease(prefix).unwrap();
-        assert_eq!(lease.binding.duid.as_bytes(), third.duid, "{restarts}");
+        assert_renews(&mut pair, &mut next);
         assert_eq!(duplicates(&pair), []);
-
-        assert_renews(&mut pair, &mut second);
-        release(&mut pair, &mut second);
-        pair.advance(secs(3));
-        assert_eq!(pair.state(prefix), Some(LeaseState::Released));
     }
+}
+
+#[test]
+fn a_prefix_that_one_of_two_routers_has_released_stays_on_its_line_behind_redundant_relays() {
+    let mut network = network(0, 256);
+    network.links[0].identify_by = "interface_id".into();
+    network.links[0].rapid_commit = true;
+    let mut pair = Pair::serving(network, &BOTH);
+    boot(&mut pair, &mut twin(3, "p1"));
+    let (_, prefix) = first_subscriber(&mut pair, false);
+    let mut second = router(2, "p1");
+    assert_eq!(boot(&mut pair, &mut second), prefix);
+    release(&mut pair, &mut second);
+    pair.advance(secs(1));
+
+    let mut next = router(3, "p1");
+    next.relays.insert(0, Relay::new(2, "p1"));
+    next.rapid_commit = true;
+    assert_eq!(boot(&mut pair, &mut next), prefix);
 }
 
 #[test]

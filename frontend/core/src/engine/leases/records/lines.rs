@@ -242,12 +242,11 @@ impl Records {
                 continue;
             }
 
-            // An earlier router's ended lease says nothing: the current one may be recorded behind the other relay.
+            // An earlier router's free lease says nothing: the current one may be recorded behind the other relay.
             let mut own = self
                 .on_line(line)
                 .filter(|record| record.binding.kind == kind);
-            if own
-                .any(|record| record.state() == LeaseState::Active || is_of_router(record, router))
+            if own.any(|record| record.state() != LeaseState::Free || is_of_router(record, router))
             {
                 return false;
             }

@@ -95,6 +95,11 @@ pub(super) fn adopt(
             put_adopted(writer, epoch, update, lease, home, out);
             return Ok(());
         }
+        // Nothing shows on which line an unrecorded lease was assigned. Its router may have moved, and the range's owner
+        // may have passed the lease to the old line's next router.
+        None if leases_belong_to_lines(writer.cluster, update) => {
+            return Err(UpdateRefusal::NotAdopted);
+        }
         None if may_have_been_promised(writer.pools, writer.ranges, epoch, update) => {}
         Some(_) | None => return Err(UpdateRefusal::NotAdopted),
     }
@@ -103,6 +108,10 @@ pub(super) fn adopt(
     lease.created = LogIndex(0);
     put_adopted(writer, epoch, update, lease, home, out);
     Ok(())
+}
+
+fn leases_belong_to_lines(cluster: &Cluster, claim: &LeaseUpdate) -> bool {
+    cluster.format >= FORMAT_SUBSCRIBERS && cluster.identify_by(claim.binding.link).is_some()
 }
 
 fn is_of_other_line(cluster: &Cluster, record: &Lease, claim: &LeaseUpdate) -> bool {

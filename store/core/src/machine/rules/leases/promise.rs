@@ -43,7 +43,8 @@ pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &Lea
     is_same_client && (record.pool == update.pool || cluster.format >= FORMAT_LEASES_FOLLOW)
 }
 
-/// An adopted lease lacks the first binding, so only its line connects it with the original frontend's late reports.
+/// A lease that was adopted in format 5 lacks the first binding, so only its line connects it with the original frontend's
+/// late reports.
 fn is_on_same_line(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
     let setting = cluster.identify_by(record.binding.link);
     let recorded = Identity::of(&record.binding, record.extra.as_ref());
