@@ -167,7 +167,11 @@ impl World {
             .map_or(highest_acked, |r| r.acked_until.max(highest_acked));
         let acknowledged = highest_acked.saturating_since(now_at_least);
         // The Reply may have been computed under the current configuration or an earlier one.
-        let networks = front.networks_before.iter().chain(front.engine.network());
+        let networks = front
+            .networks_before
+            .iter()
+            .map(|(network, _)| network)
+            .chain(front.engine.network());
         let contains_lease = |p: &&Pool| p.kind == kind && p.range_of(prefix).is_some();
         let pools: Vec<&Pool> = networks
             .clone()

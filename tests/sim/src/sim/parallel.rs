@@ -25,7 +25,13 @@ pub fn run_all(
     plan: impl Fn(u64) -> Plan + Sync,
     keep_going: impl Fn(u64) -> bool + Sync,
 ) -> (Report, Vec<Failure>) {
-    run_each(first, plan, keep_going, |_| ())
+    // A soak runs for hours, so its findings should not wait for the end.
+    run_each(first, plan, keep_going, |failure| {
+        eprintln!(
+            "seed {} at {:?}: {}",
+            failure.seed, failure.at, failure.violation
+        );
+    })
 }
 
 fn run_each(

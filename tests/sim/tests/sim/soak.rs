@@ -64,12 +64,6 @@ fn soak_finds_no_violation() {
         per_second(report.steps),
         failures.len()
     );
-    for failure in &failures {
-        println!(
-            "seed {} at {:?}: {}",
-            failure.seed, failure.at, failure.violation
-        );
-    }
     if let Some(failure) = failures.first() {
         panic!("{failure}");
     }

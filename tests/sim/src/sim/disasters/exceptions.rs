@@ -9,6 +9,7 @@ use crate::sim::world::{World, trace};
 use leasehold_model::session::Hello;
 use leasehold_proto::types::{LogIndex, Prefix};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 /// How long a new leader waits for witnesses (R11), less clock drift.
 const HEAD_START: Nanos = ms(2490);
@@ -31,6 +32,9 @@ pub(super) struct Exceptions {
     reported_at: BTreeMap<usize, LogIndex>,
     /// Each `history` that the operator has recovered with `--reverted`.
     pub(super) known_reverted: BTreeSet<usize>,
+    /// Each `history` of which the latest restore knows only from frontends: it is newer than the restored data, and older
+    /// than the store that the operator saw.
+    pub(super) forgotten: Range<usize>,
     /// The addresses in their Replies, and when the consequences have run out.
     affected: BTreeMap<Prefix, Nanos>,
 }
@@ -69,25 +73,34 @@ impl World {
     pub(in crate::sim) fn record_admission(&mut self, slot: usize) {
         let (was_misled, before) = (self.is_misled(slot), self.fronts[slot].answered.history);
         let disasters = &mut self.disasters;
-        // If the loss was never reported, the restore cannot know that this handover proves nothing.
-        if was_misled
-            && before != self.store.history
-            && !disasters.exceptions.reported_at.contains_key(&before)
-            && !disasters.exceptions.known_reverted.contains(&before)
-        {
+
+        // A restore can know that this handover proves nothing only if the loss was noticed, and that has not been lost too.
+        let exceptions = &disasters.exceptions;
+        let was_noticed = exceptions.reported_at.contains_key(&before)
+            || exceptions.known_reverted.contains(&before);
+        let is_known = was_noticed && !exceptions.forgotten.contains(&before);
+        if was_misled && before != self.store.history && !is_known {
             disasters
                 .exceptions
                 .successors
                 .insert(self.store.history, self.now + self.plan.settling_for);
         }
+
+        // The leader waits only for the frontends that its network lists.
+        let listed = self
+            .store
+            .reference
+            .network()
+            .map(|network| network.listed_frontends());
+        let is_awaited = |id| {
+            listed.as_ref().is_none_or(|listed| listed.contains(id))
+                && !disasters.hellos.contains_key(id)
+        };
         let has_waited = disasters
             .contact
             .first_elected_at
             .is_some_and(|at| self.now >= at + HEAD_START)
-            || self
-                .fronts
-                .iter()
-                .all(|front| disasters.hellos.contains_key(&front.id));
+            || !self.fronts.iter().any(|front| is_awaited(&front.id));
         let is_unnoticed = disasters.loss.is_some() && self.store.reference.data_loss().is_empty();
         if is_unnoticed && has_waited && !disasters.contact.has_witness {
             disasters

@@ -12,6 +12,7 @@ use leasehold_store_core::recovery::{
     Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore,
 };
 use rand::Rng;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const CLUSTER: &str = "sim";
@@ -45,6 +46,16 @@ impl World {
                 .known_reverted
                 .insert(self.store.history);
         }
+
+        // Frontends of different clusters are evidence in themselves.
+        let sessions = self.disasters.hellos.values().flatten();
+        let clusters: BTreeSet<_> = sessions.map(|session| session.cluster.0).collect();
+        self.disasters.exceptions.forgotten = if clusters.len() > 1 {
+            0..0
+        } else {
+            image.position.history + 1..self.store.history
+        };
+
         let source = image.machine();
         let mut incarnation = u16::try_from(plan.incarnation).expect("a run has a few restores");
         if self.plan.secret().is_some() {

@@ -91,8 +91,9 @@ pub(super) struct Front {
     pub(super) tx_blocked: [u32; 2],
     /// Number of active faults that remove the carrier from the client link.
     pub(super) link_down: u32,
-    /// Configurations replaced during this round or the last. A Reply may be based on any of them.
-    pub(super) networks_before: Vec<Arc<Network>>,
+    /// Recently replaced configurations, each with the time until which a Reply based on it may wait for a commit.
+    pub(super) networks_before: Vec<(Arc<Network>, LocalTime)>,
+    last_round_at: LocalTime,
     /// The upper bound on cluster time before the last store message. A Reply may be based on it.
     pub(super) bound_before: Option<ClusterTime>,
     /// Clock lag accumulated from undetected pauses.
@@ -148,6 +149,7 @@ impl Front {
             tx_blocked: [0; 2],
             link_down: 0,
             networks_before: Vec::new(),
+            last_round_at: LocalTime::ZERO,
             bound_before: None,
             clock_lag: Duration::ZERO,
             session: Epoch::NONE,
@@ -263,8 +265,10 @@ impl World {
         let now = self.fronts[slot].clock.local(self.now);
         let front = &mut self.fronts[slot];
         front.registered.start_round();
-        let old = front.networks_before.len().saturating_sub(1);
-        front.networks_before.drain(..old);
+        while front.networks_before.len() > 1 && front.networks_before[0].1 < front.last_round_at {
+            front.networks_before.remove(0);
+        }
+        front.last_round_at = now;
         front.requests_read_before = front.requests_read;
         self.report_health(slot, now);
         self.fronts[slot].engine.on_wake(now);
@@ -387,8 +391,12 @@ impl World {
         let before = front.engine.network().cloned();
         front.bound_before = front.engine.cluster_time_at_most(now);
         front.engine.apply(now, message.clone(), &mut front.sink);
-        if front.engine.network().map(|n| n.version) != before.as_ref().map(|n| n.version) {
-            front.networks_before.extend(before);
+        if let Some(before) = before
+            && front.engine.network().map(|n| n.version) != Some(before.version)
+        {
+            let wait_ms = before.pools.iter().map(|pool| pool.commit_wait_ms).max();
+            let until = now + Duration::from_millis(wait_ms.unwrap_or(0).into());
+            front.networks_before.push((before, until));
         }
         self.record_claims(slot, &message);
         self.record_requests_read(slot, &message);
