@@ -105,7 +105,11 @@ pub(crate) const FORMAT_HANDOVER_KEEPS_ACKS: u32 = 5;
 
 /// Since this format, a reservation belongs to one line at a time, and a lease shows the router that was heard last.
 /// Routers with one DUID are distinguished, and a Release on a line does not override a crashed session.
+/// No unrecorded lease is adopted on a link with lines.
 pub(crate) const FORMAT_SUBSCRIBERS: u32 = 6;
+
+/// Since this format, a late update does not restore the Reconfigure key of a lease that has moved to another server.
+pub(crate) const FORMAT_LATE_KEYS: u32 = 6;
 
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.

@@ -4,7 +4,7 @@ use super::fixture::{AUTONOMY_SECS, Fixture, address, ending_at, network, networ
 use crate::machine::Audience;
 use crate::machine::format::STEP_MAX;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
-use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
+use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{Epoch, Iaid, PoolId, Prefix};
 use leasehold_proto::v1;
 
@@ -432,4 +432,32 @@ fn r6_closed_ranges_past_truncated_end_do_not_count() {
     let view = fx.machine.pool_views().find(|view| !view.retired).unwrap();
     assert_eq!((view.slots, view.free), (12, 12));
     assert!(!fx.grant(again, 1).is_empty());
+}
+
+#[test]
+fn a_late_update_does_not_give_a_moved_lease_the_key_of_its_former_server() {
+    let mut fx = Fixture::new();
+    let session = fx.open("a");
+    granted(&mut fx, session);
+    let update = LeaseUpdate {
+        extra: Some(LeaseExtra::new(None, true, None)),
+        ..fx.update(UpdateKind::Promise, address(0x10), 1)
+    };
+
+    for has_moved in [false, true] {
+        if has_moved {
+            fx.configure(&moved());
+        }
+        let mut batch = fx.batch(session);
+        batch.acked_index = Default::default();
+        batch.updates.push(update.clone());
+        fx.send(batch);
+
+        let lease = fx.machine.lease(address(0x10)).unwrap();
+        assert_eq!(lease.version, fx.machine.applied());
+        assert_eq!(
+            lease.extra.as_ref().is_some_and(LeaseExtra::reconfigure),
+            !has_moved
+        );
+    }
 }

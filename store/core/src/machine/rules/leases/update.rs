@@ -7,7 +7,7 @@ use super::clamp::{clamp_times, is_same_promise};
 use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
 use super::writer::{LeaseWriter, stamp};
 use crate::machine::format::{
-    FORMAT_CONTENDERS, FORMAT_LEASES_FOLLOW, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
+    FORMAT_CONTENDERS, FORMAT_LATE_KEYS, FORMAT_LEASES_FOLLOW, FORMAT_LINES, FORMAT_TIMES_BOUNDED,
 };
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::deadlines::leases::{
@@ -91,6 +91,9 @@ fn apply_update(
         ..update.clone()
     });
     let update = stripped.as_ref().unwrap_or(update);
+    let keyless = without_foreign_key(writer, update, home);
+    let update = keyless.as_ref().unwrap_or(update);
+
     match (update.kind, record) {
         (UpdateKind::Promise, None) => create(writer, epoch, update, home, out),
         (UpdateKind::Promise, Some(record)) => {
@@ -105,6 +108,30 @@ fn apply_update(
             end_lease(writer, epoch, update, &record, LeaseState::Abandoned, out)
         }
     }
+}
+
+/// Drops the Reconfigure key from a late update whose lease has since moved to another logical server.
+fn without_foreign_key(
+    writer: &LeaseWriter<'_>,
+    update: &LeaseUpdate,
+    home: LeasePool,
+) -> Option<LeaseUpdate> {
+    if update.pool == home.pool || writer.cluster.format < FORMAT_LATE_KEYS {
+        return None;
+    }
+    let server = writer
+        .pools
+        .get(&update.pool)
+        .map(|state| state.pool.relationship);
+    if server == Some(home.relationship) {
+        return None;
+    }
+
+    let extra = update.extra.as_ref().filter(|extra| extra.reconfigure())?;
+    Some(LeaseUpdate {
+        extra: Some(extra.without_key()),
+        ..update.clone()
+    })
 }
 
 /// An update's extra fields, without those that older nodes drop when they decode the entry.
