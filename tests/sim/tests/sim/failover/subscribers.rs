@@ -451,19 +451,25 @@ fn a_restored_cluster_learns_which_line_has_claimed_a_reservation() {
 }
 
 #[test]
-fn an_ended_lease_behind_one_redundant_relay_does_not_hide_the_current_one() {
-    let mut network = network(0, 256);
-    network.links[0].identify_by = "interface_id".into();
-    network.links[0].rapid_commit = true;
-    let mut pair = Pair::serving(network, &BOTH);
-    let (mut first, _) = first_subscriber(&mut pair, false);
-    release(&mut pair, &mut first);
-    let current = boot(&mut pair, &mut twin(2, "p1"));
+fn an_ended_or_reserved_lease_behind_one_redundant_relay_does_not_hide_the_current_one() {
+    for is_reserved in [false, true] {
+        let mut network = network(0, 256);
+        network.links[0].identify_by = "interface_id".into();
+        network.links[0].rapid_commit = true;
+        let mut pair = Pair::serving(network, &BOTH);
+        let (mut first, old) = first_subscriber(&mut pair, false);
+        if is_reserved {
+            put(&mut pair, host("p9", old));
+        } else {
+            release(&mut pair, &mut first);
+        }
+        let current = boot(&mut pair, &mut twin(2, "p1"));
 
-    let mut next = router(3, "p1");
-    next.relays.push(Relay::new(2, "p1"));
-    next.rapid_commit = true;
-    assert_eq!(boot(&mut pair, &mut next), current);
+        let mut next = router(3, "p1");
+        next.relays.push(Relay::new(2, "p1"));
+        next.rapid_commit = true;
+        assert_eq!(boot(&mut pair, &mut next), current, "{is_reserved}");
+    }
 }
 
 #[test]

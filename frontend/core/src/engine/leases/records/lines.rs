@@ -242,13 +242,16 @@ impl Records {
                 continue;
             }
 
-            // An earlier router's free lease says nothing: the current one may be recorded behind the other relay.
-            let mut own = self
+            // An earlier router's free or reserved lease says nothing: the current one may be recorded behind the other relay.
+            for record in self
                 .on_line(line)
-                .filter(|record| record.binding.kind == kind);
-            if own.any(|record| record.state() != LeaseState::Free || is_of_router(record, router))
+                .filter(|record| record.binding.kind == kind)
             {
-                return false;
+                let is_usable =
+                    record.state() != LeaseState::Free && !self.is_reserved(record.prefix());
+                if is_usable || is_of_router(record, router) {
+                    return false;
+                }
             }
 
             let mut others = self
