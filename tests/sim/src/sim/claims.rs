@@ -96,13 +96,17 @@ impl World {
     fn prune_claims(&mut self, slot: usize, network: &Network) {
         let front = &mut self.fronts[slot];
         let id = &front.id;
-        front.claims.ranges.retain(|range, (first, _)| {
+        front.claims.ranges.retain(|range, (first, last)| {
             let Some(pool) = network.pool(range.pool) else {
                 return false;
             };
             let mut relationships = network.relationships.iter();
             let is_served = relationships.any(|r| r.id == pool.relationship && r.has_partner(id));
 
+            // The pool's last range shrinks and grows with it.
+            if let Some((_, last_slot)) = pool.geometry.slots_of(range.index) {
+                *last = pool.geometry.prefix_at(last_slot).last_bits();
+            }
             is_served && *first <= pool.geometry.last_bits()
         });
     }

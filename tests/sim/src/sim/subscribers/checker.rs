@@ -21,6 +21,8 @@ use crate::sim::world::World;
 pub(super) struct Inheritance {
     prefix: Prefix,
     until: Nanos,
+    /// If a second router has released `prefix`, another lease that the line still has. An active lease comes first.
+    instead: Option<Prefix>,
 }
 
 /// A lease that a router has accepted.
@@ -61,7 +63,29 @@ impl World {
         Some(Inheritance {
             prefix,
             until: client.clock.when(*until),
+            instead: self.lease_instead_of(line, prefix),
         })
+    }
+
+    fn lease_instead_of(&self, line: Line, released: Prefix) -> Option<Prefix> {
+        let machine = &self.store.reference;
+        if machine.lease(released)?.state != LeaseState::Released {
+            return None;
+        }
+
+        let mut last_lines = BTreeMap::new();
+        for accepted in &self.subscribers.observed.accepted {
+            last_lines.insert(accepted.prefix, accepted.line);
+        }
+        for (prefix, last_line) in last_lines {
+            let is_active = machine
+                .lease(prefix)
+                .is_some_and(|lease| lease.state == LeaseState::Active);
+            if last_line == line && is_active && !prefix.is_address() {
+                return Some(prefix);
+            }
+        }
+        None
     }
 
     /// Checks a lease that a router has accepted.
@@ -99,7 +123,7 @@ impl World {
             && !self.orders_may_renumber(line, kept.prefix)
         {
             self.counts.prefixes_inherited += 1;
-            if prefix != kept.prefix {
+            if prefix != kept.prefix && Some(prefix) != kept.instead {
                 self.fail_as(
                     Kind::Stability,
                     format!(
