@@ -106,7 +106,11 @@ impl Assignments {
         }
 
         if is_fixed && kind == ChangeKind::Ended {
-            self.end_other_bindings(&key, change.at_unix_ms);
+            // This ends it for all the DUIDs and IAIDs that have had it, but only the last is recorded.
+            self.end_others(&key, change.at_unix_ms, |_| true);
+        } else if is_fixed && starts {
+            // It replaces the pool's lease, whose router may have brought it to this line.
+            self.end_others(&key, change.at_unix_ms, is_from_pool);
         }
 
         let mut new = Holding {
@@ -183,10 +187,10 @@ impl Assignments {
         }
     }
 
-    /// Ending a fixed lease ends it for all the DUIDs and IAIDs that have had it, but only the last is recorded.
-    fn end_other_bindings(&mut self, last: &Key, at_unix_ms: u64) {
+    /// Ends the selected assignments of the same address to other bindings.
+    fn end_others(&mut self, last: &Key, at_unix_ms: u64, is_selected: fn(&Holding) -> bool) {
         for (key, old) in self.open_at(last) {
-            if key != *last && at_unix_ms < old.until_unix_ms {
+            if key != *last && at_unix_ms < old.until_unix_ms && is_selected(&old) {
                 self.open.remove(&key);
                 if is_from_pool(&old) {
                     self.reserved_keys.insert(key.clone());
@@ -318,6 +322,16 @@ mod tests {
             change(ChangeKind::Renewed, 1, "pool", 90, 190),
         ];
         assert_eq!([175, 200].map(|time| holders_at(time, &changes)), [1, 0]);
+    }
+
+    #[test]
+    fn a_fixed_lease_replaces_the_pool_lease_of_another_router() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "pool", 0, 100),
+            change(ChangeKind::Leased, 2, "", 50, 150),
+            change(ChangeKind::Expired, 1, "pool", 100, 100),
+        ];
+        assert_eq!(holders_at(75, &changes), 1);
     }
 
     #[test]
