@@ -20,6 +20,7 @@ const CLUSTER: &str = "sim";
 impl World {
     /// Restores the cluster from an export that has every committed entry, as `store --restore --same-network` does.
     pub(in crate::sim) fn restore_from_export(&mut self) {
+        self.record_unreported();
         let image = self.image_of(&self.store.reference);
         self.disasters.incarnation_max = self.store.reference.newest_epoch().incarnation() + 1;
         let options = RestoreOptions {
