@@ -2,7 +2,7 @@
 //!
 //! Messages are passed through uninterpreted, except that Welcome establishes the session and Refused closes the
 //! connection. The packet thread receives `Disconnected` if and only if it received `Connected`. Timeouts run only
-//! while waiting for the store, not for the packet thread.
+//! while waiting for the store, not for the packet thread, and start again while a large transfer advances.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use leasehold_proto::v1;
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::process::process_info;
 use leasehold_proto_grpc::services::frontend_session_client::FrontendSessionClient;
-use leasehold_proto_grpc::tls::{ExpectedServer, connector, endpoint};
+use leasehold_proto_grpc::tls::{ExpectedServer, Progress, connector, endpoint};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -117,7 +117,10 @@ pub(super) async fn run_connection(
     }
 }
 
-pub(super) type Client = FrontendSessionClient<tonic::transport::Channel>;
+pub(super) struct Client {
+    rpc: FrontendSessionClient<tonic::transport::Channel>,
+    progress: Progress,
+}
 
 /// Connects to a node and verifies its identity, without sending any message.
 pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, CloseReason> {
@@ -127,6 +130,8 @@ pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, 
         .initial_stream_window_size(WINDOW_LEN)
         .initial_connection_window_size(WINDOW_LEN);
     let connector = connector(&config.security, expected).with_timeout(CONNECT_TIMEOUT);
+    let progress = connector.progress();
+
     // The connector has its own time limit. This one is for the HTTP/2 preface that follows.
     let connecting = timeout(
         CONNECT_TIMEOUT * 2,
@@ -136,9 +141,11 @@ pub(super) async fn open(config: &SessionConfig, store: &str) -> Result<Client, 
         .await
         .map_err(|_| CloseReason::Timeout(CONNECT_TIMEOUT * 2))?
         .map_err(|error| CloseReason::Unreachable(with_causes(&error)))?;
-    Ok(FrontendSessionClient::new(channel)
+
+    let rpc = FrontendSessionClient::new(channel)
         .max_decoding_message_size(MESSAGE_LEN_MAX)
-        .max_encoding_message_size(MESSAGE_LEN_MAX))
+        .max_encoding_message_size(MESSAGE_LEN_MAX);
+    Ok(Client { rpc, progress })
 }
 
 /// Runs the stream, notifying the packet thread when it opens and closes.
@@ -175,7 +182,10 @@ async fn forward_messages(
     peer: &mut PeerInfo,
 ) -> Result<std::convert::Infallible, CloseReason> {
     let OutgoingQueue { queue, mut closed } = receiver;
-    let commits = Arc::new(CommitWatchdog::default());
+    let commits = Arc::new(CommitWatchdog {
+        progress: client.progress.clone(),
+        ..CommitWatchdog::default()
+    });
     let watchdog = Arc::clone(&commits);
     // The transport keeps the outgoing half of the stream open even after the incoming half ends. Close it when this
     // function returns, or the store would keep a stale connection.
@@ -207,7 +217,7 @@ async fn forward_messages(
             }
             raw
         });
-    let call = timeout(WELCOME_TIMEOUT, client.session(outgoing));
+    let call = timeout(WELCOME_TIMEOUT, client.rpc.session(outgoing));
     let mut incoming = call
         .await
         .map_err(|_| CloseReason::Timeout(WELCOME_TIMEOUT))?
@@ -221,11 +231,11 @@ async fn forward_messages(
         let raw = tokio::select! {
             biased;
             _ = &mut closed => return Err(CloseReason::ClosedLocally),
-            read = timeout(limit, incoming.message()) => match read {
-                Err(_) => return Err(on_timeout),
-                Ok(Err(status)) => return Err(CloseReason::Broken(status_message(&status))),
-                Ok(Ok(None)) => return Err(CloseReason::Closed),
-                Ok(Ok(Some(raw))) => raw,
+            read = client.progress.timeout(limit, incoming.message()) => match read {
+                None => return Err(on_timeout),
+                Some(Err(status)) => return Err(CloseReason::Broken(status_message(&status))),
+                Some(Ok(None)) => return Err(CloseReason::Closed),
+                Some(Ok(Some(raw))) => raw,
             },
         };
         let message = FromStore::try_from(&raw)?;
@@ -278,6 +288,8 @@ async fn forward_messages(
 #[derive(Debug, Default)]
 struct CommitWatchdog {
     state: Mutex<WatchdogState>,
+    /// A batch may still be in transit, or its outcome queued behind a load.
+    progress: Progress,
 }
 
 #[derive(Debug, Default)]
@@ -311,9 +323,9 @@ impl CommitWatchdog {
     }
 
     fn stalled(&self, now: Instant) -> bool {
-        self.lock()
-            .due_since
-            .is_some_and(|since| now.duration_since(since) > COMMIT_TIMEOUT)
+        self.lock().due_since.is_some_and(|since| {
+            now.duration_since(self.progress.idle_since(since)) > COMMIT_TIMEOUT
+        })
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, WatchdogState> {

@@ -44,6 +44,7 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("bgpd", "frr"),
     ("libfaketimeMT.so.1", "libfaketime"),
     ("ip", "iproute2"),
+    ("tc", "iproute2"),
     ("nft", "nftables"),
 ];
 

@@ -57,6 +57,22 @@ impl Lab {
         self.firewall(node, &both)
     }
 
+    /// Limits an interface to this many kilobits per second in each direction, with a queue of 100 ms.
+    ///
+    /// # Errors
+    /// When tc fails.
+    pub fn limit_rate(&self, node: Node, device: &str, kilobits: u32) -> Result<()> {
+        for (node, device) in [(node, device), (Node::Core, &format!("{node}-{device}"))] {
+            let arguments = format!(
+                "qdisc add dev {device} root tbf rate {kilobits}kbit burst 16k latency 100ms"
+            );
+            let mut argv = debian::tool("tc")?.argv();
+            argv.extend(arguments.split(' ').map(Into::into));
+            self.run(node, &argv)?;
+        }
+        Ok(())
+    }
+
     /// Drops `percent` of the packets that a node receives on an interface, and as many of those that it sends.
     ///
     /// # Errors

@@ -24,9 +24,11 @@ use tower::Service;
 use super::error::{ConnectError, TlsError};
 use super::established::Chain;
 use super::material::Material;
+use super::progress::Progress;
 use super::security::{Security, is_loopback};
 use super::stream::{
     FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, StreamHandle,
+    set_socket_options,
 };
 use super::verify::ExpectedServer;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
@@ -77,6 +79,7 @@ pub fn connector(security: &Security, expected: ExpectedServer) -> Connector {
         security: security.clone(),
         expected: Arc::new(expected),
         timeout: CONNECT_TIMEOUT,
+        progress: Progress::default(),
     }
 }
 
@@ -86,6 +89,7 @@ pub struct Connector {
     security: Security,
     expected: Arc<ExpectedServer>,
     timeout: Duration,
+    progress: Progress,
 }
 
 impl Connector {
@@ -94,6 +98,12 @@ impl Connector {
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
+    }
+
+    /// The progress of large transfers on its connections, in either direction.
+    #[must_use]
+    pub fn progress(&self) -> Progress {
+        self.progress.clone()
     }
 
     async fn connect(self, uri: Uri) -> Result<TokioIo<PeerStream>, ConnectError> {
@@ -119,7 +129,11 @@ impl Connector {
             }
         };
         match tokio::time::timeout(self.timeout, attempt).await {
-            Ok(outcome) => outcome.map(TokioIo::new),
+            Ok(Ok(mut stream)) => {
+                stream.progress = self.progress;
+                Ok(TokioIo::new(stream))
+            }
+            Ok(Err(error)) => Err(error),
             Err(_) => Err(ConnectError::Timeout {
                 address,
                 timeout_ms: self.timeout.as_millis(),
@@ -144,7 +158,7 @@ impl Connector {
             }
             match TcpStream::connect(peer)
                 .await
-                .and_then(|stream| stream.set_nodelay(true).map(|()| stream))
+                .and_then(|stream| set_socket_options(&stream).map(|()| stream))
             {
                 Ok(stream) => return Ok((stream, peer)),
                 Err(source) => {

@@ -31,7 +31,9 @@ use super::half_open::{HalfOpen, Source};
 use super::join::{self, JoinCall};
 use super::material::JOIN_PROTOCOL;
 use super::security::{Security, is_loopback};
-use super::stream::{FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream};
+use super::stream::{
+    FRAME_BYTES_MAX, KEEPALIVE_INTERVAL, KEEPALIVE_TIMEOUT, PeerStream, set_socket_options,
+};
 use super::verify::certificate_info;
 use super::watch::{MutualTls, RECHECK_INTERVAL};
 use crate::identity::{Caller, PeerInfo};
@@ -273,7 +275,7 @@ impl Acceptor {
     /// Performs the handshake, then queues or refuses the connection.
     async fn admit(&self, stream: TcpStream, peer: SocketAddr) {
         let admitted = async {
-            stream.set_nodelay(true).map_err(|e| e.to_string())?;
+            set_socket_options(&stream).map_err(|e| e.to_string())?;
             let (wire, info, proof) = match &self.security {
                 Security::Mutual(tls) => {
                     let handshake = handshake(stream, peer, tls, self.joins.get());

@@ -13,6 +13,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use super::progress::Progress;
+
 /// Idle time before an HTTP/2 ping is sent, even if no calls are in flight.
 pub const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -21,6 +23,17 @@ pub const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The largest HTTP/2 frame that a peer may send. Each frame costs it a system call.
 pub(super) const FRAME_BYTES_MAX: u32 = 60 << 10;
+
+/// Limits the data that waits in the kernel without having been sent. Pings and their responses queue behind it.
+const UNSENT_BYTES_MAX: u32 = 32 << 10;
+
+/// A shorter read may be a ping or a heartbeat, which says nothing about a transfer.
+const TRANSFER_BYTES_MIN: usize = 1024;
+
+pub(super) fn set_socket_options(stream: &TcpStream) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    socket2::SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)
+}
 
 /// Closes a connection from another task.
 #[derive(Debug, Default)]
@@ -85,22 +98,37 @@ enum Io {
 pub struct PeerStream {
     io: Io,
     handle: Arc<StreamHandle>,
+    pub(super) progress: Progress,
+    /// The last write or flush had to wait for the network.
+    is_blocked: bool,
 }
 
 impl PeerStream {
     /// Plain text to or from a loopback address.
     pub(super) fn plain(stream: TcpStream) -> Self {
-        Self {
-            io: Io::Plain(stream),
-            handle: Arc::default(),
-        }
+        Self::new(Io::Plain(stream))
     }
 
     pub(super) fn tls(stream: impl Into<TlsStream<TcpStream>>) -> Self {
+        Self::new(Io::Tls(Box::new(stream.into())))
+    }
+
+    fn new(io: Io) -> Self {
         Self {
-            io: Io::Tls(Box::new(stream.into())),
+            io,
             handle: Arc::default(),
+            progress: Progress::default(),
+            is_blocked: false,
         }
+    }
+
+    /// The kernel accepts writes to a dead peer too. Only one that had to wait shows that data is arriving.
+    fn track_write<T>(&mut self, result: Poll<T>) -> Poll<T> {
+        if self.is_blocked && result.is_ready() {
+            self.progress.record();
+        }
+        self.is_blocked = result.is_pending();
+        result
     }
 
     pub(super) fn handle(&self) -> Arc<StreamHandle> {
@@ -121,9 +149,12 @@ impl AsyncRead for PeerStream {
             Io::Plain(io) => Pin::new(io).poll_read(cx, buffer),
             Io::Tls(io) => Pin::new(io).poll_read(cx, buffer),
         };
-        stream
-            .handle
-            .add_received(buffer.filled().len().saturating_sub(before));
+
+        let received = buffer.filled().len().saturating_sub(before);
+        stream.handle.add_received(received);
+        if received >= TRANSFER_BYTES_MIN {
+            stream.progress.record();
+        }
         read
     }
 }
@@ -136,10 +167,11 @@ impl AsyncWrite for PeerStream {
     ) -> Poll<io::Result<usize>> {
         let stream = self.get_mut();
         stream.handle.check(cx)?;
-        match &mut stream.io {
+        let result = match &mut stream.io {
             Io::Plain(io) => Pin::new(io).poll_write(cx, bytes),
             Io::Tls(io) => Pin::new(io).poll_write(cx, bytes),
-        }
+        };
+        stream.track_write(result)
     }
 
     fn poll_write_vectored(
@@ -149,10 +181,11 @@ impl AsyncWrite for PeerStream {
     ) -> Poll<io::Result<usize>> {
         let stream = self.get_mut();
         stream.handle.check(cx)?;
-        match &mut stream.io {
+        let result = match &mut stream.io {
             Io::Plain(io) => Pin::new(io).poll_write_vectored(cx, parts),
             Io::Tls(io) => Pin::new(io).poll_write_vectored(cx, parts),
-        }
+        };
+        stream.track_write(result)
     }
 
     /// Otherwise HTTP/2 sends a frame's header and its data in separate packets.
@@ -163,10 +196,11 @@ impl AsyncWrite for PeerStream {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let stream = self.get_mut();
         stream.handle.check(cx)?;
-        match &mut stream.io {
+        let result = match &mut stream.io {
             Io::Plain(io) => Pin::new(io).poll_flush(cx),
             Io::Tls(io) => Pin::new(io).poll_flush(cx),
-        }
+        };
+        stream.track_write(result)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::raft_client::RaftClient;
+use leasehold_proto_grpc::tls::Progress;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -42,7 +43,7 @@ use crate::{clock, codec};
 const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after a failed append stream. It does not grow, because commits may be waiting for the node to return.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// Timeout for transferring and installing a snapshot.
+/// Counts from the last chunk that was sent, and so must cover installing the snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A client for one node and purpose.
@@ -298,14 +299,21 @@ impl RaftNetworkV2<Types> for Peer {
             .record_sent(vote.leader_id.term, checkpoint.meta.last_log_id);
         let outgoing = transfer::send(checkpoint, self.call(), &vote);
         let (started, fetches) = (Arc::clone(&fetch), Arc::clone(&self.channels.inner.fetches));
+        let progress = Progress::default();
+        let sent = progress.clone();
         let chunks = ReceiverStream::new(outgoing.chunks).inspect(move |_| {
+            sent.record();
             started.get_or_init(|| fetches.start());
         });
         let work = async {
             let mut client = self.client()?;
-            let response = self
-                .with_timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks))
-                .await?;
+            let response = progress
+                .timeout(SNAPSHOT_TIMEOUT, client.install_snapshot(chunks))
+                .await
+                .ok_or_else(|| {
+                    Status::deadline_exceeded("the snapshot's transfer or installation has stalled")
+                })??
+                .into_inner();
             codec::vote_from(response.ballot.as_ref())
                 .map_err(|error| Status::internal(format!("invalid response: {error}")))
         };

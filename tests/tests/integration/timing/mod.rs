@@ -7,5 +7,6 @@ mod latency;
 mod nemesis;
 mod scale;
 mod slow_followers;
+mod slow_links;
 mod two_sites;
 mod under_load;

@@ -1,0 +1,69 @@
+//! Timeouts that allow for a slow link. A response may be large, or queued behind other data, so a fixed limit would
+//! start the same transfer again and again.
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+/// When a transfer last advanced. Clones share that time.
+#[derive(Clone, Debug, Default)]
+pub struct Progress(Arc<Mutex<Option<Instant>>>);
+
+impl Progress {
+    pub fn record(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    /// The time since which something that began at `start` has made no progress.
+    #[must_use]
+    pub fn idle_since(&self, start: Instant) -> Instant {
+        let last = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        last.map_or(start, |last| last.max(start))
+    }
+
+    /// Waits for `future`. Returns `None` once there has been no progress for `limit`.
+    pub async fn timeout<F: Future>(&self, limit: Duration, future: F) -> Option<F::Output> {
+        let mut future = pin!(future);
+        let mut since = Instant::now();
+
+        loop {
+            if let Ok(output) = timeout_at(since + limit, &mut future).await {
+                return Some(output);
+            }
+
+            let latest = self.idle_since(since);
+            if latest == since {
+                return None;
+            }
+            since = latest;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_timeout_expires_only_after_progress_has_stopped() {
+        let progress = Progress::default();
+        let mut steps_left = 20;
+
+        // Only an expiring timer causes this to be polled again.
+        let transfer = std::future::poll_fn(|_| {
+            if steps_left > 0 {
+                steps_left -= 1;
+                progress.record();
+            }
+            std::task::Poll::<()>::Pending
+        });
+
+        assert_eq!(
+            progress.timeout(Duration::from_millis(5), transfer).await,
+            None
+        );
+        assert_eq!(steps_left, 0);
+    }
+}
