@@ -391,7 +391,7 @@ impl Machine {
             );
         }
         if lease.state != LeaseState::Expired {
-            fixed_leases::wait_for_imported(&mut self.host_writer(), lease.prefix, out);
+            fixed_leases::wait_for_imported(&mut self.host_writer(), &lease, out);
         }
         self.registrar().end_registrations_in(&lease, out);
         self.lease_writer().put(lease);

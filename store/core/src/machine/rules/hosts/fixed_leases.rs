@@ -6,7 +6,9 @@
 use super::lines;
 use super::lookup::host_with;
 use super::transfer::HostWriter;
-use crate::machine::format::{FORMAT_CONTENDERS, FORMAT_LINES, FORMAT_SUBSCRIBERS};
+use crate::machine::format::{
+    FORMAT_CONTENDERS, FORMAT_IMPORT_KEEPS_FIXED, FORMAT_LINES, FORMAT_SUBSCRIBERS,
+};
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::{record_lease_change, record_replacement};
 use crate::machine::rules::deadlines::fixed::{
@@ -465,14 +467,22 @@ fn is_plain_renewal(old: &Reservation, new: &Reservation) -> bool {
 }
 
 /// Makes reservations that overlap an imported pool lease wait for it, as if they had been added after it.
-pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: Prefix, out: &mut Applied) {
+pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: &Lease, out: &mut Applied) {
     let reserved: Vec<Prefix> = writer
         .reservations
-        .overlapping(lease)
+        .overlapping(lease.prefix)
         .map(|record| record.shared.prefix)
         .collect();
     for prefix in reserved {
-        end_imported_fixed(writer, prefix, out);
+        // A lease of another length does not replace the client's fixed lease, and may protect only a part of it.
+        let fixed = writer.reservations.fixed_lease(prefix);
+        let is_kept = writer.cluster.format >= FORMAT_IMPORT_KEEPS_FIXED
+            && prefix != lease.prefix
+            && fixed.is_some_and(|fixed| fixed.binding.duid == lease.binding.duid);
+        if !is_kept {
+            end_imported_fixed(writer, prefix, out);
+        }
+
         let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
             continue;
         };

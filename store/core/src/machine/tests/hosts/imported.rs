@@ -1,11 +1,14 @@
 //! Imported leases of reserved addresses.
 
 use super::ports::claimed_by_another;
+use super::renumber::site;
 use super::{INSIDE, OUTSIDE, duid, host, port, serving};
 use crate::machine::tests::fixture::{Fixture, address};
 use crate::machine::tests::imported::{import, lease};
 use leasehold_model::host::Access::Only;
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise};
+use leasehold_proto::types::Prefix;
+use leasehold_proto::v1;
 use leasehold_proto::v1::ImportChange::{Fixed, PerhapsFixed, Refused, Taken};
 
 #[test]
@@ -58,4 +61,33 @@ fn r2_a_fixed_lease_keeps_the_longest_of_its_imported_lifetimes() {
 
     fx.remove_host("h").unwrap();
     assert_eq!(fx.obstacles(address(INSIDE))[0], "lease 507500");
+}
+
+#[test]
+fn r2_importing_part_of_a_fixed_lease_does_not_free_the_rest() {
+    let [whole, half]: [Prefix; 2] =
+        ["2001:db8:100::/55", "2001:db8:100::/56"].map(|text| text.parse().unwrap());
+    let delegation = |prefix: Prefix| v1::ImportedLease {
+        prefix: Some(prefix.into()),
+        kind: v1::IaKind::Pd.into(),
+        ..lease(0, 1, 500)
+    };
+    let mut fx = Fixture::new();
+    fx.configure(&site(&["2001:db8:1::/64"], "2001:db8:100::/52"));
+    fx.put(v1::Host {
+        fixed: vec![whole.into()],
+        ..host("h", 1, 0)
+    })
+    .unwrap();
+    assert_eq!(import(&mut fx, delegation(whole), false), Fixed);
+    fx.remove_host("h").unwrap();
+
+    assert_eq!(import(&mut fx, delegation(half), false), Taken);
+    fx.advance(490);
+    fx.advance(1);
+    assert!(fx.machine.reservation(whole).is_some());
+
+    fx.advance(20);
+    fx.advance(1);
+    assert!(fx.machine.reservation(whole).is_none());
 }

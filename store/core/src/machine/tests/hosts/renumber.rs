@@ -22,7 +22,7 @@ fn by_suffix(name: &str, client: u8, suffix: &str) -> v1::Host {
 }
 
 /// A link with these prefixes, and one pool of /56 prefixes.
-fn site(on_link: &[&str], block: &str) -> v1::Network {
+pub(super) fn site(on_link: &[&str], block: &str) -> v1::Network {
     let (mut wire, block) = (network(), prefix(block));
     wire.links[0].prefixes = on_link.iter().map(|text| prefix(text).into()).collect();
     let pool = &mut wire.pools[0];
