@@ -5,7 +5,7 @@ use crate::machine::{Command, Outcome};
 use leasehold_model::host::Access;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
-use leasehold_proto::time::ClusterTime;
+use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::v1::ImportChange::{Ended, Fixed, Known, Refused, Taken, Withdrawn};
 use leasehold_proto::v1::{self, ChangeKind, ImportChange};
 
@@ -282,4 +282,28 @@ fn repeated_import_does_not_revive_released_lease() {
         Refused,
         "it may be another client's by now"
     );
+}
+
+#[test]
+fn a_late_update_that_repeats_a_former_import_is_clamped_without_an_alarm() {
+    let mut fx = Fixture::new();
+    let session = fx.open("a");
+    let imported = Lifetime::from_wire(1_000_000);
+    let late = LeaseUpdate {
+        valid: imported,
+        valid_until: fx.now().after_lifetime(imported),
+        ..fx.update(UpdateKind::Promise, address(0x10), 1)
+    };
+
+    // The address has a newer assignment by the time that the update arrives.
+    fx.advance(10);
+    assert_eq!(import(&mut fx, lease(0x10, 1, 100), false), Taken);
+    let mut batch = fx.batch(session);
+    batch.updates.push(late.clone());
+    fx.send(batch);
+
+    let lease = fx.lease(address(0x10));
+    assert_eq!(lease.epoch, session);
+    assert!(lease.valid_until < late.valid_until);
+    assert_eq!(fx.machine.counters().times_bounded, 0);
 }

@@ -22,12 +22,21 @@ use leasehold_proto::types::Epoch;
 /// one.
 const LIFETIMES_AHEAD: u32 = 8;
 
-/// Whether two updates make the same promise. Ignores fields that may need clamping even for a correct frontend: the
-/// last contact time (its estimate of cluster time runs ahead while there is no leader) and the lifetime (a late
-/// update may repeat that of a deleted imported lease).
-pub(super) fn is_same_promise(a: &LeaseUpdate, b: &LeaseUpdate) -> bool {
-    let promise = |u: &LeaseUpdate| (u.valid_until, u.ack_until);
-    matches!(a.kind, UpdateKind::Release | UpdateKind::Decline) || promise(a) == promise(b)
+/// Whether only a faulty frontend's update needs this clamping. A correct one's last contact time runs ahead while there
+/// is no leader, and its late update may repeat the lifetime and expiry of an imported lease that has since ended.
+pub(super) fn shows_fault(
+    update: &LeaseUpdate,
+    clamped: &LeaseUpdate,
+    record: Option<&Lease>,
+) -> bool {
+    if matches!(update.kind, UpdateKind::Release | UpdateKind::Decline) {
+        return false;
+    }
+
+    let is_late = record.is_some_and(|record| update.client_last_contact < record.state_since);
+    let may_repeat_import = is_late && update.valid != clamped.valid;
+    update.ack_until != clamped.ack_until
+        || update.valid_until != clamped.valid_until && !may_repeat_import
 }
 
 /// Returns the clamped update, or `None` if it is within the limits.

@@ -3,7 +3,7 @@
 //! Every change sets the record's version to the log index and is sent to the relationship's sessions.
 
 use super::adoption::adopt;
-use super::clamp::{clamp_times, is_same_promise};
+use super::clamp::{clamp_times, shows_fault};
 use super::promise::{LeasePool, create, is_same_assignment, pool_of_update, promise_existing};
 use super::writer::{LeaseWriter, stamp};
 use crate::machine::format::{
@@ -80,11 +80,11 @@ fn apply_update(
     } else {
         None
     };
-    writer.activity.counters.times_bounded += u64::from(
-        bounded
-            .as_ref()
-            .is_some_and(|clamped| !is_same_promise(update, clamped)),
-    );
+    if let Some(clamped) = &bounded
+        && shows_fault(update, clamped, record.as_deref())
+    {
+        writer.activity.counters.times_bounded += 1;
+    }
     let update = bounded.as_ref().unwrap_or(update);
     let stripped = (writer.cluster.format < FORMAT_LINES).then(|| LeaseUpdate {
         extra: extra_in_format(writer.cluster, update),
