@@ -1,6 +1,6 @@
 //! Lookups that are slow, or whose answers are outdated, although no frontend has failed.
 
-use super::{BOTH, TIMEOUT, assert_renews, boot, router, secs};
+use super::{BOTH, TIMEOUT, assert_renews, boot, router, secs, split_relationship};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
@@ -13,14 +13,7 @@ fn site() -> Pair {
     let mut wire = network(16, 16);
     wire.links[0].lookup = "crm".into();
 
-    let first = &mut wire.relationships[0];
-    let second = v1::Relationship {
-        name: "second".into(),
-        primary: std::mem::take(&mut first.secondary),
-        pools: first.pools.split_off(1),
-        ..first.clone()
-    };
-    wire.relationships.push(second);
+    split_relationship(&mut wire);
     Pair::serving(wire, &BOTH)
 }
 

@@ -19,6 +19,7 @@ mod unrecorded;
 
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::{FrontendId, Prefix};
+use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay};
 use std::time::Duration;
 
@@ -46,6 +47,18 @@ fn bound_clients(pair: &mut Pair, count: u16) -> Vec<Client> {
             client
         })
         .collect()
+}
+
+/// Gives each frontend its own relationship: `fe-a` with the first pool, and `fe-b` with the second.
+fn split_relationship(network: &mut v1::Network) {
+    let first = &mut network.relationships[0];
+    let second = v1::Relationship {
+        name: "second".into(),
+        primary: std::mem::take(&mut first.secondary),
+        pools: first.pools.split_off(1),
+        ..first.clone()
+    };
+    network.relationships.push(second);
 }
 
 /// A router on a port of relay 1.

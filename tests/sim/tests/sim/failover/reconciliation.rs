@@ -1,6 +1,6 @@
 //! Updates, conflicts, and the rules of the store (FO-801 to FO-914).
 
-use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs};
+use super::{BOTH, TIMEOUT, assert_renews, bound_clients, frontend, secs, split_relationship};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_model::session::HostProof;
 use leasehold_proto::lease::LeaseState;
@@ -311,14 +311,7 @@ fn a_former_partner_does_not_withdraw_a_lease_because_its_own_copy_has_expired()
         panic!("it has two leases")
     };
 
-    let first = &mut wire.relationships[0];
-    let second = v1::Relationship {
-        name: "second".into(),
-        primary: std::mem::take(&mut first.secondary),
-        pools: first.pools.split_off(1),
-        ..first.clone()
-    };
-    wire.relationships.push(second);
+    split_relationship(&mut wire);
     pair.configure(wire);
     pair.advance(secs(3));
 

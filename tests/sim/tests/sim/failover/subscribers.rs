@@ -1,6 +1,6 @@
 //! No prefix for two subscribers, although routers share a DUID, ports share a name, and people move house.
 
-use super::{BOTH, TIMEOUT, assert_renews, boot, release, router, secs};
+use super::{BOTH, TIMEOUT, assert_renews, boot, release, router, secs, split_relationship};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::types::Prefix;
@@ -8,6 +8,7 @@ use leasehold_proto::v1;
 use leasehold_sim::disk::Disk;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
 use leasehold_store_core::machine::{Command, ConflictKind, OldRows, RestoreOptions};
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 const A: &str = "fe-a";
@@ -187,6 +188,59 @@ fn one_partner_decides_among_the_routers_that_match_a_reservation() {
             boot(&mut pair, &mut twin(1, &format!("p{port}"))),
             reserved()
         );
+    }
+}
+
+#[test]
+fn a_request_for_the_partners_range_does_not_let_it_decide_about_a_reservation() {
+    for owner in BOTH {
+        let mut pair = site();
+        let mut other = twin(1, "p2");
+        let down = if owner == A { B } else { A };
+        pair.crash(down);
+        pair.advance(secs(2));
+        boot(&mut pair, &mut other);
+        pair.start(down);
+        pair.advance(secs(10));
+        let by_duid = v1::Host {
+            duid: Client::new(1).duid,
+            ..host("", reserved())
+        };
+        put(&mut pair, by_duid);
+
+        pair.stall_commits(secs(2));
+        assert_eq!(boot(&mut pair, &mut router(1, "p1")), reserved());
+        other.send(&mut pair, msg::REQUEST);
+        pair.advance(secs(3));
+        assert_eq!(duplicates(&pair), [], "{owner}");
+    }
+}
+
+#[test]
+fn one_relationship_decides_among_the_routers_that_match_a_reservation() {
+    let mut wire = network(16, 256);
+    wire.links[0].identify_by = "interface_id".into();
+    let [first, last] = ["2001:db8:9000::", "2001:db8:9000:ff0::"]
+        .map(|text| text.parse::<Ipv6Addr>().unwrap().octets().to_vec());
+    wire.pools[0] = v1::Pool {
+        name: wire.pools[0].name.clone(),
+        first,
+        last,
+        ..wire.pools[1].clone()
+    };
+    split_relationship(&mut wire);
+    let mut pair = Pair::serving(wire, &BOTH);
+    let by_duid = v1::Host {
+        duid: Client::new(1).duid,
+        ..host("", reserved())
+    };
+    put(&mut pair, by_duid);
+    pair.set_store_up(false);
+
+    assert_eq!(boot(&mut pair, &mut router(1, "p1")), reserved());
+    for port in 2..8 {
+        let mut other = twin(1, &format!("p{port}"));
+        assert_ne!(boot(&mut pair, &mut other), reserved(), "{port}");
     }
 }
 

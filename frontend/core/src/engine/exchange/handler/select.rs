@@ -57,8 +57,13 @@ impl Handler<'_> {
         } else {
             attempt
         };
+
+        // The clients of one host share a server and a bucket, so that one frontend decides which of them gets its
+        // addresses (R10).
+        let shared_host = host.filter(|host| may_have_several_clients(topology.link(link), host));
+        let client = shared_host.map_or(identity.bytes(), |host| host.key.as_bytes());
         let is_reserved = |lease| self.leases.records().is_reserved(lease);
-        let server = choose_server(topology, message, link, identity, delay, is_reserved)?;
+        let server = choose_server(topology, message, link, client, delay, is_reserved)?;
         let at = LinkAndServer {
             topology,
             link,
@@ -68,16 +73,14 @@ impl Handler<'_> {
             .update(|event| trace_event::server(event, at.relationship()));
 
         let line = profile.line.as_ref();
-
-        // The clients of one host share a bucket, so that one partner decides which of them gets its addresses (R10).
-        let client = host
-            .filter(|host| may_have_several_clients(topology.link(link), host))
-            .map_or(identity.bytes(), |host| host.key.as_bytes());
         let leases = &*self.leases;
         let mut selection =
             Selection::new(leases, at, client, relay.map(|_| packet.source.to_bits()));
         selection.attempt = attempt;
-        selection.offered = offered_by(leases, at, selection.partner, message, line);
+        // The owner of a requested range would otherwise decide too, before it has seen its partner's choice.
+        if shared_host.is_none() || attempt.is_retransmission(at.relationship()) {
+            selection.offered = offered_by(leases, at, selection.partner, message, line);
+        }
 
         let mut claim = Claim {
             at,

@@ -74,7 +74,7 @@ pub(crate) fn choose_server(
     topology: &Topology,
     message: &ClientMessage<'_>,
     link: LinkAt,
-    identity: &ClientIdentity<'_>,
+    client: &[u8],
     attempt: Attempt,
     is_reserved: impl Fn(Prefix) -> bool,
 ) -> Result<RelationshipAt, Discard> {
@@ -104,7 +104,7 @@ pub(crate) fn choose_server(
                 .ok_or(Discard::NotOurs);
         }
     }
-    let first = spread(identity.bytes(), count);
+    let first = spread(client, count);
     for rank in 0..count {
         let Some(at) = topology.relationship_on(link, (first + rank) % count) else {
             continue;
