@@ -1,7 +1,7 @@
 //! Renewals of unrecorded leases while the store and all frontends are up. The frontend queries whichever party could
 //! know the lease, and replies within milliseconds (R7, SV-334, SV-343).
 
-use super::{BOTH, TIMEOUT, frontend};
+use super::{BOTH, TIMEOUT, boot, frontend, secs};
 use leasehold_frontend_core::codec::IaKind;
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::Prefix;
@@ -121,4 +121,24 @@ fn r7_fo_209_client_keeps_its_lease_if_the_owner_fails_during_the_inquiry() {
         "{reply:?}"
     );
     assert!(reply.latency < Duration::from_secs(2), "{reply:?}");
+}
+
+/// The frontend cannot tell slow commits from a slow stream, on which a larger pool may be in transit.
+#[test]
+fn a_lease_outside_the_known_pools_is_not_withdrawn_while_the_store_is_overdue() {
+    let mut pair = Pair::serving(network(16, 0), &BOTH);
+    let outside = "2001:db8:1::2000".parse().unwrap();
+    let mut client = claimant(&mut pair, 1, outside);
+    pair.stall_commits(secs(10));
+    boot(&mut pair, &mut Client::new(2));
+    pair.advance(secs(5));
+
+    assert_eq!(
+        client.exchange_at(&mut pair, Some("fe-a"), msg::RENEW, secs(1)),
+        None
+    );
+
+    pair.advance(secs(5));
+    let reply = client.exchange(&mut pair, msg::RENEW, TIMEOUT).unwrap();
+    assert!(reply.leases.contains(&(outside, 0)), "{reply:?}");
 }

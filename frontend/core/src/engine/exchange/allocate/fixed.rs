@@ -133,7 +133,7 @@ fn answer_host(
             Err(_)
                 if listed.contains(&prefix)
                     && mode == AssignMode::Promise
-                    && !is_up_to_date(leases) =>
+                    && !is_up_to_date(cx, leases) =>
             {
                 discard = Some(Discard::UnrecordedLease);
             }
@@ -164,7 +164,7 @@ fn answer_host(
             if host.fixed.contains(&prefix) || rebinds && is_foreign(cx, leases, ia.kind, prefix) {
                 continue;
             }
-            if is_up_to_date(leases) || leases.records().has_record_of(ia_ref, prefix) {
+            if is_up_to_date(cx, leases) || leases.records().has_record_of(ia_ref, prefix) {
                 answer.withdraw(prefix);
             }
         }
@@ -201,8 +201,10 @@ fn has_fresh_lease(cx: &Context<'_, '_>, leases: &Leases, ia: &Ia<'_>) -> bool {
 }
 
 /// Whether this frontend would have seen a recent change to a reservation.
-pub(super) fn is_up_to_date(leases: &Leases) -> bool {
-    leases.session().is_replay_complete() && leases.fixed().knows_reservations()
+pub(super) fn is_up_to_date(cx: &Context<'_, '_>, leases: &Leases) -> bool {
+    leases.session().is_replay_complete()
+        && !leases.session().is_lagging(cx.now)
+        && leases.fixed().knows_reservations()
 }
 
 /// Selects the host's fixed leases for this IA. A lease stays in the IA that lists it. The others go to the IAs

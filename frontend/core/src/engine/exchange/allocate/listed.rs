@@ -95,7 +95,7 @@ pub(super) fn classify(
             }
             Some(_) => OTHER_SERVER,
             // A disconnected frontend may have missed a pool's growth or a new reservation.
-            None if !is_up_to_date(leases) => ListedLease::Unknown(Discard::UnrecordedLease),
+            None if !is_up_to_date(cx, leases) => ListedLease::Unknown(Discard::UnrecordedLease),
             None => ListedLease::InNoPool,
         };
     };
@@ -150,7 +150,7 @@ fn classify_reserved(
         && !cx.is_off_link(ia.kind, prefix)
     {
         ListedLease::Unconfirmed
-    } else if is_up_to_date(leases) || record.is_some_and(is_held) {
+    } else if is_up_to_date(cx, leases) || record.is_some_and(is_held) {
         ListedLease::NotTheirs
     } else {
         ListedLease::Unknown(Discard::UnrecordedLease)

@@ -13,7 +13,18 @@ use std::time::Duration;
 /// A heartbeat this late means that the process stalled. The partner takes over soon after.
 const STALL_THRESHOLD: Duration = Duration::from_millis(500);
 
+/// A connection outlasts a longer wait for a batch's outcome only if the stream is slow.
+const LAG_MAX: Duration = Duration::from_secs(5);
+
 impl Session {
+    /// Whether an outcome is overdue. Changes that the partner has already applied may be delayed just as much.
+    pub(crate) fn is_lagging(&self, now: LocalTime) -> bool {
+        self.batches
+            .in_flight
+            .front()
+            .is_some_and(|oldest| oldest.first_sent + LAG_MAX < now)
+    }
+
     /// Starts catching up if connected to the store.
     pub(super) fn catch_up(&mut self, now: LocalTime) {
         if self.is_connected() {
