@@ -239,8 +239,14 @@ fn one_relationship_decides_among_the_routers_that_match_a_reservation() {
 
     assert_eq!(boot(&mut pair, &mut router(1, "p1")), reserved());
     for port in 2..8 {
-        let mut other = twin(1, &format!("p{port}"));
+        let mut other = router(port, &format!("p{port}"));
+        other.duid = Client::new(1).duid;
         assert_ne!(boot(&mut pair, &mut other), reserved(), "{port}");
+
+        // After a power cut, routers have been soliciting for a while when their relay starts.
+        other.send_late(&mut pair, msg::SOLICIT, secs(3));
+        pair.advance(secs(1));
+        assert_eq!(pair.take_replies().len(), 1, "{port}");
     }
 }
 

@@ -49,19 +49,20 @@ impl Handler<'_> {
             .unanswered
             .attempt(key, message, is_new.then_some(now));
 
-        // Elapsed Time may include the wait for a lookup, which is no reason for another relationship to answer.
+        // The clients of one host share a server and a bucket, so that one frontend decides which of them gets its
+        // addresses (R10).
         let host = profile.host.as_deref();
-        let was_looked_up = host.and_then(Host::answer).is_some();
-        let delay = if was_looked_up && !attempt.was_seen_before() {
+        let shared_host = host.filter(|host| may_have_several_clients(topology.link(link), host));
+        let client = shared_host.map_or(identity.bytes(), |host| host.key.as_bytes());
+
+        // For them, and for a client that may have waited for its lookup, Elapsed Time alone does not make another
+        // relationship answer.
+        let stays_with_server = shared_host.is_some() || host.and_then(Host::answer).is_some();
+        let delay = if stays_with_server && !attempt.was_seen_before() {
             Attempt::default()
         } else {
             attempt
         };
-
-        // The clients of one host share a server and a bucket, so that one frontend decides which of them gets its
-        // addresses (R10).
-        let shared_host = host.filter(|host| may_have_several_clients(topology.link(link), host));
-        let client = shared_host.map_or(identity.bytes(), |host| host.key.as_bytes());
         let is_reserved = |lease| self.leases.records().is_reserved(lease);
         let server = choose_server(topology, message, link, client, delay, is_reserved)?;
         let at = LinkAndServer {
