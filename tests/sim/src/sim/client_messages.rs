@@ -331,6 +331,8 @@ impl World {
                 t2 = t2.min(or_default(ia.timers.t2_secs, 48));
             }
         }
+
+        self.check_inheritance(number);
         self.client_after_reply(
             number,
             now,

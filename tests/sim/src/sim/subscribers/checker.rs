@@ -117,13 +117,28 @@ impl World {
                 "client {router} is served, although the system refuses it"
             ));
         }
+    }
 
-        if let Some(kept) = self.subscribers.observed.inheritances.remove(&router)
+    /// Checks a new router's prefixes after a whole Reply. If its line had two (R9), it gets both.
+    pub(in crate::sim) fn check_inheritance(&mut self, router: usize) {
+        let Some(&line) = self.subscribers.plugged.get(&router) else {
+            return;
+        };
+        let Some(prefix) = self.prefix_of(router) else {
+            return;
+        };
+
+        if self.plan.access.is_calm
+            && let Some(kept) = self.subscribers.observed.inheritances.remove(&router)
             && self.now < kept.until
             && !self.orders_may_renumber(line, kept.prefix)
         {
             self.counts.prefixes_inherited += 1;
-            if prefix != kept.prefix && Some(prefix) != kept.instead {
+            let mut held = self.clients[router]
+                .associations
+                .iter()
+                .flat_map(|ia| &ia.leases);
+            if !held.any(|lease| lease.0 == kept.prefix || Some(lease.0) == kept.instead) {
                 self.fail_as(
                     Kind::Stability,
                     format!(
