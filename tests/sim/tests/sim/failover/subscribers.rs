@@ -591,21 +591,25 @@ fn a_router_cannot_take_an_unreported_lease_to_another_line() {
 
 #[test]
 fn a_prefix_that_one_of_two_routers_has_released_stays_on_its_line_behind_redundant_relays() {
-    let mut network = network(0, 256);
-    network.links[0].identify_by = "interface_id".into();
-    network.links[0].rapid_commit = true;
-    let mut pair = Pair::serving(network, &BOTH);
-    boot(&mut pair, &mut twin(3, "p1"));
-    let (_, prefix) = first_subscriber(&mut pair, false);
-    let mut second = router(2, "p1");
-    assert_eq!(boot(&mut pair, &mut second), prefix);
-    release(&mut pair, &mut second);
-    pair.advance(secs(1));
+    // The copy that finds the lease waits for the store, and the other must not replace it.
+    for position in [0, 1] {
+        let mut network = network(0, 256);
+        network.links[0].identify_by = "interface_id".into();
+        network.links[0].rapid_commit = true;
+        let mut pair = Pair::serving(network, &BOTH);
+        boot(&mut pair, &mut twin(3, "p1"));
+        let (_, prefix) = first_subscriber(&mut pair, false);
+        let mut second = router(2, "p1");
+        assert_eq!(boot(&mut pair, &mut second), prefix);
+        release(&mut pair, &mut second);
+        pair.advance(secs(1));
 
-    let mut next = router(3, "p1");
-    next.relays.insert(0, Relay::new(2, "p1"));
-    next.rapid_commit = true;
-    assert_eq!(boot(&mut pair, &mut next), prefix);
+        let mut next = router(3, "p1");
+        next.relays.insert(position, Relay::new(2, "p1"));
+        next.rapid_commit = true;
+        pair.stall_commits(secs(1) / 2);
+        assert_eq!(boot(&mut pair, &mut next), prefix, "{position}");
+    }
 }
 
 #[test]

@@ -63,8 +63,15 @@ impl Handler<'_> {
         } else {
             attempt
         };
+
+        // Without lines, the DUID also selects the server that sends a fixed lease's Reconfigures.
+        let server_key = if identity.line.is_some() {
+            client
+        } else {
+            identity.bytes()
+        };
         let is_reserved = |lease| self.leases.records().is_reserved(lease);
-        let server = choose_server(topology, message, link, client, delay, is_reserved)?;
+        let server = choose_server(topology, message, link, server_key, delay, is_reserved)?;
         let at = LinkAndServer {
             topology,
             link,
@@ -154,6 +161,12 @@ impl Handler<'_> {
             // Neither a further copy nor a status change prolongs a hold.
             let is_running = match self.exchange.hold_queue.find(key) {
                 Some((_, WaitReason::Partner(earlier))) if earlier.hold == hold => true,
+                // The waiting copy may be the one that shows the line's leases.
+                Some((_, WaitReason::Range { .. } | WaitReason::Decision(_)))
+                    if selection.is_line_ambiguous =>
+                {
+                    true
+                }
                 Some(_) => hold == Hold::Standby,
                 None => held.is_some_and(|held| held.hold == hold),
             };
