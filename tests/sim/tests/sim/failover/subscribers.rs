@@ -627,3 +627,62 @@ fn a_prefix_that_a_replaced_router_has_released_can_be_reserved_for_its_line() {
     assert_ne!(boot(&mut pair, &mut twin(2, "p1")), prefix);
     assert_renews(&mut pair, &mut new);
 }
+
+#[test]
+fn a_late_promise_does_not_take_a_reassigned_prefix_back_to_its_former_line() {
+    // The promise is either queued, or sent before the frontend learns of the new lease.
+    for (is_sent, replacement) in [(false, 1), (true, 1), (false, 2), (true, 2)] {
+        let mut pair = site_with("interface_id", 2);
+        let mut first = router(1, "p1");
+        let prefix = boot_at(&mut pair, A, &mut first);
+        boot_at(&mut pair, B, &mut router(9, "p9"));
+
+        let mut next = router(3, "p1");
+        next.duid = Client::new(replacement).duid;
+        if is_sent {
+            pair.stall_commits(secs(2));
+        } else {
+            // Unanswered batches fill the window.
+            pair.stall_commits(secs(3));
+            for _ in 0..20 {
+                first
+                    .exchange_at(&mut pair, Some(A), msg::RENEW, TIMEOUT)
+                    .unwrap();
+                pair.advance(secs(1) / 10);
+            }
+            pair.cut(A);
+        }
+        assert_eq!(boot_at(&mut pair, A, &mut next), prefix);
+        pair.cut(A);
+        pair.advance(secs(1200));
+
+        let mut others = [twin(1, "p2"), router(4, "p3")];
+        others[1].duid = Client::new(1).duid;
+        let owner = others
+            .iter_mut()
+            .position(|other| boot_at(&mut pair, B, other) == prefix)
+            .expect("the pool has two prefixes");
+        let recorded = pair.lease(prefix).unwrap();
+
+        pair.heal(A);
+        pair.stall_commits(secs(2));
+        pair.advance(secs(1));
+        let reply = next
+            .clone()
+            .exchange_at(&mut pair, Some(A), msg::REBIND, secs(1));
+        assert_ne!(reply.and_then(|reply| reply.lease()), Some(prefix));
+
+        pair.advance(secs(5));
+        let relay = |lease: &Lease| {
+            lease
+                .extra
+                .as_ref()?
+                .relay()
+                .map(|r| r.relay_chain.to_vec())
+        };
+        assert_eq!(relay(&pair.lease(prefix).unwrap()), relay(&recorded));
+        let reply = next.exchange(&mut pair, msg::REBIND, TIMEOUT);
+        assert_ne!(reply.and_then(|reply| reply.lease()), Some(prefix));
+        assert_renews(&mut pair, &mut others[owner]);
+    }
+}

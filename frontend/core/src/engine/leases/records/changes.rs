@@ -5,6 +5,7 @@
 use super::Records;
 use super::counts::LeaseUse;
 use super::record::{NewAssignment, Record};
+use leasehold_model::identity::Identity;
 use leasehold_proto::lease::{
     Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
 };
@@ -111,6 +112,24 @@ impl Records {
         self.set_extra(at, lease.extra.as_ref());
     }
 
+    /// Whether the store's lease is the assignment that this session has promised.
+    pub(in crate::engine::leases) fn continues_assignment(&self, at: u32, lease: &Lease) -> bool {
+        let Some(record) = self.slab.get(at) else {
+            return false;
+        };
+
+        // The address was freed while the promise was unreported, and has gone to a router with the same DUID.
+        let is_reassigned = lease.created > record.version
+            && lease.client_last_contact > record.contact.get()
+            && self.is_other_subscriber(record, Identity::of(&lease.binding, lease.extra.as_ref()));
+        if is_reassigned {
+            return false;
+        }
+
+        record.is_same_assignment(&lease.binding, lease.extra.as_ref())
+            || self.is_on_line_of(record, lease)
+    }
+
     /// Merges the store's lease into a record with an unacknowledged promise. The store's lease must be free or
     /// belong to the same client. Its extra fields are copied only if `with_extra` is set.
     pub(in crate::engine::leases) fn merge_keeping_promise(
@@ -135,11 +154,9 @@ impl Records {
             state => {
                 record.created = lease.created;
                 record.valid_until.raise_to(lease.valid_until);
-                // The store chooses between the clients of a line by their last contact.
-                if record.binding == lease.binding {
-                    record.contact.raise_to(lease.client_last_contact);
-                }
+                // The store chooses between routers by their last contact, so that time goes with the relay data.
                 if with_extra {
+                    record.contact.raise_to(lease.client_last_contact);
                     self.set_extra(at, lease.extra.as_ref());
                 }
                 if matches!(
@@ -200,7 +217,7 @@ impl Records {
         if self.confirm(at).is_some_and(|known| known > index) {
             return false;
         }
-        if with_extra && update.extra.is_some() {
+        if with_extra && update.extra.is_some() && !self.is_from_former_line(at, update) {
             self.set_extra(at, update.extra.as_ref());
         }
         let Some(record) = self.slab.get_mut(at) else {
@@ -221,6 +238,17 @@ impl Records {
             UpdateKind::Decline => record.store_state = LeaseState::Abandoned,
         }
         true
+    }
+
+    /// The store accepts such an update, but keeps the line that was heard last.
+    fn is_from_former_line(&self, at: u32, update: &LeaseUpdate) -> bool {
+        self.slab.get(at).is_some_and(|record| {
+            update.client_last_contact < record.contact.get()
+                && self.is_other_subscriber(
+                    record,
+                    Identity::of(&update.binding, update.extra.as_ref()),
+                )
+        })
     }
 
     /// Reverts to the store's state, unless an update of this session is still undecided.

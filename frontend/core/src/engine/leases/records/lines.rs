@@ -181,6 +181,22 @@ impl Records {
         link == lease.binding.link && own.is_same_subscriber(stored, Some(setting))
     }
 
+    /// Whether a lease or update is for another line than the record. Routers that share a DUID have
+    /// equal bindings.
+    pub(in crate::engine::leases) fn is_other_subscriber(
+        &self,
+        record: &Record,
+        other: Identity<'_>,
+    ) -> bool {
+        let Some(setting) = self.lines.settings.get(&record.binding.link) else {
+            return false;
+        };
+
+        let extra = record.extra().map(StoredExtra::unpack);
+        let own = Identity::of(&record.binding, extra.as_ref());
+        !own.is_same_subscriber(other, Some(setting))
+    }
+
     /// Finds the records of the line from which a client has sent a message. This is the indexed form of
     /// [`Identity::is_same_subscriber`].
     pub(crate) fn client_line(

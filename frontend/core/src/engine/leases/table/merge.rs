@@ -35,11 +35,7 @@ impl LeaseTable {
         };
         let is_same_client = self.records.binding_of(at) == Some(&lease.binding);
         if self.dirty.has_pending_promise(&self.records, at) {
-            let is_same_assignment = self.records.get(at).is_some_and(|record| {
-                record.is_same_assignment(&lease.binding, lease.extra.as_ref())
-                    || self.records.is_on_line_of(record, lease)
-            });
-            if is_same_assignment || lease.state == LeaseState::Free {
+            if lease.state == LeaseState::Free || self.records.continues_assignment(at, lease) {
                 let with_extra =
                     is_same_client && !self.dirty.has_unreported_extra(&self.records, at);
                 return self.records.merge_keeping_promise(at, lease, with_extra);
