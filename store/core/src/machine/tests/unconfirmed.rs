@@ -3,8 +3,8 @@
 use super::fixture::{Fixture, address};
 use super::restore::{restore_with, wait_secs};
 use crate::machine::{ConflictKind, RestoreOptions};
-use leasehold_model::session::Handover;
 use leasehold_model::session::UpdateRefusal::NotAdopted;
+use leasehold_model::session::{Handover, HandoverHeader};
 use leasehold_proto::lease::Confirmation::{self, Confirmed, Disputed, Outdated, Restored};
 use leasehold_proto::lease::{LeaseState, LeaseUpdate, UpdateKind};
 use std::time::Duration;
@@ -170,4 +170,63 @@ fn r11_a_disputed_lease_is_listed_once_and_blocks_its_address_for_the_wait() {
         (fx.state(address(HELD)), confirmation(&fx)),
         (LeaseState::Free, Confirmed)
     );
+}
+
+#[test]
+fn an_ended_lease_that_is_handed_over_late_does_not_displace_an_unreported_promise() {
+    let old = Fixture::new();
+    let mut fx = restore_with(&old, aged(1));
+    let part = Handover {
+        cluster: old.machine.cluster_id(),
+        index: old.index(),
+        time: fx.now(),
+        ..Handover::default()
+    };
+    let hand_over = |fx: &mut Fixture, session, part| {
+        let mut batch = fx.batch(session);
+        batch.handover = Some(Box::new(part));
+        fx.send(batch);
+    };
+
+    let owner = fx.open("a");
+    let header = HandoverHeader {
+        network: old.machine.network().unwrap().clone(),
+        secret: None,
+        is_draining: false,
+        is_whole: true,
+        lead: Duration::ZERO,
+        promises_until: old.now(),
+    };
+    hand_over(
+        &mut fx,
+        owner,
+        Handover {
+            header: Some(header),
+            ..part.clone()
+        },
+    );
+    let owned = vec![(address(0x10).bits(), address(0x13).bits())];
+    hand_over(
+        &mut fx,
+        owner,
+        Handover {
+            owned,
+            ..part.clone()
+        },
+    );
+    assert_eq!(fx.grant(owner, 1).len(), 1);
+
+    let superseded = fx.open("b");
+    let leases = vec![fx.update(UpdateKind::Release, address(HELD), 1)];
+    hand_over(
+        &mut fx,
+        superseded,
+        Handover {
+            leases,
+            confirmation: Outdated,
+            ..part
+        },
+    );
+
+    fx.promise(owner, address(HELD), 2).unwrap();
 }

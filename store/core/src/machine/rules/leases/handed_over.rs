@@ -3,11 +3,14 @@
 use super::conflicts::record_two_clients;
 use super::promise::{LeasePool, fresh_lease, is_same_assignment, pool_of_update};
 use super::writer::LeaseWriter;
-use crate::machine::format::{FORMAT_HANDOVER_KEEPS_ACKS, FORMAT_SUBSCRIBERS};
+use crate::machine::format::{
+    FORMAT_HANDOVER_KEEPS_ACKS, FORMAT_HANDOVER_RESPECTS_GRANTS, FORMAT_SUBSCRIBERS,
+};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::handover::{TimeShift, credited, is_certain};
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::tables::UNRELATED;
+use leasehold_model::pool::Pool;
 use leasehold_model::session::{Handover, Span};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{BindingKey, Epoch, LogIndex, Prefix};
@@ -47,6 +50,12 @@ pub(crate) fn record_all(
             .iter()
             .flat_map(|network| network.pools_at(prefix))
             .find(|pool| pool.range_of(prefix).is_some());
+        if confirmation >= Confirmation::Outdated
+            && offering.is_some_and(|pool| may_be_reassigned(writer, pool, prefix))
+        {
+            continue;
+        }
+
         let pools = writer.pools;
         let pool = offering.or_else(|| Some(&*pools.get(&writer.leases.get(&prefix)?.pool)?.pool));
         let is_recorded = pool
@@ -101,6 +110,23 @@ pub(crate) fn record_all(
         }
     }
     unrecorded.into_values().collect()
+}
+
+/// Whether a session of this cluster may have assigned an address without having reported it. A record of an ended
+/// lease would make the store refuse that promise.
+fn may_be_reassigned(writer: &LeaseWriter<'_>, pool: &Pool, prefix: Prefix) -> bool {
+    let range = pool
+        .range_of(prefix)
+        .and_then(|range| writer.ranges.get(&range));
+    let has_owner = range
+        .and_then(|range| range.owner())
+        .is_some_and(|owner| !owner.is_none());
+    let is_vacant = writer
+        .leases
+        .get(&prefix)
+        .is_none_or(|lease| lease.state == LeaseState::Free);
+
+    writer.cluster.format >= FORMAT_HANDOVER_RESPECTS_GRANTS && has_owner && is_vacant
 }
 
 /// Returns whether a record now blocks the lease's address. `is_news` means that it is newer than the restored rows.
