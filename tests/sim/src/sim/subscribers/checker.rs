@@ -234,7 +234,8 @@ impl World {
                 && old.binding.duid != new.binding.duid
                 && let Some((first_of_old, _)) = self.reply_times(old)
                 && let Some((_, last_of_new)) = self.reply_times(new)
-                && last_of_new < first_of_old
+                // With `commit_wait`, a router is served before its Reply is sent.
+                && last_of_new < first_of_old.min(old.client_last_contact)
                 // An adoption is committed before its Reply.
                 && new.client_last_contact <= last_of_new
             {
