@@ -36,6 +36,17 @@ mv usr/share/doc/leasehold/LICENSE-* usr/share/doc/leasehold/THIRD-PARTY usr/sha
 gzip -9n usr/share/man/man1/*
 
 %post
+# A restarted frontend serves no leases until it reaches the store. Allows time for a restarted store node to return.
+frontend_has_lost_store() {
+    systemctl --quiet is-active leasehold-frontend.service || return 1
+    for _ in $(seq 15); do
+        sleep 2
+        status=$(leasehold frontend-status --json 2>/dev/null) || return 1
+        echo "$status" | grep -q '"in_reach": *false' || return 1
+        echo "$status" | grep -q '"was_reached": *true' || return 1
+    done
+}
+
 systemd-sysusers leasehold.conf
 # Presets are not applied: they would disable the services of a site that moves here from the tarball.
 if [ -d /run/systemd/system ]; then
@@ -45,6 +56,10 @@ if [ -d /run/systemd/system ]; then
         for service in store frontend routes; do
             case " ${LEASEHOLD_RESTART-store frontend routes} " in
             *" $service "*)
+                if [ "$service" = frontend ] && frontend_has_lost_store; then
+                    echo "leasehold-frontend cannot reach the store, so it was left running. Restart it once the store is back." >&2
+                    continue
+                fi
                 systemctl try-restart "leasehold-$service.service" ||
                     echo "leasehold-$service failed to restart; see journalctl -u leasehold-$service" >&2
                 ;;

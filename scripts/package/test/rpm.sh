@@ -89,6 +89,11 @@ upgrade_rpm() {
     check "both are still enabled" services_are active enabled
     check "leasehold-routes was not started" on a "systemctl show -p AssertTimestampMonotonic leasehold-routes | grep =0"
     within 30 "the store still knows the lease" on a "leasehold admin lease $address"
+
+    was=$(main_pid a leasehold-frontend)
+    on a "systemctl stop leasehold-store; rpm --reinstall newer/*.rpm; systemctl start leasehold-store"
+    check "a frontend without a store was left alone" test "$(main_pid a leasehold-frontend)" = "$was"
+    within 30 "the store is back" on a "leasehold admin lease $address"
 }
 
 remove_rpm() {

@@ -76,6 +76,14 @@ upgrade_packages() {
     done
     check "b runs the new frontend" runs_installed_program b leasehold-frontend
     check "c runs none" test "$(main_pid c leasehold-frontend)" = 0
+
+    step "Upgrade while the store has no quorum"
+    was=$(main_pid b leasehold-frontend)
+    for name in a c; do on $name "systemctl stop leasehold-store"; done
+    check "the package says what to do" on b "dpkg-reconfigure leasehold 2>&1 | grep 'left running'"
+    check "the frontend was left alone" test "$(main_pid b leasehold-frontend)" = "$was"
+    for name in a c; do on $name "systemctl start leasehold-store"; done
+    wait_until_healthy
 }
 
 remove_package() {
