@@ -63,6 +63,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".leasehold.v1.HeldLease.info")
         .boxed(".leasehold.v1.FileAuthor.hardware")
         .boxed(".leasehold.v1.Hello.journal")
+        .boxed(".leasehold.v1.Hello.saved")
         .boxed(".leasehold.v1.Hello.working_set")
         .boxed(".leasehold.v1.Inquiry.referral")
         .boxed(".leasehold.v1.BatchOutcome.unseen")

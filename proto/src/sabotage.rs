@@ -94,6 +94,14 @@ pub enum Mechanism {
     FormerPrefixes,
     /// R11: the sessions of a store that was reverted unnoticed prove nothing.
     RevertedSessions,
+    /// R11: a restarted frontend's saved position is evidence of data loss.
+    SavedPosition,
+    /// R11: only one of exactly two voters takes over.
+    TakeoverOfTwo,
+    /// R11: no node takes over during a membership change.
+    TakeoverSettled,
+    /// R11: no node takes over if a frontend, node or backup is ahead of it.
+    TakeoverEvidence,
     /// R12: no Reply is sent while an outdated journal could still be accepted.
     JournalInvalidated,
     /// R12: the store accepts only a journal that continues from the last applied batch.

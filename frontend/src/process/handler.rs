@@ -16,7 +16,7 @@ use leasehold_frontend_core::engine::leases::{Notification, PAUSE_MAX};
 use leasehold_frontend_core::engine::{Counters, Engine, EngineStatus, Packet, ReplySink, ReplyTo};
 use leasehold_model::session::{FromStore, ToStore};
 use leasehold_proto::time::LocalTime;
-use leasehold_proto::v1::ProcessInfo;
+use leasehold_proto::v1::{ProcessInfo, Warning, WarningCode};
 use tokio::sync::{mpsc, watch};
 
 use super::config::FrontendInterface;
@@ -98,6 +98,8 @@ pub(super) struct Parts {
     /// Publishes the subset of metrics sent in heartbeats.
     pub(super) report: watch::Sender<ProcessInfo>,
     pub(super) journal: Option<JournalFiles>,
+    /// The node file asks for a journal, but it could not be opened.
+    pub(super) lacks_journal: bool,
     /// Held as long as anything may be sent (R6).
     pub(super) _host_lock: Option<HostLock>,
     /// Dropped with the handler, to signal that the packet thread has exited.
@@ -432,8 +434,21 @@ impl EngineHandler {
             &metrics.counters,
             &engine.ignored_relays(now),
         ));
+        report.add_problems(
+            self.journal_problem()
+                .map(|text| Warning::new(WarningCode::JournalUnavailable, text)),
+        );
         self.parts.report.send_replace(report);
         self.parts.metrics.send_replace(Some(Arc::new(metrics)));
+    }
+
+    fn journal_problem(&self) -> Option<String> {
+        if self.parts.lacks_journal {
+            return Some(
+                "cannot open its journal, so a crash may lose leases and close ranges".to_owned(),
+            );
+        }
+        self.parts.journal.as_ref()?.problem()
     }
 
     /// Advances the lease scan for the survival budget, if due.

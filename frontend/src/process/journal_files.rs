@@ -3,25 +3,22 @@
 //! The packet thread writes the journal to the page cache itself, because its Replies must follow that write. A
 //! background thread syncs the working set.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Read};
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::time::Duration;
 
 use leasehold_frontend_core::engine::Engine;
-use leasehold_frontend_core::engine::leases::{
-    self, JOURNAL_LEN_MAX, JournalWrite, WorkingSetWrite,
-};
+use leasehold_frontend_core::engine::leases::{self, JournalWrite, WorkingSetWrite};
 use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
-use nix::fcntl::{Flock, FlockArg};
-use nix::unistd::geteuid;
+use nix::fcntl::Flock;
 
 use super::hardware;
-use super::host_lock::is_on_network;
-use super::lock_path::this_user;
+use super::local_file::{OpenError, open_locked, sync_directory, with_suffix};
+use super::saved_files::SavedFiles;
 use crate::io::{Waker, clock};
 
 /// The journal is given up after this many slow writes in a row. A single one may be due to preemption.
@@ -32,16 +29,6 @@ const KEPT_LEN_MAX: u64 = 1 << 20;
 const SYNC_RETRY: Duration = Duration::from_secs(1);
 /// A file system in memory.
 const MARKER_DIR: &str = "/dev/shm";
-
-#[derive(Debug, thiserror::Error)]
-pub(super) enum OpenError {
-    #[error("cannot use {}: {source}", path.display())]
-    File { path: PathBuf, source: io::Error },
-    #[error("{} is not a file owned by {}", .0.display(), this_user())]
-    Foreign(PathBuf),
-    #[error("{} is on a network file system", .0.display())]
-    Network(PathBuf),
-}
 
 /// The open files, which are locked until this is dropped.
 #[derive(Debug)]
@@ -55,6 +42,7 @@ pub(super) struct JournalFiles {
     slow_writes: u32,
     is_failing: bool,
     syncer: Option<Syncer>,
+    saved: Result<SavedFiles, OpenError>,
 }
 
 #[derive(Debug)]
@@ -108,7 +96,31 @@ impl JournalFiles {
             slow_writes: 0,
             is_failing: false,
             syncer,
+            saved: SavedFiles::open(base, engine),
         })
+    }
+
+    /// What `leasehold status` reports about the files.
+    pub(super) fn problem(&self) -> Option<String> {
+        let path = self.path.display();
+        if self.is_failing {
+            return Some(format!(
+                "cannot write {path}, so a crash may lose leases and close ranges"
+            ));
+        }
+
+        match &self.saved {
+            Err(error) => Some(format!(
+                "saves neither its position nor the network: {error}"
+            )),
+            Ok(saved) if saved.is_failing() => Some(format!(
+                "cannot save its position or the network beside {path}"
+            )),
+            Ok(_) if self.marker.is_none() => Some(format!(
+                "cannot keep the journal's marker in {MARKER_DIR}, so a disk that loses writes would go unnoticed"
+            )),
+            Ok(_) => None,
+        }
     }
 
     /// The version of the working set that has been synced since the last call, if any.
@@ -118,6 +130,9 @@ impl JournalFiles {
 
     /// Carries out the engine's writes.
     pub(super) fn update(&mut self, now: LocalTime, engine: &mut Engine) {
+        if let Ok(saved) = &mut self.saved {
+            saved.update(now, engine);
+        }
         if let Some(syncer) = &self.syncer
             && let Some(write) = engine.working_set_write(now)
         {
@@ -159,6 +174,10 @@ impl JournalFiles {
 
     /// Makes the journal outlast a reboot, or erases it after a clean stop. Returns whether there is a sealed journal.
     pub(super) fn seal(&mut self, engine: &mut Engine) -> io::Result<bool> {
+        if let Ok(saved) = &mut self.saved {
+            saved.close(engine);
+        }
+
         let Some(write) = engine.seal_journal() else {
             return Ok(false);
         };
@@ -284,47 +303,4 @@ fn replace(file: &File, bytes: &[u8], path: &Path, is_failing: &mut bool) -> boo
         );
     }
     file.set_len(0).and_then(|()| file.sync_all()).is_ok()
-}
-
-/// Opens, locks and reads a file. Its directory may be writable by other users.
-fn open_locked(path: &Path) -> Result<(Flock<File>, Vec<u8>), OpenError> {
-    let failed = |source| OpenError::File {
-        path: path.to_owned(),
-        source,
-    };
-    let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .mode(0o600)
-        .custom_flags(libc::O_NOFOLLOW);
-    let file = options.open(path).map_err(failed)?;
-    let metadata = file.metadata().map_err(failed)?;
-    if !metadata.is_file() || metadata.uid() != geteuid().as_raw() {
-        return Err(OpenError::Foreign(path.to_owned()));
-    }
-    if is_on_network(&file).map_err(failed)? {
-        return Err(OpenError::Network(path.to_owned()));
-    }
-    let file = Flock::lock(file, FlockArg::LockExclusiveNonblock)
-        .map_err(|(_, errno)| failed(errno.into()))?;
-    let mut bytes = Vec::new();
-    // The limit leaves room for the file's end.
-    (&*file)
-        .take(JOURNAL_LEN_MAX + 1024)
-        .read_to_end(&mut bytes)
-        .map_err(failed)?;
-    Ok((file, bytes))
-}
-
-fn sync_directory(file: &Path) -> io::Result<()> {
-    File::open(std::path::absolute(file)?.parent().unwrap_or(file))?.sync_all()
-}
-
-fn with_suffix(base: &Path, suffix: &str) -> PathBuf {
-    let mut name = base.as_os_str().to_owned();
-    name.push(suffix);
-    name.into()
 }

@@ -2,7 +2,8 @@
 //! The `leasehold` binary reads files, installs signal handlers and sets up logging.
 //!
 //! Threads: `packets` runs the engine, and `sender` threads send for it under overload. `interfaces` polls the
-//! interfaces five times per second, and `working-set` syncs that file. One tokio worker runs the session and the
+//! interfaces five times per second, and `working-set` and `saved-files` sync files.
+//! One tokio worker runs the session and the
 //! status socket. They communicate through queues on which the packet thread never blocks.
 //!
 //! A frontend starts without the store and keeps serving if it loses it (FO-904, docs/design/safety.md#r4-autonomy).
@@ -17,11 +18,13 @@ mod health;
 pub mod host_lock;
 mod journal_files;
 mod link_log;
+mod local_file;
 mod lock_path;
 mod metrics;
 mod pool_figures;
 mod relay_log;
 mod reporter;
+mod saved_files;
 mod send_log;
 mod shed;
 pub mod status_socket;
@@ -161,6 +164,9 @@ impl FrontendProcess {
             budget,
             metrics,
             report,
+            lacks_journal: config.journal
+                && journal.is_none()
+                && !matches!(config.lock_file, LockFile::None),
             journal,
             _host_lock: host_lock,
             _alive: alive,

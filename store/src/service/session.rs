@@ -137,7 +137,8 @@ impl FrontendSession for SessionService {
 
 /// Reports to Raft how much of this cluster's log a frontend has seen (R11).
 fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
-    let Some(session) = hello.evidence() else {
+    let saved = hello.predecessor.position.map(Into::into);
+    let Some(session) = hello.evidence().or(saved) else {
         return;
     };
     let machine = &lock(node.replica()).machine;

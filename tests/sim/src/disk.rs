@@ -21,11 +21,12 @@ pub enum DiskHealth {
     ReadOnly,
 }
 
-/// The contents of both files.
+/// The contents of the files.
 #[derive(Debug, Clone, Default)]
 pub struct Files {
     pub journal: Vec<u8>,
     pub working_set: Vec<u8>,
+    pub position: Vec<u8>,
 }
 
 #[derive(Debug, Clone)]
@@ -43,6 +44,7 @@ pub struct Disk {
     /// The version of the working set that is being synced, and since when.
     syncing: Option<(LocalTime, WorkingSetWrite)>,
     writeback_at: LocalTime,
+    position_at: LocalTime,
 }
 
 impl Disk {
@@ -64,6 +66,7 @@ impl Disk {
             },
             syncing: None,
             writeback_at: LocalTime::ZERO,
+            position_at: LocalTime::ZERO,
         }
     }
 
@@ -78,6 +81,12 @@ impl Disk {
             hardware: &self.hardware,
         };
         engine.open_journal(self.host, files);
+        // A machine's simulated clock keeps running through reboots, so it stands in for the wall clock.
+        engine.open_position(
+            self.position_at,
+            &self.cached.position,
+            Some(Duration::ZERO),
+        );
     }
 
     /// When the current sync completes, unless the disk's health changes.
@@ -110,6 +119,7 @@ impl Disk {
 
     /// Carries out the engine's writes, before anything is sent.
     pub fn update(&mut self, now: LocalTime, engine: &mut Engine) {
+        self.save_position(now, engine);
         if let Some(write) = engine.working_set_write(now) {
             if self.health == DiskHealth::Good {
                 self.cached.working_set.clone_from(&write.bytes);
@@ -145,6 +155,16 @@ impl Disk {
     /// Discards unsynced writes without a reboot.
     pub fn remount(&mut self) {
         self.cached = self.durable.clone();
+    }
+
+    fn save_position(&mut self, now: LocalTime, engine: &mut Engine) {
+        if self.health == DiskHealth::Good
+            && let Some(file) = engine.position_write(now, false)
+        {
+            self.cached.position.clone_from(&file);
+            self.durable.position = file;
+            self.position_at = now;
+        }
     }
 
     fn write(&mut self, write: JournalWrite<'_>) -> bool {

@@ -166,6 +166,9 @@ codes! {
     UpgradeIncomplete("upgrade_incomplete", Action, Versions, "signs of an incomplete upgrade"):
         "install the latest package on those machines and restart one process at a time, store nodes first";
     Other("other", Action, Warnings, "other warnings"): INVESTIGATE;
+    JournalUnavailable("journal_unavailable", Info, Frontends, "frontends cannot use their journals"):
+        "see that frontend's log. Set `lock_file` to a path on a local disk, make sure that the frontend can write \
+         there and to /dev/shm, and restart it";
     TwoVoters("two_voters", Info, Quorum, "store nodes cannot tolerate a failure"):
         "add a third node if you can; see docs/guides/planning.md#two-machines";
     ClientsRefused("clients_refused", Info, Frontends, "reports of many refused clients"):
@@ -193,6 +196,7 @@ impl From<WarningCode> for Code {
             WarningCode::HistoryFailing => Self::HistoryFailing,
             WarningCode::LinkLimit => Self::LinkLimit,
             WarningCode::DataLoss => Self::DataLoss,
+            WarningCode::JournalUnavailable => Self::JournalUnavailable,
             WarningCode::UnknownLeases => Self::UnknownLeases,
             WarningCode::SharedLine => Self::SharedLine,
             WarningCode::ElectionBlocked => Self::ElectionBlocked,

@@ -160,6 +160,9 @@ impl Engine {
         for item in &notifications {
             match item {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
+                Notification::Welcomed { .. } if self.leases.network().is_none() => {
+                    self.local.clear_network()
+                }
                 Notification::Network => {
                     if let Some(network) = self.leases.network() {
                         self.local
@@ -382,6 +385,27 @@ impl Engine {
     pub fn open_journal(&mut self, host: HostProof, files: JournalFiles<'_>) {
         self.set_host_proof(Some(host));
         self.leases.open_journal(&host, files);
+    }
+
+    /// Reads the position that an earlier process saved `age` ago, by the wall clock (R11).
+    pub fn open_position(&mut self, now: LocalTime, file: &[u8], age: Option<Duration>) {
+        self.leases.open_position(now, file, age);
+    }
+
+    /// The new contents of that file, if they are due or this `is_last` before the exit. No Reply waits for the write.
+    pub fn position_write(&mut self, now: LocalTime, is_last: bool) -> Option<Vec<u8>> {
+        self.leases.position_write(now, is_last)
+    }
+
+    /// Answers the messages that need no lease from an earlier process's network, until the store opens a session.
+    /// Returns false if it already has.
+    pub fn use_saved_network(&mut self, network: Arc<Network>) -> bool {
+        if self.has_reached_store() {
+            return false;
+        }
+        self.local
+            .set_network(network, self.leases.session().frontend());
+        true
     }
 
     /// The change that brings the journal up to date. If it fails, call [`Engine::journal_failed`].

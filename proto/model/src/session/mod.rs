@@ -9,7 +9,7 @@ mod previous;
 mod wire;
 
 pub use handover::{Handover, HandoverHeader, Span, Unseen};
-pub use predecessor::{FileAuthor, JournalSummary, Predecessor, WorkingSet};
+pub use predecessor::{FileAuthor, JournalSummary, Predecessor, SavedPosition, WorkingSet};
 pub use previous::PreviousSession;
 
 use crate::host::{HostEvent, HostKey};

@@ -1,16 +1,29 @@
 //! R12: what a frontend process finds of an earlier one on its machine (docs/design/safety.md#r12-the-journal).
 
-use super::HostProof;
+use super::{HostProof, PreviousSession};
 use leasehold_proto::convert::{ConvertError, required};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::types::{ClusterId, Epoch, RangeId, UpdateSeq};
+use leasehold_proto::time::ClusterTime;
+use leasehold_proto::types::{ClusterId, Epoch, LogIndex, RangeId, UpdateSeq};
 use leasehold_proto::v1;
 
-/// The files that earlier processes left. The two may come from different sessions.
+/// The files that earlier processes left. They may come from different sessions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Predecessor {
     pub journal: Option<Box<JournalSummary>>,
     pub working_set: Option<Box<WorkingSet>>,
+    pub position: Option<SavedPosition>,
+}
+
+/// How far a session had come. A store that is behind this has lost data (R11).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SavedPosition {
+    pub cluster: ClusterId,
+    pub epoch: Epoch,
+    pub index: LogIndex,
+    pub answered: UpdateSeq,
+    /// An upper bound on that cluster's time, or zero. It tells a restore which leases may have expired.
+    pub time: ClusterTime,
 }
 
 /// The session and process that wrote a file.
@@ -21,7 +34,7 @@ pub struct FileAuthor {
     pub host: HostProof,
 }
 
-/// Describes a complete journal of a session's unreported updates.
+/// Describes a journal of a session's unreported updates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JournalSummary {
     pub author: FileAuthor,
@@ -31,6 +44,8 @@ pub struct JournalSummary {
     pub nonces: Vec<u64>,
     /// The journal was synced after the session's last Reply.
     pub is_sealed: bool,
+    /// Set if the journal may have lost writes in a power cut: its last batch, which does not close the session.
+    pub partial_until: Option<UpdateSeq>,
 }
 
 impl JournalSummary {
@@ -74,6 +89,44 @@ impl WorkingSet {
     pub const RANGES_MAX: usize = 1 << 16;
 }
 
+impl From<SavedPosition> for PreviousSession {
+    fn from(saved: SavedPosition) -> Self {
+        Self {
+            cluster: saved.cluster,
+            epoch: saved.epoch,
+            index: saved.index,
+            answered: saved.answered,
+            time: saved.time,
+            ..Self::default()
+        }
+    }
+}
+
+impl From<&SavedPosition> for v1::SavedPosition {
+    fn from(saved: &SavedPosition) -> Self {
+        Self {
+            cluster_id: saved.cluster.0,
+            epoch: saved.epoch.0,
+            log_index: saved.index.0,
+            answered_batch: saved.answered.0,
+            frontend: String::new(),
+            cluster_time_ms: saved.time.as_millis(),
+        }
+    }
+}
+
+impl From<&v1::SavedPosition> for SavedPosition {
+    fn from(raw: &v1::SavedPosition) -> Self {
+        Self {
+            cluster: ClusterId(raw.cluster_id),
+            epoch: Epoch(raw.epoch),
+            index: LogIndex(raw.log_index),
+            answered: UpdateSeq(raw.answered_batch),
+            time: ClusterTime::from_millis(raw.cluster_time_ms),
+        }
+    }
+}
+
 impl From<&FileAuthor> for v1::FileAuthor {
     fn from(author: &FileAuthor) -> Self {
         Self {
@@ -105,6 +158,7 @@ impl From<&JournalSummary> for v1::JournalSummary {
             last_batch: journal.last_batch.0,
             nonces: journal.nonces.clone(),
             sealed: journal.is_sealed,
+            partial_until: journal.partial_until.map(|last| last.0),
         }
     }
 }
@@ -121,6 +175,7 @@ impl TryFrom<&v1::JournalSummary> for JournalSummary {
             last_batch: UpdateSeq(raw.last_batch),
             nonces: raw.nonces.clone(),
             is_sealed: raw.sealed,
+            partial_until: raw.partial_until.map(UpdateSeq),
         })
     }
 }

@@ -108,6 +108,11 @@ impl From<&ToStore> for v1::FrontendMessage {
                 level: h.level.0,
                 host: h.host.as_ref().map(Into::into),
                 previous: h.previous.as_deref().map(Into::into),
+                saved: h
+                    .predecessor
+                    .position
+                    .as_ref()
+                    .map(|saved| Box::new(saved.into())),
                 journal: h
                     .predecessor
                     .journal
@@ -323,6 +328,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                         .transpose()?
                         .map(Box::new),
                     predecessor: Predecessor {
+                        position: h.saved.as_deref().map(Into::into),
                         journal: h
                             .journal
                             .as_deref()

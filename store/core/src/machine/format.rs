@@ -106,6 +106,9 @@ pub(crate) const FORMAT_HANDOVER_KEEPS_ACKS: u32 = 5;
 /// Since this format, a handover records no ended lease in a range that the restored cluster has granted.
 pub(crate) const FORMAT_HANDOVER_RESPECTS_GRANTS: u32 = 6;
 
+/// Since this format, a journal that may have lost writes adds its leases without closing its session.
+pub(crate) const FORMAT_PARTIAL_JOURNALS: u32 = 6;
+
 /// Since this format, a reservation belongs to one line at a time, and a lease shows the router that was heard last.
 /// Routers with one DUID are distinguished, and a Release on a line does not override a crashed session.
 /// No unrecorded lease is adopted on a link with lines.

@@ -8,6 +8,7 @@ use crate::machine::{Command, FORMAT_RECOVERY, Machine, SessionOrigin, SessionVi
 use leasehold_model::session::{
     FromStore, Hello, RefusalReason, StoreEvent, StreamEntry, ToStore, Welcome,
 };
+use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
 use std::collections::{BTreeMap, VecDeque};
@@ -56,6 +57,11 @@ impl SessionManager {
         } else {
             self.survivors.inherited
         };
+        // A machine may have been moved from another site, so its disk says nothing about other clusters.
+        let saved = hello.predecessor.position.filter(|saved| {
+            saved.cluster == machine.cluster_id() && !is_off(Mechanism::SavedPosition)
+        });
+        let evidence = evidence.or(saved.map(Into::into));
         let origin = evidence.as_ref().map_or(SessionOrigin::Own, |session| {
             machine.origin_of(&frontend, session, sent)
         });
@@ -178,10 +184,11 @@ impl SessionManager {
     ) {
         self.last_token += 1;
         let token = Token(self.last_token);
+        let is_report = matches!(proposal, Proposal::Report);
         self.tokens.insert(token, (id, proposal));
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.record_proposal(now);
-            if connection.is_new_process {
+            if connection.is_new_process && !is_report {
                 return self.survivors.held.push((token, command));
             }
         }

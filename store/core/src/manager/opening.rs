@@ -13,16 +13,25 @@ use std::sync::Arc;
 impl SessionManager {
     /// Requests the journal's next batch, or proposes the new session if there is none.
     pub(super) fn continue_opening(&mut self, now: LocalTime, id: ConnectionId, machine: &Machine) {
-        let Some(connection) = self.connections.get_mut(&id) else {
-            return;
-        };
-        let offer = connection.opening.as_deref().and_then(journal_offer);
+        let opening = self
+            .connections
+            .get(&id)
+            .and_then(|connection| connection.opening.as_deref());
+        // Like a working set, a partial journal may be on a copy of a running machine's disk.
+        let offer = opening.and_then(journal_offer).filter(|offer| {
+            offer.journal.partial_until.is_none() || !self.hears(now, offer.journal.author.epoch)
+        });
         if let Some(sequence) = offer.and_then(|offer| machine.next_journal_batch(&offer)) {
             self.out
                 .push(ManagerOutput::Send(id, FromStore::JournalRequest(sequence)));
             return;
         }
-        let Some(hello) = connection.opening.take() else {
+
+        let Some(hello) = self
+            .connections
+            .get_mut(&id)
+            .and_then(|connection| connection.opening.take())
+        else {
             return;
         };
         let Hello {

@@ -49,7 +49,9 @@ pub use effects::CommitWait;
 pub(super) use effects::ReplyEffects;
 pub(crate) use handover::HandoverState;
 pub use invariants::{Violation, Violations};
-pub use journal::{JOURNAL_LEN_MAX, JournalFiles, JournalWrite, WorkingSetWrite};
+pub use journal::{
+    JOURNAL_LEN_MAX, JournalFiles, JournalWrite, WorkingSetWrite, decode_network, encode_network,
+};
 pub(super) use limits::crowded_links;
 pub use limits::{ClientAtLimit, CrowdedLink};
 pub(super) use records::{path_to_port, write_path};

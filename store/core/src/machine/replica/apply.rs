@@ -260,7 +260,10 @@ impl Machine {
         batch: &SessionBatch,
         out: &mut Applied,
     ) -> Outcome {
-        if batch.epoch != offer.journal.author.epoch
+        // Closing the session would reopen ranges that may hold leases which a partial journal lacks.
+        let closes_too_early = batch.closing && offer.journal.partial_until.is_some();
+        if closes_too_early
+            || batch.epoch != offer.journal.author.epoch
             || self.next_journal_batch(offer) != Some(batch.sequence)
         {
             return Outcome::JournalRefused;

@@ -52,6 +52,7 @@ fn is_accepted(change: impl Fn(&mut JournalOffer)) -> bool {
         last_batch: UpdateSeq(1),
         nonces: Vec::new(),
         is_sealed: false,
+        partial_until: None,
     };
     let mut offer = JournalOffer {
         frontend: frontend("a"),
@@ -162,9 +163,45 @@ fn r12_journal_continues_only_from_the_batch_that_the_store_applied() {
         last_batch: UpdateSeq(2),
         nonces: vec![11, 22],
         is_sealed: false,
+        partial_until: None,
     };
 
     assert!(journal.continues(UpdateSeq(1), 11));
     assert!(!journal.continues(UpdateSeq(1), 22));
     assert!(journal.continues(UpdateSeq(1), 0), "an unknown nonce");
+}
+
+#[test]
+fn a_partial_journal_adds_leases_since_format_6_but_never_closes_its_session() {
+    for (format, last, closing, is_applied) in [
+        (6, 2, false, true),
+        (5, 2, false, false),
+        (6, 2, true, false),
+        (6, 1, false, false),
+    ] {
+        let (mut fx, author) = crashed();
+        let journal = JournalSummary {
+            author,
+            last_batch: UpdateSeq(1),
+            nonces: Vec::new(),
+            is_sealed: false,
+            partial_until: Some(UpdateSeq(last)),
+        };
+        let offer = Box::new(JournalOffer {
+            frontend: frontend("a"),
+            host: REBOOTED,
+            journal,
+        });
+        let batch = Arc::new(SessionBatch {
+            epoch: author.epoch,
+            sequence: UpdateSeq(2),
+            updates: vec![fx.update(UpdateKind::Promise, address(0x10), 1)],
+            closing,
+            ..Default::default()
+        });
+
+        fx.apply_as(format, vec![Command::JournalBatch { offer, batch }]);
+        assert_eq!(fx.machine.lease(address(0x10)).is_some(), is_applied);
+        assert_eq!(count(&fx, RangeStatus::Granted), 2);
+    }
 }

@@ -599,3 +599,40 @@ fn r12_session_that_reported_a_journal_writes_its_own() {
         assert_eq!(closed_ranges(&pair), 0);
     }
 }
+
+#[test]
+fn leases_in_an_unsealed_journal_outlast_a_power_cut_without_closing_their_session() {
+    // A process that stops before it reaches the store must not seal the partial journal.
+    for is_stopped_again in [false, true] {
+        let mut pair = site(256, &[A]);
+        pair.set_store_up(false);
+        let mut written = serve(&mut pair, 1, 10);
+        let mut returning = written.pop().unwrap();
+        let released = returning.lease();
+        returning
+            .exchange(&mut pair, msg::RELEASE, TIMEOUT)
+            .unwrap();
+        let on_disk = disk(&mut pair, A).cached.journal.clone();
+
+        assert_eq!(
+            returning.obtain(&mut pair, TIMEOUT).unwrap().lease(),
+            released
+        );
+        let mut lost = serve(&mut pair, 20, 5);
+        lost.push(returning);
+        disk(&mut pair, A).durable.journal = on_disk;
+        cut_power(&mut pair, A);
+        if is_stopped_again {
+            pair.start(A);
+            pair.terminate(A);
+        }
+        restart(&mut pair, A);
+
+        for client in &mut written {
+            let lease = client.lease();
+            client.forget();
+            assert_eq!(client.obtain(&mut pair, TIMEOUT).unwrap().lease(), lease);
+        }
+        assert!(leases(&serve(&mut pair, 1000, 300)).is_disjoint(&leases(&lost)));
+    }
+}

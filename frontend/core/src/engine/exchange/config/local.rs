@@ -47,6 +47,11 @@ impl LocalNetwork {
         self.pair_interfaces();
     }
 
+    pub(crate) fn clear_network(&mut self) {
+        self.topology = None;
+        self.served.clear();
+    }
+
     /// Maps interfaces to configured links, skipping those whose link is unknown.
     fn pair_interfaces(&mut self) {
         let Some(topology) = &self.topology else {

@@ -70,6 +70,18 @@ impl<'e> Handler<'e> {
             self.counters.record_received(&decoded);
         }
         let (message, relay) = (&decoded.message, decoded.relay.as_ref());
+
+        let has_only_saved_network =
+            self.leases.network().is_none() && self.local.topology().is_some();
+        if has_only_saved_network
+            && !matches!(
+                message.kind,
+                MessageKind::InformationRequest | MessageKind::Confirm
+            )
+        {
+            return Err(Discard::NoConfiguration);
+        }
+
         let packet = match (relay, packet.link_layer) {
             (None, None) => &Packet {
                 link_layer: host::recorded_mac(self.leases, message),

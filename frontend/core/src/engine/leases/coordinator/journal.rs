@@ -5,6 +5,7 @@ use crate::engine::leases::journal::{JournalFiles, JournalWrite, Unreported, Wor
 use leasehold_model::session::HostProof;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::PoolId;
+use std::time::Duration;
 
 impl Leases {
     pub(crate) fn open_journal(&mut self, host: &HostProof, files: JournalFiles<'_>) {
@@ -12,6 +13,18 @@ impl Leases {
         if files.working_set.is_some() {
             self.working_ranges.get_mut().enable();
         }
+    }
+
+    pub(crate) fn open_position(&mut self, now: LocalTime, file: &[u8], age: Option<Duration>) {
+        self.journal
+            .position
+            .open(now, file, age, self.session.frontend());
+    }
+
+    pub(crate) fn position_write(&mut self, now: LocalTime, is_last: bool) -> Option<Vec<u8>> {
+        self.journal
+            .position
+            .next_write(now, &self.session, is_last)
     }
 
     pub(crate) fn journal_write(&mut self, now: LocalTime) -> Option<JournalWrite<'_>> {

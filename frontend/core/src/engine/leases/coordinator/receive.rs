@@ -20,6 +20,10 @@ impl Leases {
     /// Records a new connection to a store node and queues Hello.
     pub(crate) fn connected(&mut self, now: LocalTime) {
         self.remember_session(now);
+        if self.session.previous.is_none() {
+            self.session.predecessor.position = self.journal.position.report(now);
+        }
+
         // Updates made after the session was found to have ended must be reported first.
         if self.session.is_reopening() && self.is_fully_synced() {
             self.replace_session(Epoch::NONE);

@@ -1,4 +1,4 @@
-//! The format of the journal and working set files.
+//! The format of the frontend's local files.
 //!
 //! A file is a sequence of records, each a tag byte, a 32-bit little-endian length and a body. It ends with an end tag
 //! and the CRC-32 of everything before that checksum; later bytes are ignored. An append overwrites the old end in the
@@ -29,10 +29,13 @@ pub(super) enum Tag {
     Registration,
     /// The only record of a working set: a `WorkingSet`.
     WorkingSet,
+    /// The only records of their files: a `SavedPosition` and a `Network`.
+    Position,
+    Network,
 }
 
 impl Tag {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Journal,
         Self::Batch,
         Self::LeaseChanged,
@@ -42,6 +45,8 @@ impl Tag {
         Self::RegistrationChanged,
         Self::Registration,
         Self::WorkingSet,
+        Self::Position,
+        Self::Network,
     ];
 }
 

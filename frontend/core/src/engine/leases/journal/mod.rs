@@ -8,15 +8,17 @@ mod format;
 mod hardware;
 mod records;
 mod recovered;
+mod saved;
 mod working_set;
 
 pub(super) use records::Unreported;
+pub use saved::{decode_network, encode_network};
 pub use working_set::WorkingSetWrite;
 pub(super) use working_set::{RangeUse, WorkingRanges};
 
 use super::session::Session;
 use format::Tail;
-use leasehold_model::session::{FileAuthor, HostProof, Predecessor, SessionBatch};
+use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, Predecessor, SessionBatch};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
@@ -110,6 +112,7 @@ pub(super) struct Journal {
     recovered: Option<Recovered>,
     buffer: Vec<u8>,
     pub(super) hardware: Hardware,
+    pub(super) position: saved::PositionFile,
 }
 
 impl Journal {
@@ -118,32 +121,48 @@ impl Journal {
         self.contents = Contents::Nothing(LocalTime::ZERO);
         self.hardware.clone_from(files.hardware);
 
+        let working_set = files
+            .working_set
+            .filter(|file| !files.is_foreign(file, host))
+            .and_then(read_working_set);
+
         if !files.is_foreign(files.journal, host)
             && let Some((recovered, tail)) = Recovered::read(files.journal)
-            && recovered.summary.is_final(host)
-            && (recovered.summary.is_sealed
-                || files.marker.is_empty()
-                || format::includes(files.journal, files.marker)
-                || is_off(Mechanism::JournalMarker))
         {
-            let (author, last_batch) = (recovered.summary.author, recovered.summary.last_batch);
-            self.contents = Contents::Complete {
+            let JournalSummary {
                 author,
                 last_batch,
-                tail,
-            };
-            self.recovered = Some(recovered);
+                is_sealed,
+                ..
+            } = recovered.summary;
+            let has_last_write = is_sealed
+                || files.marker.is_empty()
+                || format::includes(files.journal, files.marker)
+                || is_off(Mechanism::JournalMarker);
+            // The store ignores the author once it accepts a journal. Only a disk that is trusted with a working set
+            // proves that a reboot has terminated it.
+            let has_rebooted = author.host.boot_id != host.boot_id
+                && working_set.as_ref().is_some_and(|set| set.author == author);
+
+            if recovered.summary.is_final(host) && has_last_write {
+                self.contents = Contents::Complete {
+                    author,
+                    last_batch,
+                    tail,
+                };
+                self.recovered = Some(recovered);
+            } else if has_rebooted {
+                self.recovered = Some(recovered.into_partial());
+            }
         }
+
         Predecessor {
             journal: self
                 .recovered
                 .as_ref()
                 .map(|recovered| Box::new(recovered.summary.clone())),
-            working_set: files
-                .working_set
-                .filter(|file| !files.is_foreign(file, host))
-                .and_then(read_working_set)
-                .map(Box::new),
+            working_set: working_set.map(Box::new),
+            position: None,
         }
     }
 

@@ -33,6 +33,7 @@ impl Unreported<'_> {
             last_batch,
             nonces: Vec::new(),
             is_sealed: false,
+            partial_until: None,
         };
         let mut header = v1::JournalSummary::from(&summary);
         stamp(&mut header.author, hardware);

@@ -3,7 +3,7 @@
 use super::format::{self, File, Tag, Tail};
 use crate::engine::leases::session::IN_FLIGHT_MAX;
 use leasehold_model::session::{JournalSummary, SessionBatch, WorkingSet};
-use leasehold_proto::lease::LeaseUpdate;
+use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::registration::RegistrationUpdate;
 use leasehold_proto::types::UpdateSeq;
 use leasehold_proto::v1;
@@ -14,11 +14,12 @@ use std::sync::Arc;
 /// Queued updates per batch. A process may continue where another stopped, so all must divide a journal alike.
 const UPDATES_PER_BATCH: usize = 1024;
 
-/// A complete journal of an earlier session.
+/// The journal of an earlier session.
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) summary: JournalSummary,
-    /// Consecutive batches: the last ones built, then the queued updates. The last one closes the session.
+    /// Consecutive batches: the last ones built, then the queued updates. The last one closes the session, unless
+    /// the journal is partial.
     batches: Vec<Arc<SessionBatch>>,
 }
 
@@ -53,7 +54,7 @@ impl Recovered {
                 Tag::Lease | Tag::Fixed | Tag::Registration => {
                     queued.changes.last_mut()?.push((tag, body))
                 }
-                Tag::Journal | Tag::WorkingSet => return None,
+                Tag::Journal | Tag::WorkingSet | Tag::Position | Tag::Network => return None,
             }
         }
         let mut batches = Vec::new();
@@ -98,6 +99,22 @@ impl Recovered {
             },
             tail,
         ))
+    }
+
+    /// Keeps only what still holds if later writes are missing. A released lease may have been promised again.
+    pub(super) fn into_partial(mut self) -> Self {
+        let blocks_address =
+            |update: &LeaseUpdate| matches!(update.kind, UpdateKind::Promise | UpdateKind::Decline);
+        for batch in &mut self.batches {
+            let batch = Arc::make_mut(batch);
+            batch.updates.retain(blocks_address);
+            batch.fixed.retain(blocks_address);
+            batch.closing = false;
+            // No lease relies on a version that the store had not recorded, and it would outdate the synced one.
+            batch.working_set_version = 0;
+            self.summary.partial_until = Some(batch.sequence);
+        }
+        self
     }
 
     pub(super) fn batch(&self, sequence: UpdateSeq) -> Option<&Arc<SessionBatch>> {

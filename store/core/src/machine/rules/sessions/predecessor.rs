@@ -2,7 +2,7 @@
 
 use super::lifecycle::SessionWriter;
 use crate::machine::command::JournalOffer;
-use crate::machine::format::FORMAT_JOURNAL;
+use crate::machine::format::{FORMAT_JOURNAL, FORMAT_PARTIAL_JOURNALS};
 use crate::machine::outcome::Applied;
 use crate::machine::tables::{Cluster, Session, SessionTable};
 use leasehold_model::session::{FileAuthor, HostProof, WorkingSet};
@@ -38,7 +38,13 @@ pub(crate) fn next_journal_batch(
     let continues = session.journal_accepted
         || journal.continues(session.applied_sequence, session.applied_nonce)
         || is_off(Mechanism::JournalPosition);
-    (continues && journal.is_final(host)).then(|| session.applied_sequence.next())
+
+    let next = session.applied_sequence.next();
+    let has_next = match journal.partial_until {
+        Some(last) => cluster.format >= FORMAT_PARTIAL_JOURNALS && next <= last,
+        None => journal.is_final(host),
+    };
+    (continues && has_next).then_some(next)
 }
 
 /// Frees a session's ranges outside its working set, and returns whether the set proves that its process has

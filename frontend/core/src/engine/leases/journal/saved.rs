@@ -1,0 +1,127 @@
+//! The session's position and the network configuration, which a later process uses until it has a session. Neither
+//! allows it to promise a lease.
+
+use super::format::{self, Tag, Tail, push_message};
+use crate::engine::leases::session::Session;
+use leasehold_model::network::Network;
+use leasehold_model::session::SavedPosition;
+use leasehold_proto::time::{ClusterTime, LocalTime};
+use leasehold_proto::types::FrontendId;
+use leasehold_proto::v1;
+use prost::Message;
+use std::time::Duration;
+
+/// How often the position is saved while this frontend reports pool leases, and otherwise.
+const INTERVAL_BUSY: Duration = Duration::from_secs(2);
+const INTERVAL_IDLE: Duration = Duration::from_secs(60);
+
+/// The position that an earlier process has left, and the one that this process has saved. An older position detects
+/// less, but is never wrong.
+#[derive(Debug, Default)]
+pub(in crate::engine::leases) struct PositionFile {
+    position: SavedPosition,
+    /// When the position's time was current.
+    as_of: LocalTime,
+    decided_before: u64,
+}
+
+impl PositionFile {
+    /// Reads a file that was written `age` ago.
+    pub(in crate::engine::leases) fn open(
+        &mut self,
+        now: LocalTime,
+        file: &[u8],
+        age: Option<Duration>,
+        frontend: &FrontendId,
+    ) {
+        // Another frontend's position would look like a session that the store has lost.
+        let record = decode::<v1::SavedPosition>(Tag::Position, file)
+            .filter(|record| record.frontend == frontend.as_str());
+        let Some(record) = record else { return };
+
+        self.position = (&record).into();
+        self.position.time = age.map_or(ClusterTime::ZERO, |age| advance(self.position.time, age));
+        self.as_of = now;
+    }
+
+    /// What a Hello reports until this process has a session.
+    pub(in crate::engine::leases) fn report(&self, now: LocalTime) -> Option<SavedPosition> {
+        let time = advance(self.position.time, now.saturating_since(self.as_of));
+        (!self.position.cluster.is_none()).then_some(SavedPosition {
+            time,
+            ..self.position
+        })
+    }
+
+    pub(in crate::engine::leases) fn next_write(
+        &mut self,
+        now: LocalTime,
+        session: &Session,
+        is_last: bool,
+    ) -> Option<Vec<u8>> {
+        let is_new_session =
+            session.epoch() != self.position.epoch || session.cluster() != self.position.cluster;
+        let interval = if is_last {
+            Duration::ZERO
+        } else if session.decided_before() != self.decided_before {
+            INTERVAL_BUSY
+        } else {
+            INTERVAL_IDLE
+        };
+        let is_due = session.events_read() != self.position.index && now >= self.as_of + interval;
+        if session.cluster().is_none() || !(is_new_session || is_due) {
+            return None;
+        }
+
+        self.position = SavedPosition {
+            cluster: session.cluster(),
+            epoch: session.epoch(),
+            index: session.events_read(),
+            answered: session.last_answered(),
+            time: session.cluster_time_at_most(now)?,
+        };
+        self.as_of = now;
+        self.decided_before = session.decided_before();
+
+        let record = v1::SavedPosition {
+            frontend: session.frontend().to_string(),
+            ..(&self.position).into()
+        };
+        Some(encode(Tag::Position, &record))
+    }
+}
+
+/// An unknown time stays unknown.
+fn advance(time: ClusterTime, elapsed: Duration) -> ClusterTime {
+    if time == ClusterTime::ZERO {
+        time
+    } else {
+        time + elapsed
+    }
+}
+
+/// The file for [`decode_network`]. A large network takes too long for the packet thread.
+#[must_use]
+pub fn encode_network(network: &Network) -> Vec<u8> {
+    encode(Tag::Network, network.to_wire())
+}
+
+/// Returns `None` if the file is damaged.
+#[must_use]
+pub fn decode_network(file: &[u8]) -> Option<Network> {
+    Network::from_wire(&decode(Tag::Network, file)?).ok()
+}
+
+fn encode(tag: Tag, record: &impl Message) -> Vec<u8> {
+    let mut file = Vec::new();
+    push_message(&mut file, tag, record);
+    Tail::default().finish(&mut file, false);
+    file
+}
+
+fn decode<M: Message + Default>(tag: Tag, file: &[u8]) -> Option<M> {
+    match format::parse(file)?.records[..] {
+        [(found, body)] if found == tag => M::decode(body).ok(),
+        _ => None,
+    }
+}
