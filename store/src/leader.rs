@@ -115,10 +115,12 @@ impl Leader {
         let mut known_leader: Option<String> = None;
         loop {
             let status = metrics.borrow_and_update().clone();
-            let is_leader = status.role == NodeRole::Leader;
+            // Two nodes that have both taken over would grant the same ranges.
+            let is_split = self.node.rival().is_some();
+            let is_leader = status.role == NodeRole::Leader && !is_split;
             let must_confirm = self.must_confirm.swap(false, Ordering::Relaxed);
             if !is_leader || must_confirm || leader_term.is_some_and(|term| term != status.term) {
-                let address = if is_leader {
+                let address = if is_leader || is_split {
                     None
                 } else {
                     status.leader.as_ref().map(|l| l.address.clone())

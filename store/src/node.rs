@@ -79,7 +79,7 @@ pub struct StoreProcess;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopReason {
     Requested,
-    /// The node has a plan for a new cluster. The caller should shut it down and start it again.
+    /// The node has a plan for a new cluster, or is taking over. The caller should shut it down and start it again.
     Restart,
     /// A fatal error. The caller should print it and exit with a failure.
     Failed(String),

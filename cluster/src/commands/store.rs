@@ -93,7 +93,7 @@ pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
         let stopped = async {
             let reason = running.wait().await;
             if reason == StopReason::Restart {
-                tracing::info!(event = "restarting", "restarting to join a new cluster");
+                tracing::info!(event = "restarting", "restarting to continue the recovery");
                 // Shut down while signals are still handled, so that a request to stop is not lost.
                 running.shutdown().await;
             }

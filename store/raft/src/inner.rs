@@ -1,7 +1,7 @@
 //! The state of a running node, shared by its handle, its gRPC service and its tasks.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use arc_swap::ArcSwap;
 use leasehold_proto::v1;
@@ -49,6 +49,8 @@ pub(crate) struct Inner {
     pub(crate) joined: watch::Sender<String>,
     /// The cluster that has replaced this node's, and one of its members.
     pub(crate) successor: watch::Sender<Option<(v1::RaftLineage, NodeAddress)>>,
+    /// The name of a node that has taken over this cluster too.
+    pub(crate) rival: OnceLock<String>,
     pub(crate) metrics: watch::Receiver<NodeMetrics>,
     pub(crate) replica: Arc<dyn AnyReplica>,
     pub(crate) log: LogStore,

@@ -44,6 +44,7 @@ pub use error::{ProposeError, ReadError, StartError};
 pub use log::check::LogDamage;
 pub use log::disk_speed::DiskMetrics;
 pub use membership::changes::{Change, ChangeError};
+pub use membership::takeover::StateChanged;
 pub use metrics::{MemberMetrics, NodeMetrics, NodeRole};
 pub use network::channels::MAX_MESSAGE_BYTES;
 pub use node::RaftNode;

@@ -89,6 +89,8 @@ pub struct NodeMetrics {
     pub unreached: BTreeSet<String>,
     /// Why a connected quorum is not electing a leader. Set only by `RaftNode::metrics_now`.
     pub blocked: Option<BlockedElection>,
+    /// See `RaftNode::rival`. Set only by `RaftNode::metrics_now`.
+    pub rival: Option<String>,
 }
 
 impl NodeMetrics {
@@ -180,8 +182,16 @@ impl NodeMetrics {
             members,
             unreached: BTreeSet::new(),
             blocked: None,
+            rival: None,
         }
     }
+}
+
+/// The last membership in the log, which may not be committed.
+pub(crate) fn latest_membership(
+    raft: &Raft<Types, ReplicatedStateMachine>,
+) -> std::sync::Arc<crate::types::StoredMembership> {
+    raft.metrics().borrow_watched().membership_config.clone()
 }
 
 /// The effective membership, and the leader as a member.

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -23,6 +23,7 @@ use crate::inner::Inner;
 use crate::log::disk_speed::{DiskMetrics, DiskSpeed};
 use crate::membership::changes::{self, Change, ChangeError};
 use crate::membership::formation;
+use crate::membership::takeover::{self, StateChanged, Takeover};
 use crate::metrics::{self, NodeMetrics};
 use crate::network::channels::{MAX_MESSAGE_BYTES, NodeChannels};
 use crate::network::roster::Roster;
@@ -46,6 +47,7 @@ const MAX_PAYLOAD_BYTES: usize = MAX_MESSAGE_BYTES / 2;
 pub struct RaftNode<R: Replicated> {
     inner: Arc<Inner>,
     replica: Arc<Mutex<R>>,
+    takeover: Arc<Mutex<Option<Takeover>>>,
 }
 
 impl<R: Replicated> Clone for RaftNode<R> {
@@ -53,6 +55,7 @@ impl<R: Replicated> Clone for RaftNode<R> {
         Self {
             inner: Arc::clone(&self.inner),
             replica: Arc::clone(&self.replica),
+            takeover: Arc::clone(&self.takeover),
         }
     }
 }
@@ -68,7 +71,11 @@ impl<R: Replicated> RaftNode<R> {
         replica: Arc<Mutex<R>>,
     ) -> Result<Self, StartError> {
         let inner = start(config, connector, replica.clone()).await?;
-        Ok(Self { inner, replica })
+        Ok(Self {
+            inner,
+            replica,
+            takeover: Arc::default(),
+        })
     }
 
     /// The gRPC service for other store nodes, with message size limits applied.
@@ -163,6 +170,7 @@ impl<R: Replicated> RaftNode<R> {
                 status.blocked = self.inner.blocked_election();
             }
         }
+        status.rival = self.rival().map(str::to_owned);
         self.inner.channels.resolve_all(status)
     }
 
@@ -293,6 +301,26 @@ impl<R: Replicated> RaftNode<R> {
         changes::step(&self.inner, change, dry_run).await
     }
 
+    /// The Raft IDs of the voters in the log's last membership. Empty during joint consensus.
+    #[must_use]
+    pub fn settled_voters(&self) -> BTreeSet<u64> {
+        takeover::settled_voters(&self.inner)
+    }
+
+    /// Makes this node the only voter at [`Self::shutdown`], if `lost` is the only other one and the log still ends at
+    /// `last_index`.
+    pub fn prepare_takeover(&self, lost: u64, last_index: u64) -> Result<(), StateChanged> {
+        let takeover = Takeover::prepare(&self.inner, lost, last_index)?;
+        *self.takeover.lock().unwrap_or_else(PoisonError::into_inner) = Some(takeover);
+        Ok(())
+    }
+
+    /// The name of a node that has taken over this cluster too. Neither may serve frontends.
+    #[must_use]
+    pub fn rival(&self) -> Option<&str> {
+        self.inner.rival.get().map(String::as_str)
+    }
+
     /// Leader only: the name of the last node that joined automatically.
     #[must_use]
     pub fn joined(&self) -> watch::Receiver<String> {
@@ -333,6 +361,20 @@ impl<R: Replicated> RaftNode<R> {
             // there are none and this recurs, report a bug.
             tracing::warn!(event = "raft_ended_badly", %error, "Raft did not shut down cleanly");
         }
+
+        let takeover = self
+            .takeover
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
+        if let Some(takeover) = takeover
+            && let Err(error) = takeover.write(&self.inner).await
+        {
+            // Log reference: The node could not make itself the only voter. Check its disk, and run
+            // `leasehold recover` again.
+            tracing::error!(event = "takeover_failed", "cannot take over: {error}");
+        }
+
         let (log, writer) = (self.inner.log.clone(), self.inner.writer.clone());
         let closing = tokio::task::spawn_blocking(move || {
             writer.close();
@@ -426,6 +468,7 @@ fn start(
             watchers: Arc::default(),
             process: ArcSwap::default(),
             successor: watch::Sender::new(None),
+            rival: OnceLock::new(),
             joined: watch::Sender::new(String::new()),
             replica,
             log: disk.log,

@@ -23,7 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::codec::{self, CodecError, StateMark};
 use crate::inner::Inner;
-use crate::membership::{formation, join};
+use crate::membership::{formation, join, takeover};
 use crate::metrics;
 use crate::network::slots::{Slot, StreamKind};
 use crate::network::transfer;
@@ -119,6 +119,11 @@ impl Gate {
                 "`{}` is not a member known to `{name}`. If it belongs to the cluster, list it in the node \
                  file of `{name}`; otherwise stop it",
                 call.from_name
+            )));
+        }
+        if takeover::is_demoted(&self.inner, call.from_raft_id) {
+            return Err(Status::failed_precondition(format!(
+                "`{name}` has taken over as the only voter"
             )));
         }
         self.inner
@@ -473,6 +478,7 @@ impl RaftApi for RaftService {
         } else {
             leader
         };
+        let status = metrics::current(&self.inner.raft);
         Ok(Response::new(v1::RaftProbeAnswer {
             name: self.inner.config.name.clone(),
             raft_id: self.inner.raft_id,
@@ -483,7 +489,8 @@ impl RaftApi for RaftService {
             leader,
             address: self.inner.channels.inner.address.clone(),
             removed: self.inner.channels.roster().removed().into_iter().collect(),
-            needs_caller: metrics::current(&self.inner.raft).quorum_needs(&message.name),
+            needs_caller: status.quorum_needs(&message.name),
+            has_quorum: status.role == metrics::NodeRole::Leader && status.has_quorum(),
         }))
     }
 

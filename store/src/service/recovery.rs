@@ -1,4 +1,4 @@
-//! The `Recovery` gRPC service, which moves this node to a new cluster. It needs neither data nor a quorum.
+//! The `Recovery` gRPC service, which moves this node to a new cluster or makes it the only voter. It needs no quorum.
 //!
 //! The client decides what to restore. The node checks only that the plan is valid and based on its current state.
 
@@ -52,7 +52,7 @@ pub(crate) struct RecoveryService {
     plans: Plans,
     /// Held while `plans` is changed or an export is built.
     busy: Mutex<()>,
-    plan_saved: Notify,
+    restart: Notify,
     started: Instant,
 }
 
@@ -70,19 +70,19 @@ impl RecoveryService {
             forms_cluster,
             plans: Plans::new(&config.data_dir),
             busy: Mutex::new(()),
-            plan_saved: Notify::new(),
+            restart: Notify::new(),
             started: Instant::now(),
         }
     }
 
-    /// Returns when the node must restart with a new plan.
+    /// Returns when the node must restart, with a new plan or for a takeover.
     pub(crate) async fn run(&self) -> std::io::Result<()> {
         let follow = async {
             self.finish_plan().await?;
             self.join_successor().await
         };
         tokio::select! {
-            () = self.plan_saved.notified() => Ok(()),
+            () = self.restart.notified() => Ok(()),
             result = follow => result,
         }
     }
@@ -152,6 +152,30 @@ impl RecoveryService {
             last_index: metrics.last_log.unwrap_or(0),
             is_leader: false,
         }
+    }
+
+    async fn is_confirmed_leader(&self) -> bool {
+        self.node.metrics_now().has_quorum()
+            && matches!(
+                timeout(CONFIRM_TIMEOUT, self.node.linearizable()).await,
+                Ok(Ok(_))
+            )
+    }
+
+    /// Returns whether the takeover is complete.
+    async fn advance_takeover(&self, request: v1::TakeOverRequest) -> Result<bool, Status> {
+        // The other node may have returned, before the takeover or after it.
+        if self.is_confirmed_leader().await {
+            return Ok(true);
+        }
+
+        if self.node.settled_voters().contains(&request.lost_raft_id) {
+            self.node
+                .prepare_takeover(request.lost_raft_id, request.last_index)
+                .map_err(|error| Status::aborted(error.to_string()))?;
+            self.restart.notify_one();
+        }
+        Ok(false)
     }
 
     fn audited<T>(&self, request: &Request<T>, subject: &str) -> Result<AuditedCall, Status> {
@@ -263,7 +287,7 @@ impl RecoveryService {
                 call: Some(call),
             })
             .map_err(|e| self.failed(e))?;
-        self.plan_saved.notify_one();
+        self.restart.notify_one();
         Ok(())
     }
 }
@@ -340,10 +364,7 @@ impl Recovery for RecoveryService {
 
     async fn inspect(&self, request: Request<v1::InspectRequest>) -> RpcResult<v1::InspectAnswer> {
         authorize(self.node.replica(), &request, &[Role::Admin], "")?;
-        let is_leader = matches!(
-            timeout(CONFIRM_TIMEOUT, self.node.linearizable()).await,
-            Ok(Ok(_))
-        );
+        let is_leader = self.is_confirmed_leader().await;
         // Read the plan first, so that a node that has just finished it is not reported as empty.
         let plan = self.plans.latest().map_err(|e| self.failed(e))?;
         let (state, metrics) = (self.state(), self.node.metrics_now());
@@ -367,6 +388,8 @@ impl Recovery for RecoveryService {
                 .unwrap_or(u64::MAX),
             predecessors,
             restored_index,
+            is_membership_settled: !self.node.settled_voters().is_empty(),
+            rival: metrics.rival.clone().unwrap_or_default(),
             bootstraps: self.config.bootstrap || self.config.restore.is_some(),
             first_start: self.forms_cluster
                 && !self.config.bootstrap
@@ -394,6 +417,20 @@ impl Recovery for RecoveryService {
     ) -> RpcResult<v1::UploadExportAnswer> {
         let call = self.audited(&request, "")?;
         call.end(self.upload(request.into_inner()).await)
+    }
+
+    async fn take_over(
+        &self,
+        request: Request<v1::TakeOverRequest>,
+    ) -> RpcResult<v1::TakeOverAnswer> {
+        let members = self.node.metrics_now().members;
+        let lost = members
+            .iter()
+            .find(|member| member.raft_id == request.get_ref().lost_raft_id);
+        let call = self.audited(&request, lost.map_or("", |member| &member.node.name))?;
+
+        let result = self.advance_takeover(request.into_inner()).await;
+        call.end(result.map(|is_complete| v1::TakeOverAnswer { is_complete }))
     }
 
     async fn start_plan(

@@ -1,7 +1,5 @@
 # Sets up the site that the other scripts use: dhcp1 to dhcp3, administered from `desk`. `router` simulates clients and a relay.
 
-add_machine router 1
-
 # Simulates clients, all of which must get a lease.
 lease() { # options of `leasehold load`
     wait_until on router leasehold load --clients 3 --duration 200ms "$@"
@@ -25,7 +23,6 @@ crash frontend single
 crash store single
 
 add_machine desk 10
-for number in 1 2 3; do add_machine dhcp$number 1$number; done
 stores=(dhcp1 dhcp2 dhcp3)
 site=$WORK/desk/etc/leasehold
 # Seven commands, and no files copied. The placeholders work verbatim, because `join` also accepts a file name.

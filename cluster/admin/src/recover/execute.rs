@@ -9,7 +9,9 @@ use leasehold_common::output;
 use leasehold_common::progress::with_spinner;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
-use leasehold_store_core::recovery::{Node, Options, Plan, Restore, Source, Survey, resumed};
+use leasehold_store_core::recovery::{
+    Node, Options, Plan, Restore, Source, Survey, Takeover, resumed,
+};
 use leasehold_store_formats::export::Export;
 use tonic::{Code, Status};
 
@@ -43,6 +45,7 @@ pub(super) async fn run(
             return wait(access, running_id, BTreeSet::new()).await;
         }
         Plan::Amend => return override_wait(access, running_id, &options.to_request()).await,
+        Plan::TakeOver(takeover) => return take_over(access, survey, takeover).await,
         Plan::Resume(plan) => {
             let frontends = survey
                 .frontends()
@@ -108,6 +111,47 @@ pub(super) async fn run(
             message: format!("The cluster was restored, but no pool was opened: {failure}"),
             ..failure
         })
+}
+
+async fn take_over(
+    access: &StoreAccess,
+    survey: &Survey,
+    takeover: &Takeover,
+) -> Result<v1::StatusAnswer, Failure> {
+    let node = &survey.nodes[takeover.survivor];
+    let request = v1::TakeOverRequest {
+        lost_raft_id: takeover.lost_raft_id,
+        last_index: node.state().last_index,
+    };
+    let survivor = StoreAccess::new(vec![node.address.clone()], access.security().clone());
+
+    let poller = Poller::start();
+    loop {
+        match client(node, access)?.take_over(request).await {
+            Ok(response) if response.get_ref().is_complete => break,
+            Err(status)
+                if matches!(
+                    status.code(),
+                    Code::Aborted | Code::PermissionDenied | Code::Unauthenticated
+                ) =>
+            {
+                return Err(interrupted(node, &status));
+            }
+            // The restart breaks connections.
+            Ok(_) | Err(_) => {
+                poller
+                    .wait(&format!("waiting for {} to restart", node.info.name))
+                    .await?
+            }
+        }
+    }
+
+    let status = retry_during_election(async || {
+        survivor
+            .call(async |mut store| store.status(v1::StatusRequest { stale: false }).await)
+            .await
+    });
+    Ok(status.await?)
 }
 
 async fn override_wait(

@@ -50,7 +50,11 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
     let mut options = Options::from(command.options.clone());
     // Backups are read first, so that none can be newer than an intact cluster.
     let (mut sources, histories) = sources::read_backups(&command.backups)?;
-    let survey = with_spinner("inspecting store nodes and frontends", survey::take(access)).await?;
+    let survey = with_spinner(
+        "inspecting store nodes and frontends",
+        survey::take(access, &options.lost),
+    )
+    .await?;
     sources::update_ages(&mut sources);
     show(report::findings_table(&survey, &sources))?;
     let mut plan = match diagnose(&survey, &sources, &options).map_err(refused)? {
@@ -96,8 +100,8 @@ async fn recover(command: &RecoverCommand, access: &StoreAccess) -> Result<(), F
         command.store.cancel_first_start()?;
         let access = access.with_nodes(survey.nodes.iter().map(|node| node.address.clone()));
         let status = execute::run(&access, &survey, &sources, &plan, &options).await?;
-        // An override of a running cluster restores nothing.
-        if plan != Plan::Amend {
+        // An override or a takeover restores nothing.
+        if !matches!(plan, Plan::Amend | Plan::TakeOver(_)) {
             for file in &histories {
                 let retry = format!("run `leasehold backup --merge-history {}`", file.display());
                 show(format!(

@@ -7,7 +7,9 @@ use leasehold_model::network::auto::configured_name;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::ClusterId;
 use leasehold_proto::v1;
-use leasehold_store_core::recovery::{Node, Options, Plan, Restore, Source, Survey, remaining};
+use leasehold_store_core::recovery::{
+    NoTakeover, Node, Options, Plan, Restore, Source, Survey, Takeover, plan_takeover, remaining,
+};
 use serde::Serialize;
 
 use crate::commands::status::StatusView;
@@ -207,6 +209,10 @@ impl Report {
                     [plan].into_iter().chain(risks(options)).collect(),
                 )
             }
+            Plan::TakeOver(takeover) => {
+                wait_ms = Some(0).filter(|_| !survey.nodes[takeover.survivor].is_waiting());
+                ("takeover", describe_takeover(survey, takeover, options))
+            }
             Plan::Resume(_) => (
                 "resume",
                 vec![
@@ -232,7 +238,19 @@ impl Report {
                     None => "from the running frontends".to_owned(),
                 };
                 let mut lines = vec![format!("Plan: restore the cluster on {nodes} {from}.")];
-                if survey.is_reverted(options) && !options.reverted {
+                match plan_takeover(survey, sources, options) {
+                    Ok(_) | Err(NoTakeover::NoSurvivor) => {}
+                    Err(why) => lines.push(format!(
+                        "A takeover without a restore is not possible: {why}."
+                    )),
+                }
+                if survey.is_split() {
+                    lines.push(
+                        "Two nodes have both taken over, so addresses may have been assigned twice. The other side's \
+                         leases come from its running frontends."
+                            .into(),
+                    );
+                } else if survey.is_reverted(options) && !options.reverted {
                     lines.push(
                         "Clients are renewing leases that the store does not know. Continue if it was reverted \
                          to a snapshot or image. A few such clients after a frontend crash or a migration need \
@@ -267,7 +285,11 @@ impl Report {
         if !survey.unreachable.is_empty() {
             let advice = match plan {
                 Plan::Nothing | Plan::Override | Plan::Amend => "Start or replace these nodes.",
-                _ => "Start them first if their data has survived, or let them join later.",
+                Plan::TakeOver(_) => "They rejoin when they return.",
+                _ => {
+                    "Start them first if their data has survived. Otherwise EMPTY THEIR DATA DIRECTORIES before they \
+                     start again: if they form a quorum with their old data, they assign the same addresses."
+                }
             };
             lines.push(format!(
                 "Unreachable nodes: {}. {advice}",
@@ -287,6 +309,26 @@ impl Report {
             status: None,
         }
     }
+}
+
+fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) -> Vec<String> {
+    let survivor = &survey.nodes[takeover.survivor].info.name;
+    let lost = &takeover.lost;
+
+    let mut lines = vec![
+        format!(
+            "Plan: make {survivor} the only voter. It has every committed change, so nothing is restored or lost."
+        ),
+        format!(
+            "Continue only if {lost} has not taken over, and never will before the two have met again."
+        ),
+    ];
+    if options.has_override() {
+        lines.push(
+            "The other options are not applied, because a takeover starts no wait.".to_owned(),
+        );
+    }
+    lines
 }
 
 fn losses(

@@ -1,8 +1,10 @@
 //! Inspects the store nodes, and through them the frontends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use leasehold_client::{AdminError, FailedAttempt, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
@@ -15,6 +17,8 @@ use leasehold_store_core::recovery::{Node, Survey};
 const QUIET_PERIOD: Duration = Duration::from_secs(4);
 /// How long to wait for nodes that should be able to elect a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long to wait for nodes that the operator has declared lost, once all others have responded.
+const LOST_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 async fn inspect_node(access: &StoreAccess, address: &str) -> Result<Node, AdminError> {
@@ -48,12 +52,12 @@ fn recovery(channel: StoreChannel) -> RecoveryClient<StoreChannel> {
 
 /// Inspects the nodes until their state has settled, since they have often just been started. Even a
 /// rolled-back cluster looks healthy until its frontends connect.
-pub(super) async fn take(access: &StoreAccess) -> Result<Survey, Failure> {
+pub(super) async fn take(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failure> {
     let started = Instant::now();
     let (mut last, mut changed) = (Vec::new(), started);
     loop {
         let began = Instant::now();
-        let survey = inspect(access).await?;
+        let survey = inspect(access, lost).await?;
         let states: Vec<_> = survey
             .nodes
             .iter()
@@ -70,8 +74,12 @@ pub(super) async fn take(access: &StoreAccess) -> Result<Survey, Failure> {
         }
         let is_electing =
             survey.leader().is_none() && survey.nodes.iter().any(|node| survey.can_elect(node));
-        let is_settled =
-            began >= changed + QUIET_PERIOD && !is_electing && !survey.is_detection_pending();
+        // Clients are waiting for a takeover, and frontends have had time to reach a node that has been up for long.
+        let is_lone_survivor = !lost.is_empty()
+            && survey.leader().is_none()
+            && matches!(&survey.nodes[..], [node] if node.voters().count() == 2 && Duration::from_millis(node.info.uptime_ms) >= QUIET_PERIOD);
+        let has_waited = is_lone_survivor || began >= changed + QUIET_PERIOD;
+        let is_settled = has_waited && !is_electing && !survey.is_detection_pending();
         if is_settled || began > started + ELECTION_TIMEOUT {
             if !survey.nodes.is_empty() {
                 return Ok(survey);
@@ -118,17 +126,37 @@ fn nothing_reachable(survey: &Survey) -> Failure {
 }
 
 /// Inspects the nodes in the profile, and all nodes that those know.
-async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
-    let (mut survey, known) = (Survey::default(), access.known_addresses());
-    let (mut tried, mut errors) = (BTreeSet::new(), BTreeMap::new());
+async fn inspect(access: &StoreAccess, lost: &[String]) -> Result<Survey, Failure> {
+    let known = access.known_addresses();
+    let mut survey = Survey::default();
+    let mut tried = Vec::new();
+    let mut errors = BTreeMap::new();
+    let mut calls = FuturesUnordered::new();
     loop {
         let missing = survey.missing_peers().map(|(_, address)| address);
-        let next = known
-            .iter()
-            .chain(missing)
-            .find(|address| !tried.contains(*address));
-        let Some(address) = next.cloned() else { break };
-        match inspect_node(access, &address).await {
+        for address in known.iter().chain(missing) {
+            if !tried.contains(address) {
+                tried.push(address.clone());
+                errors.insert(address.clone(), "no response".to_owned());
+                let address = address.clone();
+                calls.push(async move { (inspect_node(access, &address).await, address) });
+            }
+        }
+
+        let are_rest_lost = !lost.is_empty()
+            && !survey.nodes.is_empty()
+            && survey.missing_peers().all(|(name, _)| lost.contains(name));
+        let patience = if are_rest_lost {
+            LOST_TIMEOUT
+        } else {
+            Duration::MAX
+        };
+        let Ok(Some((result, address))) = tokio::time::timeout(patience, calls.next()).await else {
+            break;
+        };
+
+        errors.remove(&address);
+        match result {
             Ok(node) if survey.node(&node.info.name).is_some() => {}
             Ok(node) => survey.nodes.push(node),
             Err(AdminError::Unreachable { tried, .. } | AdminError::Unavailable { tried, .. }) => {
@@ -136,8 +164,11 @@ async fn inspect(access: &StoreAccess) -> Result<Survey, Failure> {
             }
             Err(refused) => return Err(refused.into()),
         }
-        tried.insert(address);
     }
+    survey
+        .nodes
+        .sort_by_key(|node| tried.iter().position(|address| *address == node.address));
+
     let why = |address| {
         errors
             .get(address)

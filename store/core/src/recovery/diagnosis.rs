@@ -7,6 +7,7 @@ use super::plan::Plan;
 use super::refusal::Refusal;
 use super::source::Source;
 use super::survey::{Node, Survey};
+use super::takeover::plan_takeover;
 
 /// Returns `None` if a new cluster must be planned.
 ///
@@ -36,7 +37,7 @@ pub fn diagnose(
     }
     if let Some(leader) = survey.leader() {
         let has_lost_data = has_lost_data(leader, backups, options) || survey.is_reverted(options);
-        if options.without_waiting && (backups.is_empty() || !has_lost_data) {
+        if options.without_waiting && !survey.is_split() && (backups.is_empty() || !has_lost_data) {
             return Ok(Some(Plan::Override));
         }
         if !has_lost_data {
@@ -59,7 +60,10 @@ pub fn diagnose(
         )?;
         return Ok(Some(Plan::Resume(plan.clone())));
     }
-    check_quorum_is_lost(survey, options).map(|()| None)
+    check_quorum_is_lost(survey, options)?;
+    Ok(plan_takeover(survey, backups, options)
+        .ok()
+        .map(Plan::TakeOver))
 }
 
 /// A restore that one of its members has saved, and whose cluster has left no trace.

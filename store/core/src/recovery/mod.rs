@@ -9,6 +9,7 @@ mod plan;
 mod refusal;
 mod source;
 mod survey;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
@@ -18,3 +19,4 @@ pub use plan::{Plan, Restore, plan_restore};
 pub use refusal::Refusal;
 pub use source::{Source, remaining};
 pub use survey::{Node, Survey};
+pub use takeover::{NoTakeover, Takeover, plan_takeover};

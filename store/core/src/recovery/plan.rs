@@ -11,6 +11,7 @@ use super::options::Options;
 use super::refusal::Refusal;
 use super::source::Source;
 use super::survey::Survey;
+use super::takeover::Takeover;
 
 #[derive(Debug, PartialEq)]
 pub enum Plan {
@@ -21,6 +22,8 @@ pub enum Plan {
     Amend,
     /// Finish an interrupted recovery.
     Resume(v1::RecoveryPlan),
+    /// Continue the cluster on one of its two voters.
+    TakeOver(Takeover),
     NewCluster {
         incarnation: u32,
     },

@@ -126,7 +126,12 @@ impl Survey {
                 // An override must not restart the wait.
                 && !(leader.is_waiting() && options.has_override())
         };
-        options.reverted || self.leader().is_some_and(has_unknown_leases)
+        options.reverted || self.is_split() || self.leader().is_some_and(has_unknown_leases)
+    }
+
+    /// Whether two nodes have both taken over. Like a reverted store, each lacks leases that its sessions cannot know.
+    pub fn is_split(&self) -> bool {
+        self.nodes.iter().any(|node| !node.info.rival.is_empty())
     }
 
     pub fn missing_peers(&self) -> impl Iterator<Item = (&String, &String)> {

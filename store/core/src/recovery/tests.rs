@@ -7,7 +7,8 @@ use leasehold_proto::types::Epoch;
 use leasehold_proto::v1;
 
 use super::{
-    Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore, resumed,
+    NoTakeover, Node, Options, Plan, Refusal, Restore, Source, Survey, diagnose, plan_restore,
+    plan_takeover, resumed,
 };
 
 const LOST: u64 = 7;
@@ -503,5 +504,79 @@ fn working_cluster_is_not_replaced_because_of_another_site() {
         };
         reported.data_loss[0].session = Some((&session).into());
         assert_eq!(refuses(&[reported]), is_other_site);
+    }
+}
+
+#[test]
+fn one_of_two_voters_takes_over_unless_its_log_may_lack_entries() {
+    let settled = |nodes| {
+        let mut survey = survey(nodes, LOST, &["fe-a"]);
+        survey.nodes[0].info.is_membership_settled = true;
+        survey
+    };
+    let refusal =
+        |survey: &Survey, backups: &[Source]| plan_takeover(survey, backups, &lost("s2")).err();
+    let reverted = |witness: &str| Some(NoTakeover::Reverted(witness.into()));
+
+    for nodes in ["d-", "de"] {
+        let plan = diagnose(&settled(nodes), &[backup(LOST, 50)], &lost("s2"));
+        assert!(matches!(plan, Ok(Some(Plan::TakeOver(plan))) if plan.lost_raft_id == 2));
+    }
+    assert_eq!(
+        diagnose(&settled("dd"), &[], &lost("s2")),
+        Err(Refusal::QuorumIntact)
+    );
+    assert_eq!(diagnose(&settled("de"), &[], &Options::default()), Ok(None));
+    assert_eq!(
+        diagnose(
+            &settled("d-"),
+            &[],
+            &Options {
+                reverted: true,
+                ..lost("s2")
+            }
+        ),
+        Ok(None)
+    );
+
+    assert_eq!(
+        refusal(&settled("d--"), &[]),
+        Some(NoTakeover::NotTwoVoters(3))
+    );
+    assert_eq!(
+        refusal(&survey("d-", LOST, &[]), &[]),
+        Some(NoTakeover::Unsettled("s1".into()))
+    );
+    assert_eq!(refusal(&settled("d-"), &[backup(LOST, 51)]), reverted(""));
+
+    for (cluster_id, log_index, expected) in [
+        (LOST, 50, None),
+        (LOST, 51, reverted("fe-a")),
+        (OTHER, 1, reverted("fe-a")),
+    ] {
+        let running = v1::Hello {
+            previous: Some(v1::PreviousSession {
+                cluster_id,
+                log_index,
+                ..session()
+            }),
+            ..Default::default()
+        };
+        let restarted = v1::Hello {
+            saved: Some(Box::new(v1::SavedPosition {
+                cluster_id,
+                log_index,
+                ..Default::default()
+            })),
+            ..Default::default()
+        };
+        for hello in [running, restarted] {
+            let mut survey = settled("d-");
+            survey.nodes[0].info.hellos[0].hello = Some(v1::Hello {
+                frontend: "fe-a".into(),
+                ..hello
+            });
+            assert_eq!(refusal(&survey, &[]), expected);
+        }
     }
 }

@@ -200,6 +200,22 @@ impl LogStore {
         })
     }
 
+    /// Syncs a vote and then an entry of its term. Only closing the log may follow, because its cache is not updated.
+    pub(crate) async fn append_unreplicated(
+        &self,
+        vote: &Vote,
+        entry: &Entry,
+    ) -> Result<(), io::Error> {
+        self.clone().save_vote(vote).await?;
+
+        let record = (entry.index(), codec::entry_to(entry).encode_to_vec());
+        self.inner
+            .flusher
+            .write(Write::Entries(vec![record]))
+            .await?;
+        Ok(())
+    }
+
     /// Drains queued writes, stops the flusher and releases the database. Blocks.
     pub(crate) fn close(&self) {
         self.inner.flusher.close();

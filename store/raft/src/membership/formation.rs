@@ -17,6 +17,7 @@ use leasehold_proto::v1;
 use leasehold_proto::v1::raft_join_answer::Outcome;
 use tonic::{Code, Status};
 
+use super::takeover;
 use crate::config::{Formation, NodeAddress};
 use crate::error::StartError;
 use crate::inner::Inner;
@@ -95,8 +96,8 @@ async fn find_cluster(inner: &Inner) {
 /// Stops this node if another incarnation has replaced it. This happens when a replaced node gets its old data
 /// directory back: its own log says that it is a voter, but no leader contacts it.
 ///
-/// Returns if this node ceases to be a voter. The entry that promoted it was then never committed, and it must
-/// rejoin.
+/// Returns if this node ceases to be a voter. The entry that promoted it was never committed, or the other voter has
+/// taken over, and it must rejoin.
 async fn watch_membership(inner: &Inner) {
     // Announce this node's current address, in case the others have an old one.
     probe_others(inner).await;
@@ -104,10 +105,16 @@ async fn watch_membership(inner: &Inner) {
     while metrics::current(&inner.raft).is_voter() {
         tokio::time::sleep(MAX_BACKOFF).await;
         let status = metrics::current(&inner.raft);
-        let (reachable, voters) = status.reachable_voters();
-        if status.role == metrics::NodeRole::Leader && reachable < voters {
-            // The missing members may have been restored as a new cluster.
-            probe_others(inner).await;
+        let is_missing = |member: &metrics::MemberMetrics| {
+            member.raft_id != inner.raft_id && !member.is_reachable()
+        };
+        if status.role == metrics::NodeRole::Leader && status.members.iter().any(is_missing) {
+            // The missing members may have been restored as a new cluster, or have taken over this one.
+            for (_, response) in probe_others(inner).await {
+                if let Ok(response) = response {
+                    takeover::detect_split(inner, &response);
+                }
+            }
         }
         let responses = if inner.leader_lost.load(Ordering::Relaxed) {
             probe_others(inner).await

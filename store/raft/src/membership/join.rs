@@ -48,7 +48,9 @@ pub(crate) async fn step(inner: &Inner, node: &v1::RaftMember, has_data: bool) -
     // The members may have changed before the lock was taken.
     let status = metrics::current(&inner.raft);
     let was_removed = inner.channels.roster().removed().contains(&node.name);
-    let is_invited = inner.config.is_listed(&node.name) && !was_removed || has_invitation;
+    let is_invited = inner.config.is_listed(&node.name) && !was_removed
+        || has_invitation
+        || inner.channels.roster().was_demoted(&node.name);
     if !is_invited
         && status
             .members

@@ -30,6 +30,8 @@ struct SavedRoster {
     members: BTreeMap<String, String>,
     /// Names that have ever been removed. Being listed in the node file does not readmit them.
     removed: BTreeSet<String>,
+    /// Members that lost their vote in a takeover, and get it back even if they are not listed.
+    demoted: BTreeSet<String>,
     /// Addresses in the node file from which their nodes have moved, by name.
     outdated: BTreeMap<String, String>,
     /// Members' previous addresses, by name. One may be written to the node file while this node is running, and be
@@ -173,6 +175,14 @@ impl Roster {
         self.state().saved.removed.clone()
     }
 
+    pub(crate) fn record_demoted(&self, name: &str) {
+        self.state().saved.demoted.insert(name.to_owned());
+    }
+
+    pub(crate) fn was_demoted(&self, name: &str) -> bool {
+        self.state().saved.demoted.contains(name)
+    }
+
     /// Merges the members reported by other nodes. Returns whether the roster must be saved.
     pub(crate) fn merge_reports(&self, responses: &[&v1::RaftProbeAnswer]) -> bool {
         let mut state = self.state();
@@ -230,6 +240,7 @@ impl Roster {
             .filter(|name| !members.contains_key(*name))
         {
             saved.removed.insert(name.clone());
+            saved.demoted.remove(name);
             reported.remove(name);
             observed.remove(name);
         }

@@ -13,8 +13,18 @@ use tonic::Status;
 use super::view::is_reachable;
 use crate::service::redirect::not_leader;
 
+pub(super) fn split_brain(rival: &str) -> String {
+    format!(
+        "this store node and {rival} have both taken over, so addresses may have been assigned twice. Both refuse \
+         frontends. Leave the frontends running and run `leasehold recover`"
+    )
+}
+
 /// There is no leader, or it has no quorum. Lists the nodes known to be unreachable.
 pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
+    if let Some(rival) = &metrics.rival {
+        return Status::unavailable(split_brain(rival));
+    }
     if let Some(blocked) = &metrics.blocked {
         return Status::unavailable(blocked.to_string());
     }

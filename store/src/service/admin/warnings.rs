@@ -32,6 +32,10 @@ pub(super) fn all(
     );
     let mut warnings = coded(WarningCode::DataLoss, lost);
     warnings.extend(coded(
+        WarningCode::DataLoss,
+        metrics.rival.as_deref().map(errors::split_brain),
+    ));
+    warnings.extend(coded(
         WarningCode::NodesUnreachable,
         unreachable_nodes(metrics),
     ));
@@ -203,7 +207,12 @@ fn dns_failures(replica: &Replica) -> Vec<String> {
 
 /// Warns about unreachable voters, since another failure may cost quorum.
 fn unreachable_nodes(metrics: &NodeMetrics) -> Option<String> {
-    let voters = metrics.members.iter().filter(|member| member.voter);
+    // After a takeover, the only other copy of the data is on a learner.
+    let has_one_voter = metrics.members.iter().filter(|member| member.voter).count() == 1;
+    let voters = metrics
+        .members
+        .iter()
+        .filter(|member| member.voter || has_one_voter);
     let down = voters
         .clone()
         .filter(|member| !is_reachable(metrics, member));

@@ -201,6 +201,8 @@ counts! {
     store_disks_lost,
     /// Clusters restored after a permanent loss of quorum.
     clusters_restored,
+    /// Times that one of two store nodes became the only voter.
+    takeovers_of_the_store,
     /// Disasters that one node survived.
     disasters_majority_lost,
     /// Disasters that only the backup survived.

@@ -138,7 +138,7 @@ pub struct Plan {
     pub(super) disabled: Vec<Mechanism>,
     pub(super) network: v1::Network,
     pub(super) frontends: Vec<&'static str>,
-    /// The number of store nodes: 3 or 5.
+    /// The number of store nodes: 2, 3 or 5.
     pub(super) nodes: usize,
     /// Leases per chunk when a frontend loads its state.
     pub(super) load_chunk_len: usize,

@@ -52,6 +52,10 @@ const STALE_RESERVATION: Scenario = ("stale reservation", Plan::stale_reservatio
 const EXPIRED_SURVIVOR: Scenario = ("expired survivor", Plan::expired_survivor);
 const RANDOM_RANGES: Scenario = ("random ranges", Plan::random_ranges_restored);
 const SITE_REVERTED: Scenario = ("site reverted", Plan::site_reverted);
+const BEHIND_DISKS: Scenario = ("behind disks", Plan::store_reverted_behind_disks);
+const ONE_OF_THREE: Scenario = ("one of three", Plan::survivor_of_three);
+const SURVIVOR_LEAVING: Scenario = ("survivor leaving", Plan::survivor_was_leaving);
+const SURVIVOR_REVERTED: Scenario = ("survivor reverted", Plan::survivor_reverted);
 
 const SCENARIOS: [Scenario; 22] = [
     RECONNECTS,
@@ -77,7 +81,11 @@ const SCENARIOS: [Scenario; 22] = [
     RESERVATION_MOVED,
     SHARED_PORT,
 ];
-const DISASTERS: [Scenario; 9] = [
+const DISASTERS: [Scenario; 13] = [
+    BEHIND_DISKS,
+    ONE_OF_THREE,
+    SURVIVOR_LEAVING,
+    SURVIVOR_REVERTED,
     EMPTY_CLUSTER,
     STORE_REVERTED,
     NODE_REVERTED,
@@ -101,7 +109,7 @@ fn rogue(seed: u64) -> Plan {
 
 /// Each safeguard with its rule and the scenario that tests it. `handover` tests those that need a particular change
 /// of the network.
-const CASES: [(Mechanism, &str, Scenario); 38] = [
+const CASES: [(Mechanism, &str, Scenario); 41] = [
     (Mechanism::ObsoleteRelease, "order", RECONNECTS),
     (Mechanism::HeldForLine, "R2", SUBSCRIBERS),
     (Mechanism::AckOrdering, "order", BACKLOG),
@@ -140,6 +148,9 @@ const CASES: [(Mechanism, &str, Scenario); 38] = [
     (Mechanism::HandoverProof, "R11", EXPIRED_SURVIVOR),
     (Mechanism::FreshEntropy, "R11", RANDOM_RANGES),
     (Mechanism::RevertedSessions, "R11", SITE_REVERTED),
+    (Mechanism::SavedPosition, "R11", BEHIND_DISKS),
+    (Mechanism::TakeoverOfTwo, "R11", ONE_OF_THREE),
+    (Mechanism::TakeoverSettled, "R11", SURVIVOR_LEAVING),
 ];
 
 /// Pairs of mutually redundant safeguards: in these runs, clients are harmed only if both are disabled.
@@ -149,11 +160,19 @@ const CASES: [(Mechanism, &str, Scenario); 38] = [
 /// the later expiry wins, and the session's promises have run out. Its Release or Decline is refused if the record
 /// has changed since (R2). `LateUpdates` also distinguishes a late update from a conflict, which clients cannot
 /// observe.
-const REDUNDANT: [([Mechanism; 2], &str, Scenario); 1] = [(
-    [Mechanism::LateUpdates, Mechanism::FirstCommitWins],
-    "R4",
-    DISCONNECTED,
-)];
+const REDUNDANT: [([Mechanism; 2], &str, Scenario); 2] = [
+    // The new leader detects the loss too.
+    (
+        [Mechanism::TakeoverEvidence, Mechanism::SavedPosition],
+        "R11",
+        SURVIVOR_REVERTED,
+    ),
+    (
+        [Mechanism::LateUpdates, Mechanism::FirstCommitWins],
+        "R4",
+        DISCONNECTED,
+    ),
+];
 
 fn is_selected(mechanism: Mechanism) -> bool {
     std::env::var("LEASEHOLD_SABOTAGE").map_or(true, |name| name == format!("{mechanism:?}"))

@@ -142,6 +142,15 @@ fn r11_no_address_has_two_owners_after_disasters_under_churn() {
 
 #[test]
 #[ignore = "suite: simulation"]
+fn no_address_has_two_owners_after_takeovers() {
+    let (seeds, counts) = run_seeds("takeovers", 0..DISASTER_SEEDS, Plan::takeovers);
+    if seeds >= DISASTER_SEEDS {
+        assert_all_nonzero(&[("takeovers", counts.takeovers_of_the_store)]);
+    }
+}
+
+#[test]
+#[ignore = "suite: simulation"]
 fn r11_clients_do_not_notice_disasters_that_all_frontends_survive() {
     let (seeds, counts) = run_seeds("survivors", 0..DISASTER_SEEDS, Plan::frontends_survive);
     if seeds >= DISASTER_SEEDS {

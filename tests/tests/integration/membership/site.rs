@@ -259,13 +259,13 @@ impl Site {
         self.running.remove(name).unwrap();
     }
 
+    pub(super) fn signal(&mut self, name: &str, signal: Signal) {
+        self.running.get_mut(name).unwrap().signal(signal).unwrap();
+    }
+
     /// Stops a process as systemd does.
     pub(super) fn stop(&mut self, name: &str) {
-        self.running
-            .get_mut(name)
-            .unwrap()
-            .signal(Signal::SIGTERM)
-            .unwrap();
+        self.signal(name, Signal::SIGTERM);
         assert_eq!(self.wait_exit(name), Some(0));
     }
 

@@ -25,6 +25,26 @@ impl Plan {
         Self::noticed_late(seed, Disaster::StoreReverted)
     }
 
+    /// The same after both frontends have crashed, so that only their disks are ahead of the store.
+    #[must_use]
+    pub fn store_reverted_behind_disks(seed: u64) -> Self {
+        let mut plan = Self::reassigned(seed, 100, secs(100));
+        plan.journals = true;
+        plan.during(
+            DISASTER_AT,
+            Nanos::MAX,
+            Fault::Disaster(Disaster::StoreReverted),
+        );
+        for frontend in 0..2 {
+            plan.during(
+                DISASTER_AT - secs(1),
+                DISASTER_AT + secs(1),
+                Fault::FrontCrash { frontend },
+            );
+        }
+        plan
+    }
+
     /// A reverted node and lagging ones could elect a leader. The frontends have contacted them, but have since been
     /// restarted.
     #[must_use]
@@ -168,7 +188,7 @@ impl Plan {
     }
 
     /// All clients release their leases just after the backup.
-    fn reassigned(seed: u64, valid_secs: u32, recovery_delay: Nanos) -> Self {
+    pub(super) fn reassigned(seed: u64, valid_secs: u32, recovery_delay: Nanos) -> Self {
         let setup = Setup {
             clients: 20,
             addresses: 8,
@@ -190,7 +210,7 @@ impl Plan {
         self.with_restart(0, at).with_restart(1, at)
     }
 
-    fn with_restart(mut self, frontend: usize, at: Nanos) -> Self {
+    pub(super) fn with_restart(mut self, frontend: usize, at: Nanos) -> Self {
         self.during(at, at + ms(1), Fault::FrontCrash { frontend });
         self
     }

@@ -51,7 +51,17 @@ impl World {
         self.disasters
             .hellos
             .insert(hello.frontend.clone(), hello.evidence());
-        if self.store.leader == Some(node) && self.is_witness(slot) {
+
+        let saved = hello.predecessor.position;
+        self.disasters
+            .saved
+            .extend(saved.map(|saved| (hello.frontend.to_string(), saved)));
+        let machine = &self.store.reference;
+        let is_disk_ahead = saved.is_some_and(|saved| {
+            saved.cluster == machine.cluster_id() && saved.index > machine.applied()
+        });
+
+        if self.store.leader == Some(node) && (self.is_witness(slot) || is_disk_ahead) {
             self.record_witness();
         }
     }

@@ -9,6 +9,7 @@ mod evidence;
 mod exceptions;
 mod plans;
 mod recover;
+mod takeover;
 
 pub(super) use plans::DisasterPlan;
 
@@ -18,7 +19,7 @@ use super::store::{Image, Position};
 use super::world::{Event, World, trace};
 use checker::Unreported;
 use exceptions::{Contact, Exceptions};
-use leasehold_model::session::PreviousSession;
+use leasehold_model::session::{PreviousSession, SavedPosition};
 use leasehold_proto::types::{ClusterId, FrontendId, Prefix};
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +38,10 @@ pub(super) enum Disaster {
     NodeReverted { node: usize },
     /// All nodes do.
     StoreReverted,
+    /// The operator names all other nodes in `recover --lost`.
+    OthersDeclaredLost { survivor: usize },
+    /// A disconnected node's removal is completed without its knowledge.
+    RemovalMissed { node: usize },
 }
 
 /// A loss of data that the operator has yet to recover from.
@@ -54,6 +59,8 @@ pub(super) struct Disasters {
     loss: Option<Loss>,
     /// What each frontend has reported in its latest Hello since the loss.
     hellos: BTreeMap<FrontendId, Option<PreviousSession>>,
+    /// The position that each frontend has last reported from its disk.
+    saved: BTreeMap<String, SavedPosition>,
     contact: Contact,
     exceptions: Exceptions,
     unreported: Unreported,
@@ -92,6 +99,14 @@ impl World {
             survivor: None,
         };
         match (disaster, self.disasters.backup.clone()) {
+            (Disaster::OthersDeclaredLost { survivor }, _) => {
+                return self.declare_others_lost(survivor);
+            }
+            (Disaster::RemovalMissed { node }, _) => {
+                self.store.nodes[node].is_voter = false;
+                self.store.nodes[node].is_changing_members = true;
+                return self.retry_commit();
+            }
             (Disaster::MajorityLost { survivor }, _) => {
                 self.counts.disasters_majority_lost += 1;
                 let machine = &self.store.nodes[survivor].machine;

@@ -147,7 +147,7 @@ impl World {
     }
 
     /// What the nodes report. Unless their cluster is running, at most the first has `data`.
-    fn survey(&self, data: Option<&Image>, is_running: bool) -> Survey {
+    pub(super) fn survey(&self, data: Option<&Image>, is_running: bool) -> Survey {
         let member = |raft_id| v1::StoreNodeInfo {
             name: format!("node-{raft_id}"),
             raft_id,

@@ -37,6 +37,7 @@ impl World {
         let nodes = self.store.nodes.len();
         let candidates: Vec<usize> = (0..nodes)
             .filter(|n| self.store.nodes[*n].up && self.store.nodes[*n].cut == 0)
+            .filter(|n| self.store.nodes[*n].is_voter)
             .collect();
         let longest = candidates
             .iter()

@@ -120,6 +120,9 @@ impl World {
             .filter(|node| node.up && node.cut == 0)
         {
             node.log_len = self.store.log.len();
+            // A learner that has caught up is promoted.
+            node.is_voter = true;
+            node.is_changing_members = false;
         }
         self.counts.entries += 1;
         (self.now, &payload).hash(&mut self.digest);

@@ -1,4 +1,4 @@
-//! The simulated store: three or five nodes that run the real state machine and session manager over a model of Raft.
+//! The simulated store: two, three or five nodes that run the real state machine and session manager over a model of Raft.
 //!
 //! In the model, an entry is committed once a quorum of running, connected nodes has it, and only a disaster can lose
 //! it. Until then a leader change may keep or drop it. A deposed leader may take a while to notice.
@@ -36,7 +36,10 @@ pub(super) struct Node {
     /// If set, the node restarts as a new incarnation from another node's rows.
     disk_lost: bool,
     /// The number of committed entries in its log.
-    log_len: usize,
+    pub(super) log_len: usize,
+    pub(super) is_voter: bool,
+    /// Its log ends in joint consensus.
+    pub(super) is_changing_members: bool,
     /// The highest index that a frontend has reported to this process.
     reported: u64,
     started_at: Nanos,
@@ -86,6 +89,8 @@ impl Store {
             manager: SessionManager::new(manager_settings(plan.load_chunk_len)),
             disk_lost: false,
             log_len: 0,
+            is_voter: true,
+            is_changing_members: false,
             reported: 0,
             started_at: 0,
             leader_clock: None,
@@ -109,8 +114,12 @@ impl Store {
         }
     }
 
-    fn has_quorum(&self) -> bool {
-        self.nodes.iter().filter(|n| n.up && n.cut == 0).count() * 2 > self.nodes.len()
+    pub(super) fn voters(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|node| node.is_voter)
+    }
+
+    pub(super) fn has_quorum(&self) -> bool {
+        self.voters().filter(|n| n.up && n.cut == 0).count() * 2 > self.voters().count()
     }
 }
 

@@ -93,6 +93,7 @@ impl World {
             self.record_hello(node, slot, hello);
             let session = hello
                 .evidence()
+                .or(hello.predecessor.position.map(Into::into))
                 .filter(|session| session.cluster == self.store.reference.cluster_id());
             let reported = &mut self.store.nodes[node].reported;
             *reported = session.map_or(0, |session| session.index.0).max(*reported);

@@ -70,6 +70,7 @@ impl World {
             self.install_rows(node, &image.rows);
             let state = &mut self.store.nodes[node];
             (state.up, state.disk_lost, state.log_len) = (true, false, image.log.len());
+            state.is_voter = true;
         }
         self.forgotten_at.clear();
         self.record_restored_network();
