@@ -39,6 +39,21 @@ pub struct PoolRow {
     pub set_aside: u64,
     /// Each frontend's reserve. Empty for pools larger than 65,536.
     pub shares: Vec<PoolShareView>,
+    /// The parts of `available` that new clients cannot get yet.
+    pub withheld: Vec<WithheldView>,
+}
+
+/// Unleased space in the ranges of a frontend that is down or has crashed.
+#[derive(Debug, Serialize)]
+pub struct WithheldView {
+    pub frontend: String,
+    pub count: String,
+    /// Whether the ranges also count as `closed`.
+    pub closed: bool,
+    /// Time until they reopen. `null` means that operator action is required.
+    pub for_ms: Option<i64>,
+    /// The same if the frontend were declared down now.
+    pub if_declared_ms: Option<i64>,
 }
 
 /// A frontend's share of a pool.
@@ -57,6 +72,13 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolRow> {
         frontend: share.frontend.clone(),
         granted: share.granted,
         free: share.free,
+    };
+    let withheld = |space: &v1::WithheldSpace| WithheldView {
+        frontend: space.frontend.clone(),
+        count: count(&space.count),
+        closed: space.closed,
+        for_ms: until(space.until_ms),
+        if_declared_ms: until(space.until_if_declared_ms),
     };
     let view = |info: &v1::PoolInfo| PoolRow {
         pool: info.name.clone(),
@@ -81,6 +103,7 @@ pub fn views(response: &v1::ListPoolsAnswer) -> Vec<PoolRow> {
             .collect(),
         set_aside: info.set_aside,
         shares: info.shares.iter().map(share).collect(),
+        withheld: info.withheld.iter().map(withheld).collect(),
         resource: info.into(),
     };
     response.pools.iter().map(view).collect()
@@ -94,7 +117,29 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
         .call(async |mut store| store.list_pools(request).await)
         .await?;
     let views = global.filter.apply(views(&response))?;
-    global.render(&views, |views| format_table(views, global.wide))
+    global.render(&views, |views| {
+        format_table(views, global.wide) + &advice(views)
+    })
+}
+
+/// A paragraph for each frontend whose ranges an operator can reopen sooner.
+fn advice(views: &[PoolRow]) -> String {
+    let mut waits = BTreeMap::new();
+    for space in views.iter().flat_map(|view| &view.withheld) {
+        if space.if_declared_ms != space.for_ms {
+            let wait = waits.entry(&space.frontend).or_default();
+            *wait = space.if_declared_ms.max(*wait);
+        }
+    }
+
+    let paragraphs = waits.into_iter().map(|(name, wait)| {
+        format!(
+            "\n\nTo reopen {name}'s ranges {}, make sure that the process that owned them is stopped, and run:\n  \
+             leasehold frontend declare-down {name}",
+            when(wait)
+        )
+    });
+    paragraphs.collect()
 }
 
 pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
@@ -133,6 +178,8 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
             .iter()
             .map(|share| format!("{} {}", share.frontend, share.free))
             .collect();
+        let withheld = view.withheld.iter().map(|space| number(&space.count));
+        let available = withheld.fold(number(&view.resource.available), u128::saturating_sub);
         rows.add_row([
             view.pool.clone(),
             percent.map_or_else(
@@ -140,9 +187,9 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
                 |percent| format!("{}%", percent.min(100)),
             ),
             count(&view.resource.in_use),
-            count(&view.resource.available),
+            count(&available.to_string()),
             count(&view.slots),
-            dash_if_empty(&notes(view, &count(&view.closed)).join(", ")),
+            dash_if_empty(&notes(view, count).join(", ")),
             or_dash(view.relationship.as_ref()),
             view.granted.clone(),
             view.free.clone(),
@@ -164,12 +211,28 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
     brief_text(&rows, 6, wide)
 }
 
-/// The reasons why new clients cannot use all of the available space.
-fn notes(view: &PoolRow, closed: &str) -> Vec<String> {
-    let when = |ms: Option<i64>| match ms {
+pub(super) fn when(ms: Option<i64>) -> String {
+    match ms {
         None | Some(i64::MAX) => "after operator action".to_owned(),
         Some(ms) => format!("in {}", format_millis(ms.max(0).unsigned_abs())),
-    };
+    }
+}
+
+/// The reasons why new clients cannot use all of the unleased space.
+fn notes(view: &PoolRow, count: impl Fn(&str) -> String) -> Vec<String> {
+    let closed = count(&view.closed);
+    let withheld = view
+        .withheld
+        .iter()
+        .filter(|space| !space.closed)
+        .map(|space| {
+            format!(
+                "{} withheld by {} (reopens {})",
+                count(&space.count),
+                space.frontend,
+                when(space.for_ms)
+            )
+        });
     let reopens = match view
         .closed_for_ms
         .map(|(first, last)| (when(first), when(last)))
@@ -199,5 +262,6 @@ fn notes(view: &PoolRow, closed: &str) -> Vec<String> {
     ]
     .into_iter()
     .filter_map(|(applies, note)| applies.then_some(note))
+    .chain(withheld)
     .collect()
 }

@@ -117,7 +117,7 @@ codes! {
     DuplicateFrontend("duplicate_frontend", Action, Frontends, "frontends are running twice"):
         "run `leasehold doctor` on both machines to find the superseded process, and stop it with `systemctl \
          stop leasehold-frontend`";
-    RangesBlocking("ranges_blocking", Action, Ranges, "pools are short of space because of closed ranges"): ENLARGE;
+    RangesBlocking("ranges_blocking", Action, Ranges, "pools are short of space after a frontend failure"): ENLARGE;
     RangesStuck("ranges_stuck", Action, Ranges, "pools have closed ranges that will not reopen automatically"):
         "a limited `autonomy` lets ranges reopen automatically after future crashes";
     PoolNearlyFull("pool_nearly_full", Action, Pools, "pools are over 90% full"): ENLARGE;

@@ -93,6 +93,14 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
             ),
         );
     }
+
+    // Each pool is reported once.
+    let (starved, mut pools): (Vec<_>, Vec<_>) =
+        pools.into_iter().partition(|pool| is_starved(pool));
+    for pool in starved {
+        withheld_space(pool, cluster.status.cluster_time_ms, problems);
+    }
+
     pools.retain(|pool| count(&pool.closed) > 0);
     pools.sort_by_key(|pool| Reverse(percent(count(&pool.closed), pool)));
     for pool in pools {
@@ -104,13 +112,48 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
         .iter()
         .filter(|s| s.ranges_closed > 0 && !s.proven_gone && !s.declared_down)
     {
-        let name = &session.name;
-        let advice = format!(
-            "to reopen {name}'s ranges sooner, stop it, run `leasehold frontend declare-down {name}`, and start it \
-             again"
-        );
+        let advice = declare_advice(&session.name);
         problems.advise(Code::RangesBlocking, advice.clone());
         problems.advise(Code::RangesStuck, advice);
+    }
+}
+
+fn declare_advice(name: &str) -> String {
+    format!(
+        "to reopen {name}'s ranges sooner, make sure that the process that owned them is stopped, and run \
+         `leasehold frontend declare-down {name}`"
+    )
+}
+
+fn withheld(pool: &v1::PoolInfo) -> u128 {
+    let all = pool.withheld.iter().map(|space| count(&space.count));
+    all.fold(0, u128::saturating_add).min(available(pool))
+}
+
+/// Whether a pool that is not nearly full has little room, because a frontend is down but still has its ranges.
+fn is_starved(pool: &v1::PoolInfo) -> bool {
+    pool.withheld.iter().any(|space| !space.closed)
+        && is_low(available(pool) - withheld(pool), pool)
+        && !is_low(available(pool), pool)
+}
+
+fn withheld_space(pool: &v1::PoolInfo, now_ms: u64, problems: &mut Problems) {
+    let until = match pool.withheld.iter().map(|space| space.until_ms).max() {
+        None | Some(u64::MAX) => "until it returns or is declared down".to_owned(),
+        Some(ms) => format!("for up to {}", format_millis(ms.saturating_sub(now_ms))),
+    };
+    problems.add(
+        Code::RangesBlocking,
+        format!(
+            "pool {} has {} left for new clients: a frontend that is down withholds {} {until}",
+            pool.name,
+            available(pool) - withheld(pool),
+            withheld(pool)
+        ),
+    );
+
+    for space in pool.withheld.iter().filter(|space| !space.closed) {
+        problems.advise(Code::RangesBlocking, declare_advice(&space.frontend));
     }
 }
 

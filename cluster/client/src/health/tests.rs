@@ -162,6 +162,39 @@ fn pools_need_action_when_less_than_a_tenth_is_left() {
 }
 
 #[test]
+fn a_down_frontend_needs_action_when_it_withholds_nearly_all_that_is_left() {
+    let with = |count: u128, until_ms| {
+        let withheld = vec![v1::WithheldSpace {
+            frontend: "fe".into(),
+            count: count.to_be_bytes().to_vec(),
+            until_ms,
+            ..Default::default()
+        }];
+        Snapshot {
+            pools: vec![v1::PoolInfo {
+                withheld,
+                ..pool(50, 0)
+            }],
+            ..healthy()
+        }
+    };
+
+    expect(&with(40, 60_000), &[], "");
+    expect(
+        &with(41, 60_000),
+        &[Code::RangesBlocking],
+        "withholds 41 for up to 1m",
+    );
+    // An estimate can exceed what is left.
+    expect(&with(60, u64::MAX), &[Code::RangesBlocking], "has 0 left");
+    expect(
+        &with(50, u64::MAX),
+        &[Code::RangesBlocking],
+        "declare-down fe`",
+    );
+}
+
+#[test]
 fn the_remedy_for_a_missing_frontend_depends_on_the_cause() {
     let mut cluster = healthy();
     cluster.status.relationships[0].state = "PARTNER-DOWN".into();

@@ -26,7 +26,7 @@ pub struct Pool {
     pub size: String,
     /// How many are leased, reserved, or waiting to be freed.
     pub in_use: String,
-    /// `size` minus `in_use`.
+    /// `size` minus `in_use`. This includes space that is withheld for a frontend that is down.
     pub available: String,
 }
 
@@ -125,6 +125,7 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     sum.shrinking |= part.shrinking;
     sum.waits_after_restore |= part.waits_after_restore;
     sum.set_aside += part.set_aside;
+    sum.withheld.extend_from_slice(&part.withheld);
     for leases in &part.leases {
         match sum
             .leases

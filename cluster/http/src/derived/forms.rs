@@ -35,6 +35,8 @@ pub(super) const CLUSTER_TIME: &[&str] = &[
     "RelationshipStatus.since_ms",
     "StatusAnswer.grants_held_until_ms",
     "StatusAnswer.lost_leases_until_ms",
+    "WithheldSpace.until_if_declared_ms",
+    "WithheldSpace.until_ms",
 ];
 
 /// Numbers that may exceed the 53 bits that JavaScript keeps.
@@ -49,6 +51,7 @@ pub(super) const DECIMAL: &[&str] = &[
     "PreviousSession.handover_from",
     "StatusAnswer.cluster_id",
     "StoreNodeInfo.raft_id",
+    "WithheldSpace.count",
 ];
 
 pub(super) const DUID: &[&str] = &[

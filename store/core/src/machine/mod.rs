@@ -43,6 +43,7 @@ pub use outcome::{
 pub use replica::hooks::hook_event_type;
 pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
+pub use replica::withheld::Withheld;
 pub use replica::{Machine, invariants};
 pub(crate) use rules::data_loss::SessionOrigin;
 pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};

@@ -1,10 +1,13 @@
 //! Turns the machine's views of pools into the messages of `admin.proto`.
 
+use std::collections::BTreeSet;
+
 use leasehold_proto::lease::LeaseState;
-use leasehold_proto::types::PoolId;
+use leasehold_proto::types::{Epoch, PoolId};
 use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
+use crate::clock;
 use crate::replica::{Replica, SharedReplica, lock};
 
 /// Pools whose shares are counted while the lock is held.
@@ -24,7 +27,9 @@ pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
     for page in pools.chunks_mut(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
         let replica = lock(replica);
+        let down = down_sessions(&replica);
         for pool in page {
+            pool.withheld = withheld(&replica, PoolId(pool.id), &down);
             pool.shares = replica
                 .machine
                 .pool_shares(PoolId(pool.id))
@@ -57,8 +62,9 @@ pub(super) fn committed(replica: &Replica) -> Vec<v1::PoolInfo> {
 }
 
 /// Like [`pools`], but cheap enough for every scrape. Counting shares scans a pool's leases, so it is done only where
-/// closed ranges may leave too little for new clients.
+/// closed ranges or a down frontend may leave too little for new clients.
 pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
+    let down = down_sessions(replica);
     let pools = replica.machine.pool_views().map(|view| {
         let set_aside = replica.full_pools.set_aside(view.id);
         let leases: u128 = view
@@ -66,8 +72,14 @@ pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
             .iter()
             .map(|(_, count)| u128::from(*count))
             .sum();
-        let is_tight = view.closed > 0 && view.closed + leases + set_aside > view.slots / 5 * 4;
+        let at_risk = view.closed + if down.is_empty() { 0 } else { view.granted };
+        let is_tight = at_risk > 0 && at_risk + leases + set_aside > view.slots / 5 * 4;
         v1::PoolInfo {
+            withheld: if is_tight {
+                withheld(replica, view.id, &down)
+            } else {
+                Vec::new()
+            },
             set_aside: set_aside.try_into().unwrap_or(u64::MAX),
             ..info(replica, &view, is_tight)
         }
@@ -121,8 +133,38 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
             .map(state_count)
             .collect(),
         set_aside: 0,
+        withheld: Vec::new(),
         shares: shares.into_iter().map(share).collect(),
     }
+}
+
+/// The open sessions that send no heartbeats. Empty except on the leader.
+fn down_sessions(replica: &Replica) -> BTreeSet<Epoch> {
+    let manager = &replica.manager;
+    let not_live: BTreeSet<_> = manager
+        .liveness()
+        .filter_map(|(frontend, is_live)| (!is_live).then_some(frontend))
+        .collect();
+
+    replica
+        .machine
+        .sessions()
+        .filter(|session| !session.closed && not_live.contains(&session.frontend))
+        .map(|session| session.epoch)
+        .filter(|epoch| !manager.has_recent_heartbeat(clock::now(), *epoch))
+        .collect()
+}
+
+fn withheld(replica: &Replica, pool: PoolId, down: &BTreeSet<Epoch>) -> Vec<v1::WithheldSpace> {
+    let all = replica.machine.withheld(pool, down).into_iter();
+    all.map(|space| v1::WithheldSpace {
+        frontend: space.frontend.to_string(),
+        count: space.slots.to_be_bytes().to_vec(),
+        closed: space.closed,
+        until_ms: space.until.as_millis(),
+        until_if_declared_ms: space.until_if_declared.as_millis(),
+    })
+    .collect()
 }
 
 fn share(share: PoolShare) -> v1::PoolShare {

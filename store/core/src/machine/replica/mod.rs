@@ -19,6 +19,7 @@ mod stray_names;
 #[cfg(test)]
 mod tests;
 mod timers;
+pub(crate) mod withheld;
 
 use super::rules::hosts::obstacles::Obstacles;
 use super::rules::hosts::transfer::HostWriter;
