@@ -181,6 +181,12 @@ impl SessionManager {
         })
     }
 
+    /// Whether this session is connected, serving or not.
+    #[must_use]
+    pub fn is_session_connected(&self, epoch: Epoch) -> bool {
+        self.by_epoch.contains_key(&epoch)
+    }
+
     /// The last heartbeat of a connected session.
     #[must_use]
     pub fn heartbeat_of(&self, epoch: Epoch) -> Option<&Heartbeat> {

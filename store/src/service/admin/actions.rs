@@ -14,6 +14,42 @@ use tonic::Status;
 use super::{AdminService, errors, view};
 use crate::replica::{Replica, lock};
 
+/// Returns the newest epoch of any frontend. Fails if `frontend` is still sending heartbeats.
+fn newest_epoch_if_down(replica: &Replica, frontend: &FrontendId) -> Result<Epoch, Status> {
+    if replica.manager.is_connected(frontend) {
+        return Err(Status::failed_precondition(format!(
+            "`{frontend}` is not down: it is still sending heartbeats. Stop it first. If you cannot, \
+             disconnect it from its clients and then from the store. Revoking its certificate is not \
+             enough, because it would keep serving until its autonomy ends"
+        )));
+    }
+    Ok(replica.machine.newest_epoch())
+}
+
+/// If a replacement is running under this name, the newest earlier session whose autonomy an operator can end.
+fn replaced_session(replica: &Replica, frontend: &FrontendId) -> Option<Epoch> {
+    let (current, earlier): (Vec<_>, Vec<_>) = replica
+        .machine
+        .sessions()
+        .filter(|session| session.frontend == *frontend)
+        .partition(|session| session.current);
+
+    // The heartbeat shows that the running process has left any earlier session of its own.
+    replica.manager.heartbeat_of(current.first()?.epoch)?;
+    if earlier
+        .iter()
+        .any(|session| replica.manager.is_session_connected(session.epoch))
+    {
+        return None;
+    }
+
+    earlier
+        .iter()
+        .filter(|s| !s.closed && s.proven_terminated.is_none() && s.declared_down.is_none())
+        .map(|session| session.epoch)
+        .max()
+}
+
 impl AdminService {
     pub(super) async fn declare_down(
         &self,
@@ -21,14 +57,18 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::DeclareFrontendDownAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
-        let newest = self
-            .checked_newest_epoch(&frontend, !request.withdraw)
-            .await?;
+        self.prepare_declaration(&frontend).await?;
+
         let command = if request.withdraw {
             Command::WithdrawDown {
                 frontend: frontend.clone(),
             }
         } else {
+            let replica = lock(&self.replica);
+            let newest = match replaced_session(&replica, &frontend) {
+                Some(epoch) => epoch,
+                None => newest_epoch_if_down(&replica, &frontend)?,
+            };
             Command::DeclareDown {
                 frontend: frontend.clone(),
                 newest,
@@ -55,25 +95,10 @@ impl AdminService {
         }
     }
 
-    /// Returns the newest epoch of any frontend. With `require_down`, fails if `frontend` is still sending
-    /// heartbeats.
-    async fn checked_newest_epoch(
-        &self,
-        frontend: &FrontendId,
-        require_down: bool,
-    ) -> Result<Epoch, Status> {
+    async fn prepare_declaration(&self, frontend: &FrontendId) -> Result<(), Status> {
         // Only the leader receives heartbeats.
         self.require_leader(errors::no_quorum).await?;
-        let replica = lock(&self.replica);
-        require_known(&replica, frontend)?;
-        if require_down && replica.manager.is_connected(frontend) {
-            return Err(Status::failed_precondition(format!(
-                "`{frontend}` is not down: it is still sending heartbeats. Stop it first. If you cannot, \
-                 disconnect it from its clients and then from the store. Revoking its certificate is not \
-                 enough, because it would keep serving until its autonomy ends"
-            )));
-        }
-        Ok(replica.machine.newest_epoch())
+        require_known(&lock(&self.replica), frontend)
     }
 
     pub(super) async fn remove(
@@ -82,7 +107,8 @@ impl AdminService {
         by: &str,
     ) -> Result<v1::RemoveFrontendAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
-        let newest = self.checked_newest_epoch(&frontend, true).await?;
+        self.prepare_declaration(&frontend).await?;
+        let newest = newest_epoch_if_down(&lock(&self.replica), &frontend)?;
         self.require_format(FORMAT_SECOND)?;
         match self
             .propose(Command::RemoveFrontend {

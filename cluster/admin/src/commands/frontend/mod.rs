@@ -57,7 +57,8 @@ pub(crate) enum FrontendAction {
     /// Declare a crashed frontend down, so that its ranges reopen sooner.
     ///
     /// The ranges reopen as soon as any leases that the frontend may not have reported have expired. The
-    /// command fails if the store is still receiving the frontend's heartbeats.
+    /// command fails if the store is still receiving the frontend's heartbeats. If a replacement is running
+    /// under the same name, only the earlier processes are declared down.
     ///
     /// If the frontend is still running and is only disconnected from the store, an address may be assigned
     /// twice.
@@ -208,7 +209,8 @@ fn confirm_down(global: &GlobalOptions, action: &FrontendAction) -> Result<(), F
     };
     let risk = format!(
         "If `{frontend}` is still running and is only disconnected from the store, an address may be \
-         assigned twice. Make sure that the frontend is stopped or cannot reach any client"
+         assigned twice. Make sure that the frontend is stopped or cannot reach any client. If it has been \
+         replaced, this applies to the old machine"
     );
     confirm::safety_override(
         &global.store,
