@@ -11,17 +11,21 @@ use std::time::{Duration, Instant};
 
 use leasehold_common::progress;
 use leasehold_config::PACKAGE_DIR;
+use leasehold_proto::v1;
 use leasehold_proto_grpc::connections::Connections;
 use leasehold_proto_grpc::feed::Feed;
 use leasehold_proto_grpc::forward::{Forwarded, OnBehalfOf, StoreChannel};
 use leasehold_proto_grpc::members;
 use leasehold_proto_grpc::services::admin_client::AdminClient;
-use leasehold_proto_grpc::tls::{ExpectedServer, Security, TlsError, channel, connector, endpoint};
+use leasehold_proto_grpc::tls::{
+    CONNECT_TIMEOUT, Connector, ExpectedServer, Security, TlsError, channel, connector,
+};
 use leasehold_proto_grpc::unavailable::LEADER_METADATA;
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
+use super::dialer::{DialHistory, Dialer, HEAD_START, connect};
 use super::election::RetryState;
 use super::error::{AdminError, FailedAttempt};
 
@@ -49,6 +53,7 @@ pub struct StoreAccess {
     unreachable: Arc<Mutex<BTreeMap<String, String>>>,
     /// The last node that responded, if this client is sticky.
     last: Option<Arc<Mutex<Option<Connection>>>>,
+    history: DialHistory,
     waits_for_election: bool,
     /// Until this time, calls are also retried if the nodes seem to be starting.
     start_deadline: Option<Instant>,
@@ -70,6 +75,7 @@ impl StoreAccess {
             security,
             unreachable: Arc::default(),
             last: None,
+            history: DialHistory::default(),
             waits_for_election: false,
             start_deadline: None,
             uses_learned_members: false,
@@ -158,7 +164,8 @@ impl StoreAccess {
             .shared
             .clone()
             .unwrap_or_else(|| Connections::new(&self.security));
-        Feed::over(&self.addresses, connections, self.caller.clone())
+        let addresses = self.history.silent_last(self.addresses.clone());
+        Feed::over(&addresses, connections, self.caller.clone())
     }
 
     pub fn addresses(&self) -> &[String] {
@@ -195,6 +202,18 @@ impl StoreAccess {
         ExpectedServer::any_store(cluster)
     }
 
+    fn connector(&self) -> Connector {
+        connector(&self.security, self.expected_server())
+    }
+
+    pub(crate) fn dialer(&self) -> Dialer {
+        Dialer::new(
+            self.known_addresses(),
+            self.connector(),
+            self.history.clone(),
+        )
+    }
+
     fn client(&self, address: &str) -> Result<Channel, String> {
         let channel = match &self.shared {
             Some(connections) => connections.get(address),
@@ -212,6 +231,7 @@ impl StoreAccess {
             self.security.clone(),
         );
         Self {
+            history: self.history.clone(),
             shared: self.shared.clone(),
             caller: self.caller.clone(),
             ..access
@@ -238,24 +258,32 @@ impl StoreAccess {
 
     /// Connects to all configured addresses concurrently and records the unreachable ones.
     pub async fn probe_all(&self) {
+        let start = Instant::now();
+        let request = v1::ListStoreNodesRequest { stale: false };
+        let members = self
+            .call(async |mut store| store.list_store_nodes(request).await)
+            .await;
+        let members = members.unwrap_or_default().nodes;
+        let short_timeout = CONNECT_TIMEOUT.min(HEAD_START + start.elapsed() * 2);
+
         let mut attempts = JoinSet::new();
-        for address in &self.addresses {
-            let (address, connector) = (
-                address.clone(),
-                connector(&self.security, self.expected_server()),
-            );
+        for address in self.addresses.iter().cloned() {
+            // Only a node that the store can reach is worth a long wait.
+            let is_up = members
+                .iter()
+                .any(|node| node.reachable && node.address == address);
+            let timeout = if is_up {
+                CONNECT_TIMEOUT
+            } else {
+                short_timeout
+            };
+            let connector = self.connector().with_timeout(timeout);
             attempts.spawn(async move {
-                let failed = match endpoint(&address) {
-                    Ok(endpoint) => endpoint
-                        .connect_with_connector(connector)
-                        .await
-                        .err()
-                        .map(|e| root_cause(&e)),
-                    Err(error) => Some(error.to_string()),
-                };
-                (address, failed)
+                let failed = connect(&address, connector).await.err();
+                (address, failed.map(|status| root_cause(&status)))
             });
         }
+
         while let Some(done) = attempts.join_next().await {
             if let Ok((address, Some(why))) = done {
                 self.record_unreachable(&address, why);
@@ -305,7 +333,9 @@ impl StoreAccess {
                     failover.record_success(target);
                     return Ok(response.into_inner());
                 }
-                Ok(Err(status)) => failover.record_failure(target, &status),
+                Ok(Err(status)) => {
+                    failover.record_failure(target.address, target.redirected_by, &status)
+                }
                 Err(_) => failover.record_timeout(target),
             }
         }
@@ -354,6 +384,8 @@ struct Target {
 struct Round {
     /// Each address, with the node that redirected to it, if any.
     next: VecDeque<(String, Option<String>)>,
+    /// Provides the addresses after those, unless the client shares its connections.
+    dialer: Option<Dialer>,
     /// A sticky client's connection to the first address.
     connected: Option<Channel>,
     tried: Vec<FailedAttempt>,
@@ -366,15 +398,14 @@ struct Round {
 
 impl Round {
     fn new(access: &StoreAccess) -> Self {
-        let next = access
-            .known_addresses()
-            .into_iter()
-            .map(|address| (address, None))
-            .collect();
-        let mut round = Self {
-            next,
-            ..Self::default()
-        };
+        let mut round = Self::default();
+        if access.shared.is_some() {
+            let addresses = access.known_addresses().into_iter();
+            round.next = addresses.map(|address| (address, None)).collect();
+        } else {
+            round.dialer = Some(access.dialer());
+        }
+
         if let Some((address, channel)) = access.lock_last().and_then(|last| last.clone()) {
             round.next.push_front((address, None));
             round.connected = Some(channel);
@@ -421,7 +452,7 @@ impl<'a> Failover<'a> {
     /// Returns the next node to try, or the call's error if there is none.
     async fn next_target(&mut self) -> Result<Target, AdminError> {
         loop {
-            if let Some(target) = self.next_in_round() {
+            if let Some(target) = self.next_in_round().await {
                 return Ok(target);
             }
             if !self.should_wait() {
@@ -437,7 +468,7 @@ impl<'a> Failover<'a> {
         }
     }
 
-    fn next_in_round(&mut self) -> Option<Target> {
+    async fn next_in_round(&mut self) -> Option<Target> {
         if self.round.refusal.is_some() {
             return None;
         }
@@ -464,7 +495,19 @@ impl<'a> Failover<'a> {
                 }
             }
         }
-        None
+
+        loop {
+            match self.round.dialer.as_mut()?.next().await? {
+                (address, Ok(channel)) => {
+                    return Some(Target {
+                        address,
+                        redirected_by: None,
+                        channel,
+                    });
+                }
+                (address, Err(status)) => self.record_failure(address, None, &status),
+            }
+        }
     }
 
     fn should_wait(&self) -> bool {
@@ -486,15 +529,10 @@ impl<'a> Failover<'a> {
     fn record_timeout(&mut self, target: Target) {
         let status =
             Status::deadline_exceeded(format!("no response within {} s", CALL_TIMEOUT.as_secs()));
-        self.record_failure(target, &status);
+        self.record_failure(target.address, target.redirected_by, &status);
     }
 
-    fn record_failure(&mut self, target: Target, status: &Status) {
-        let Target {
-            address,
-            redirected_by,
-            ..
-        } = target;
+    fn record_failure(&mut self, address: String, redirected_by: Option<String>, status: &Status) {
         let (access, round) = (self.access, &mut self.round);
         let leader = leader_of(status);
         let should_move_on = leader.is_some() || is_transient(status.code());

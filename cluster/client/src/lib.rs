@@ -9,6 +9,7 @@
 
 mod access;
 mod contexts;
+mod dialer;
 mod election;
 mod error;
 pub mod find;

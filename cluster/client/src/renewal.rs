@@ -10,10 +10,12 @@ use std::time::Duration;
 use leasehold_common::{output, runtime};
 use leasehold_proto::v1;
 use leasehold_proto_grpc::services::credentials_client::CredentialsClient;
-use leasehold_proto_grpc::tls::{Material, TlsFiles, channel};
+use leasehold_proto_grpc::tls::{Material, TlsFiles};
 use leasehold_proto_grpc::{files, members};
 use rustls_pki_types::CertificateRevocationListDer;
 use rustls_pki_types::pem::PemObject;
+use tonic::Status;
+use tonic::transport::Channel;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::access::{CALL_TIMEOUT, StoreAccess};
@@ -80,47 +82,43 @@ fn refresh(access: &StoreAccess, routine_timeout: Duration) -> Result<(), String
     } else {
         routine_timeout
     };
-    let mut problems = Vec::new();
-    for address in access.known_addresses() {
-        match request(access, &address, timeout)
-            .and_then(|response| save(files, renew_at.is_some(), response))
-        {
-            Ok(()) => return Ok(()),
-            Err(problem) => problems.push(format!("{address}: {problem}")),
-        }
-    }
-    if is_due {
-        Err(format!(
-            "cannot renew {}: {}",
-            files.cert.display(),
-            problems.join("; ")
-        ))
-    } else {
-        Ok(())
-    }
-}
 
-fn request(
-    access: &StoreAccess,
-    address: &str,
-    timeout: Duration,
-) -> Result<v1::RenewAnswer, String> {
     let runtime = runtime().map_err(|failure| failure.message)?;
     let result = runtime.block_on(async {
-        let node = channel(address, access.security(), access.expected_server())
-            .map_err(|e| e.to_string())?;
-        let response = tokio::time::timeout(
-            timeout,
-            CredentialsClient::new(node).renew(v1::RenewRequest {}),
-        )
-        .await;
-        response
-            .map_err(|_| "no response")?
-            .map_err(|status| status.message().to_owned())
+        let mut dialer = access.dialer();
+        let mut problems = Vec::new();
+        while let Ok(Some((address, node))) = tokio::time::timeout(timeout, dialer.next()).await {
+            let response = request(node, timeout).await;
+            match response.and_then(|response| save(files, renew_at.is_some(), response)) {
+                Ok(()) => return Ok(()),
+                Err(problem) => problems.push(format!("{address}: {problem}")),
+            }
+        }
+        Err(problems.join("; "))
     });
     // Do not wait for a name lookup that has timed out.
     runtime.shutdown_background();
-    Ok(result?.into_inner())
+
+    match result {
+        Err(why) if is_due => Err(format!("cannot renew {}: {why}", files.cert.display())),
+        _ => Ok(()),
+    }
+}
+
+async fn request(
+    node: Result<Channel, Status>,
+    timeout: Duration,
+) -> Result<v1::RenewAnswer, String> {
+    let call = async {
+        CredentialsClient::new(node?)
+            .renew(v1::RenewRequest {})
+            .await
+    };
+    let response = tokio::time::timeout(timeout, call)
+        .await
+        .map_err(|_| "no response")?
+        .map_err(|status| status.message().to_owned())?;
+    Ok(response.into_inner())
 }
 
 /// The CAs of an offline certificate are left to the operator.

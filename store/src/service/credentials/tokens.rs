@@ -53,11 +53,10 @@ impl CredentialsService {
             .current()
             .ca_hash()
             .ok_or_else(|| Status::internal("cannot find this node's CA"))?;
-        let store = self
-            .members()
-            .into_iter()
-            .map(|member| member.address)
-            .collect();
+        // `join` tries them in order, and this node is known to be up.
+        let mut members = self.members();
+        members.sort_by_key(|member| member.name != self.admin.name);
+        let store = members.into_iter().map(|member| member.address).collect();
         let mut token = Token {
             role,
             name,
