@@ -364,7 +364,8 @@ impl StoreAccess {
             _ if self.shared.is_some() => why.to_owned(),
             Code::PermissionDenied => format!(
                 "refused by {address}: {why}\nSelect another profile with -c FILE or --context NAME, or run \
-                 the command as root on the machine that has {PACKAGE_DIR}/admin.toml."
+                 the command as root on a machine that has {PACKAGE_DIR}/admin.toml. On a store node with a signing \
+                 key, `leasehold join --local-admin` writes that file."
             ),
             _ => format!("refused by {address}: {why}"),
         };

@@ -1,7 +1,7 @@
 //! The command line of `leasehold join`.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -23,7 +23,15 @@ const TOKEN_LEN_MAX: u64 = 16 << 10;
 )]
 pub(crate) struct JoinCommand {
     /// Token from `leasehold token create`, a file that contains it, or `-` for standard input.
-    token: String,
+    ///
+    /// A machine that runs both services can pass a store token and a frontend token.
+    #[arg(value_name = "TOKEN", required_unless_present = "local_admin")]
+    tokens: Vec<String>,
+    /// Only write admin.toml for this machine's store node, with its signing key. Needs no token and no quorum.
+    #[arg(long, conflicts_with_all = [
+        "tokens", "start", "name", "role", "address", "interface", "relay_interface", "metrics", "http",
+    ])]
+    pub(super) local_admin: bool,
     /// Start the service with systemd, and wait until it is part of the cluster.
     #[arg(long, conflicts_with = "dir")]
     pub(super) start: bool,
@@ -59,20 +67,35 @@ pub(crate) struct JoinCommand {
 }
 
 impl JoinCommand {
-    /// Reads the token and checks that the options suit its role. Errors never quote it.
-    pub(super) fn token(&self) -> Result<Token, Failure> {
-        let text = match (self.token.as_str(), File::open(&self.token)) {
-            ("-", _) => first_line(io::stdin()),
-            (text, Err(_)) if !text.contains(['/', '.']) => Ok(text.to_owned()),
-            (_, file) => file.and_then(first_line),
-        };
-        let text =
-            text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
-        let token: Token = text
-            .trim_start_matches('\u{feff}')
-            .parse()
-            .map_err(Failure::usage)?;
-        let role = token.role;
+    /// Reads the tokens, a store node's first, and checks that the options suit their roles.
+    pub(super) fn tokens(&self) -> Result<Vec<Token>, Failure> {
+        let mut tokens = self
+            .tokens
+            .iter()
+            .map(|text| read_token(text))
+            .collect::<Result<Vec<_>, _>>()?;
+        tokens.sort_by_key(|token| token.role);
+
+        match &tokens[..] {
+            [only] => self.check_options(only.role)?,
+            [store, frontend]
+                if (store.role, frontend.role) == (Role::Store, Role::Frontend)
+                    && store.ca_hash == frontend.ca_hash =>
+            {
+                if self.name.is_some() || self.role.is_some() {
+                    return Err(Failure::usage("--name and --role need a single token"));
+                }
+            }
+            _ => {
+                return Err(Failure::usage(
+                    "pass one token, or a store token and a frontend token of the same cluster",
+                ));
+            }
+        }
+        Ok(tokens)
+    }
+
+    fn check_options(&self, role: Role) -> Result<(), Failure> {
         let unsuitable = [
             ("--role", self.role.is_some_and(|wanted| wanted != role)),
             ("--address", self.address.is_some() && role != Role::Store),
@@ -92,14 +115,27 @@ impl JoinCommand {
             Some((option, _)) => Err(Failure::usage(format!(
                 "the token is for the {role} role, which conflicts with {option}; omit it or use another token"
             ))),
-            None => Ok(token),
+            None => Ok(()),
         }
     }
 }
 
-fn first_line(input: impl Read) -> io::Result<String> {
+/// Errors never quote the token.
+fn read_token(argument: &str) -> Result<Token, Failure> {
+    let text = match (argument, File::open(argument)) {
+        ("-", _) => first_line(io::stdin().lock()),
+        (text, Err(_)) if !text.contains(['/', '.']) => Ok(text.to_owned()),
+        (_, file) => file.map(BufReader::new).and_then(first_line),
+    };
+    let text =
+        text.map_err(|error| Failure::usage(format!("cannot read the token file: {error}")))?;
+
+    text.trim_start_matches('\u{feff}')
+        .parse()
+        .map_err(Failure::usage)
+}
+
+fn first_line(input: impl BufRead) -> io::Result<String> {
     let mut line = String::new();
-    BufReader::new(input.take(TOKEN_LEN_MAX))
-        .read_line(&mut line)
-        .map(|_| line)
+    input.take(TOKEN_LEN_MAX).read_line(&mut line).map(|_| line)
 }

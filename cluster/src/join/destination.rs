@@ -15,6 +15,7 @@ use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles, key_hash};
 use leasehold_proto_grpc::token::Token;
 use rcgen::KeyPair;
 
+use super::local_admin::MARKER_FILE;
 use crate::setup::node_files::{create_private_dir, write_error};
 
 /// Identifies the token that the certificate beside it came from.
@@ -72,7 +73,8 @@ impl<'t> Destination<'t> {
         id.is_ok_and(|id| id == self.token.id()) && self.file(self.token.role).exists()
     }
 
-    /// Existing credentials are replaced only by a token for their name and CA.
+    /// Existing credentials are replaced only by a token for their name and CA. Any admin token of that CA replaces the
+    /// local administrator.
     pub(super) fn check_replaceable(&self) -> Result<(), Failure> {
         let (
             Token {
@@ -105,6 +107,7 @@ impl<'t> Destination<'t> {
                 &self.credential(*role, "cert.pem"),
                 "it is from another CA than the token. Delete it if this cluster's CA was replaced",
             ),
+            _ if self.credential(*role, MARKER_FILE).exists() => Ok(()),
             Ok(old) if name.as_deref() != Some(old.identity().name()) => {
                 let create = format!(
                     "leasehold token create --role {role} --name {}",
@@ -184,6 +187,12 @@ impl<'t> Destination<'t> {
         {
             write(&self.credential(role, name), content)?;
         }
+
+        let marker = self.credential(role, MARKER_FILE);
+        if marker.exists() {
+            fs::remove_file(&marker).map_err(|error| write_error(&marker, &error))?;
+        }
+
         if self.file(role).exists() {
             Ok(())
         } else {
@@ -204,6 +213,6 @@ impl<'t> Destination<'t> {
     }
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
+pub(super) fn write(path: &Path, text: &str) -> Result<(), Failure> {
     files::replace(path, text).map_err(|error| write_error(path, &error))
 }

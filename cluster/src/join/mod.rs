@@ -4,6 +4,7 @@
 
 mod arguments;
 mod destination;
+mod local_admin;
 mod machine;
 
 use std::net::Ipv6Addr;
@@ -19,6 +20,7 @@ use leasehold_model::network::Network;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::identity::{Identity, Role};
 use leasehold_proto_grpc::tls;
+use leasehold_proto_grpc::token::Token;
 
 use crate::config::StoreFile;
 use crate::setup::address::own_host_names;
@@ -28,17 +30,26 @@ pub(crate) use arguments::JoinCommand;
 use destination::Destination;
 
 pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
-    let token = command.token()?;
-    let role = token.role;
+    if command.local_admin {
+        let dir = command.dir.as_deref().unwrap_or(Path::new(PACKAGE_DIR));
+        return output::print(local_admin::install(dir)?);
+    }
+
+    let tokens = command.tokens()?;
     if command.start {
         services::require_systemd()?;
     }
+    tokens.iter().try_for_each(|token| run_with(command, token))
+}
+
+fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
+    let role = token.role;
     let dir = match &command.dir {
         Some(dir) => dir.clone(),
         None if role.is_node() => PACKAGE_DIR.into(),
         None => Contexts::for_user()?.profile_dir(&token.ca_hash),
     };
-    let to = Destination::open(dir, &token)?;
+    let to = Destination::open(dir, token)?;
     let file = to.file(role);
     let is_new = !file.exists();
     let done = if to.is_complete() {
@@ -66,6 +77,17 @@ pub(crate) fn run(command: &JoinCommand) -> Result<(), Failure> {
         identity.cluster(),
         identity.name()
     ))?;
+
+    if role == Role::Store && !local_admin::has_other_admin(&to.dir) {
+        // The node itself works without it.
+        match local_admin::install(&to.dir) {
+            Ok(message) => output::print(message)?,
+            Err(failure) => output::eprint(format_args!(
+                "warning: no admin profile was written: {failure}\nFix that, then run `leasehold join --local-admin`."
+            )),
+        }
+    }
+
     if command.start {
         start(&to, &identity)
     } else if is_new || !role.is_node() {

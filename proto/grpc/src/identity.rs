@@ -172,19 +172,26 @@ impl Identity {
         }
     }
 
-    /// The node that this viewer belongs to, and is revoked with.
+    /// The identity of the admin profile on this store node's machine.
+    #[must_use]
+    pub fn local_admin(&self) -> Self {
+        Self {
+            role: Role::Admin,
+            ..self.viewer()
+        }
+    }
+
+    /// The node that this viewer or local administrator belongs to, and is revoked with.
     #[must_use]
     pub fn node(&self) -> Option<Self> {
-        if self.role != Role::Viewer {
-            return None;
-        }
         let (role, name) = self.name.split_once('.')?;
-        Self::new(
-            self.cluster.as_str(),
-            role.parse::<Role>().ok().filter(|role| role.is_node())?,
-            name,
-        )
-        .ok()
+        let role = role.parse().ok()?;
+        match (self.role, role) {
+            (Role::Viewer, Role::Store | Role::Frontend) | (Role::Admin, Role::Store) => {
+                Self::new(self.cluster.as_str(), role, name).ok()
+            }
+            _ => None,
+        }
     }
 }
 

@@ -49,6 +49,11 @@ poll 'leasehold status' PARTNER-DOWN
 machine=router run 'leasehold load'
 run 'frontend undrain'
 
+page docs/guides/certificates.md dhcp3
+rm -r "$WORK"/dhcp3/etc/leasehold/admin*
+run '--local-admin' 'store.store-3'
+wait_until on dhcp3 leasehold token list
+
 page docs/guides/maintenance.md dhcp1
 run '--role admin' 'leasehold status'
 wait_until on dhcp3 leasehold token list
