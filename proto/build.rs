@@ -94,6 +94,14 @@ fn main() -> Result<(), Box<dyn Error>> {
         // The CLI serialises these directly, to files and as JSON.
         .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
         .field_attribute(".leasehold.v1.FrontendInfo.activity", "#[serde(skip)]")
+        .field_attribute(
+            ".leasehold.v1.FrontendInfo.client_interfaces",
+            "#[serde(skip)]",
+        )
+        .field_attribute(
+            ".leasehold.v1.FrontendInfo.relay_interfaces",
+            "#[serde(skip)]",
+        )
         .type_attribute(".leasehold.v1.StoreNodeInfo", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.TrafficSample", "#[derive(serde::Serialize)]")
         .type_attribute(".leasehold.v1.PoolSample", "#[derive(serde::Serialize)]")

@@ -40,6 +40,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "frontend",
             "frontend-status",
             "nodes",
+            "replace-machine",
             "store",
             "routes",
             "ranges",

@@ -58,8 +58,21 @@ page docs/guides/maintenance.md dhcp1
 run '--role admin' 'leasehold status'
 wait_until on dhcp3 leasehold token list
 run '--name fe-b' 'no restart is needed'
-crash frontend dhcp1 dhcp2
-crash store "${stores[@]}"
+
+# The first machine dies, and one with another address replaces it.
+ip link set eth1-11 nomaster
+crash frontend dhcp1
+crash store dhcp1
+machine=dhcp2 poll replace-machine 'leasehold join .* --interface eth0 --relay-interface eth1 --start'
+printed=$(grep '^leasehold join' "$WORK/last.log")
+add_machine spare 23
+on spare bash -c "$printed" >"$WORK/last.log" 2>&1 || fail "the command from replace-machine failed"
+wait_until on spare leasehold status --check
+lease --relay --link-address 2001:db8:1::1 --server '[2001:db8:ff::23]:547'
+
+crash frontend spare dhcp2
+crash store spare dhcp2 dhcp3
+ip link set eth1-11 master link-eth1
 rm -rf "$WORK"/dhcp?/{etc/leasehold/*,var/lib/*,home/.config}
 
 page docs/guides/offline-ca.md desk

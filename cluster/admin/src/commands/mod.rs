@@ -26,6 +26,7 @@ pub mod pools;
 pub mod ranges;
 pub mod reconfigure;
 pub mod registrations;
+mod replace_machine;
 mod samples;
 pub mod status;
 pub mod token;
@@ -231,6 +232,14 @@ pub(crate) enum Action {
         #[command(subcommand)]
         action: Option<nodes::NodeAction>,
     },
+    /// Declare a machine lost, and print the command that sets up its replacement.
+    ///
+    /// Declares its frontend down, and creates join tokens for the same names. Joining revokes the old nodes'
+    /// certificates. The store needs a quorum and a signing key. It is safe to run this command again.
+    ///
+    /// If the frontend is still running and is only disconnected from the store, an address may be assigned
+    /// twice.
+    ReplaceMachine(replace_machine::ReplaceArguments),
     /// Apply, show, compare or roll back the network configuration.
     #[command(subcommand)]
     Network(NetworkAction),
@@ -327,6 +336,9 @@ pub(crate) async fn execute(
         } => nodes::run(global, access, action).await,
         Action::Nodes { action: None } => nodes::list(global, access).await,
         Action::Hosts(hosts) => hosts::run(global, &access.sticky(), hosts).await,
+        Action::ReplaceMachine(arguments) => {
+            replace_machine::run(global, &access.sticky(), arguments).await
+        }
         Action::Token(action) => token::run(global, access, action).await,
         Action::Names(names) => names::run(global, &access.sticky(), names).await,
         Action::Lookups(lookups) => lookups::run(global, access, lookups).await,

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use leasehold_client::StoreAccess;
 use leasehold_client::view::non_empty;
+use leasehold_client::{AdminError, StoreAccess};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text};
@@ -57,7 +57,7 @@ pub(crate) enum TokenAction {
     },
 }
 
-fn parse_secs(text: &str) -> Result<u32, String> {
+pub(super) fn parse_secs(text: &str) -> Result<u32, String> {
     Ok(u32::try_from(parse_duration(text)?.as_secs()).unwrap_or(u32::MAX))
 }
 
@@ -133,6 +133,19 @@ fn format_table(views: &[TokenView]) -> String {
     text(&rows)
 }
 
+pub(super) async fn create(
+    access: &StoreAccess,
+    request: &v1::CreateTokenRequest,
+) -> Result<v1::CreateTokenAnswer, AdminError> {
+    access
+        .call_on(async |node| {
+            CredentialsClient::new(node)
+                .create_token(request.clone())
+                .await
+        })
+        .await
+}
+
 pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -160,13 +173,7 @@ pub(super) async fn run(
                 certificate_secs,
                 api: *api,
             };
-            let v1::CreateTokenAnswer { token, info, note } = access
-                .call_on(async |node| {
-                    CredentialsClient::new(node)
-                        .create_token(request.clone())
-                        .await
-                })
-                .await?;
+            let v1::CreateTokenAnswer { token, info, note } = create(access, &request).await?;
             if !note.is_empty() {
                 output::eprint(note);
             }

@@ -98,7 +98,8 @@ codes! {
         "run `leasehold find PREFIX` to see both clients; see docs/guides/providers.md#two-routers-on-one-line";
     PoolFull("pool_full", Action, Pools, "pools are full"): ENLARGE;
     NodesUnreachable("nodes_unreachable", Action, Quorum, "store nodes are unreachable"):
-        "run `systemctl start leasehold-store` on stopped nodes, or `leasehold doctor` to check their connections";
+        "run `systemctl start leasehold-store` on stopped nodes, or `leasehold doctor` to check their connections. \
+         If a machine is lost, run `leasehold replace-machine NODE FRONTEND`";
     FrontendDown("frontend_down", Action, Frontends, "relationships have a frontend that is down"):
         "run `leasehold doctor` on that frontend's machine. If it is stopped, run `systemctl start \
          leasehold-frontend`. If it is running, it may still be serving clients: do not restart it, and fix its \

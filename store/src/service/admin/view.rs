@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use leasehold_model::host::Reservation;
 use leasehold_model::network::auto::configured_name;
+use leasehold_model::session::InterfaceHealth;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, PoolId};
@@ -14,6 +15,9 @@ use leasehold_store_raft::{MemberMetrics, NodeMetrics, NodeRole};
 
 use crate::clock;
 use crate::replica::Replica;
+
+/// A frontend can have thousands.
+const INTERFACES_LISTED: usize = 16;
 
 /// Processes by their names.
 pub(crate) type Processes = BTreeMap<String, ProcessInfo>;
@@ -147,7 +151,14 @@ pub(crate) fn frontends(replica: &Replica) -> Vec<v1::FrontendInfo> {
             } else {
                 None
             };
+            let interfaces = |is_wanted: fn(&&InterfaceHealth) -> bool| {
+                let all = heartbeat.iter().flat_map(|h| h.interfaces.iter());
+                let listed = all.filter(is_wanted).take(INTERFACES_LISTED);
+                listed.map(|interface| interface.name.clone()).collect()
+            };
             v1::FrontendInfo {
+                client_interfaces: interfaces(|i| !i.link.is_empty()),
+                relay_interfaces: interfaces(|i| i.link.is_empty() || i.open_to_clients),
                 name: s.frontend.to_string(),
                 epoch: s.epoch.0,
                 current: s.current,

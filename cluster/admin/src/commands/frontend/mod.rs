@@ -3,7 +3,7 @@
 mod retire;
 
 use clap::Subcommand;
-use leasehold_client::{StoreAccess, membership};
+use leasehold_client::{AdminError, StoreAccess, membership};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_proto::v1;
@@ -153,13 +153,7 @@ pub(super) async fn run(
         FrontendAction::DeclareDown { frontend, .. }
         | FrontendAction::WithdrawDown { frontend } => {
             let withdraw = matches!(action, FrontendAction::WithdrawDown { .. });
-            let request = v1::DeclareFrontendDownRequest {
-                frontend: frontend.clone(),
-                withdraw,
-            };
-            let response = access
-                .call(async |mut store| store.declare_frontend_down(request.clone()).await)
-                .await?;
+            let response = declare_down(access, frontend, withdraw).await?;
             (
                 frontend,
                 if withdraw {
@@ -177,6 +171,20 @@ pub(super) async fn run(
         sessions,
     };
     global.render(&view, message)
+}
+
+pub(super) async fn declare_down(
+    access: &StoreAccess,
+    frontend: &str,
+    withdraw: bool,
+) -> Result<v1::DeclareFrontendDownAnswer, AdminError> {
+    let request = v1::DeclareFrontendDownRequest {
+        frontend: frontend.to_owned(),
+        withdraw,
+    };
+    access
+        .call(async |mut store| store.declare_frontend_down(request.clone()).await)
+        .await
 }
 
 fn message(view: &ActionView) -> String {
