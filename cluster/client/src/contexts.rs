@@ -11,6 +11,8 @@ use leasehold_proto_grpc::identity::check_name;
 
 /// Selects a context for one shell.
 pub const CONTEXT_ENV: &str = "LEASEHOLD_CONTEXT";
+/// A file beside the credentials of a store machine's own admin profile, which `join` may overwrite.
+pub const LOCAL_ADMIN_MARKER: &str = "local";
 
 /// The configuration directory, which need not exist.
 #[derive(Debug)]
@@ -124,7 +126,7 @@ impl Contexts {
     }
 
     /// Returns the context that links to `profile`, adding it if necessary. A new one is selected unless that would
-    /// redirect the user's commands from another profile.
+    /// redirect the user's commands from another profile. A store machine's own does not count.
     pub fn adopt(&self, cluster: &str, profile: &Path) -> Result<String, Failure> {
         let names = self.names();
         if let Some(name) = names
@@ -139,7 +141,11 @@ impl Contexts {
             .find(|name| !names.contains(name))
             .unwrap_or_default();
         self.add(&name, |file| std::os::unix::fs::symlink(profile, file))?;
-        if self.current()?.is_none() && !Path::new(PACKAGE_DIR).join("admin/key.pem").exists() {
+
+        let admin = Path::new(PACKAGE_DIR).join("admin");
+        let has_profile =
+            admin.join("key.pem").exists() && !admin.join(LOCAL_ADMIN_MARKER).exists();
+        if self.current()?.is_none() && !has_profile {
             self.set_current(Some(&name))?;
         }
         Ok(name)

@@ -31,7 +31,7 @@ pub mod view;
 mod watcher;
 
 pub use access::{CALL_TIMEOUT, StoreAccess};
-pub use contexts::{CONTEXT_ENV, Contexts};
+pub use contexts::{CONTEXT_ENV, Contexts, LOCAL_ADMIN_MARKER};
 pub use error::{AdminError, FailedAttempt};
 pub use first_start::FirstStart;
 pub use pages::Pages;

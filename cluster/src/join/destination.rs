@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+use leasehold_client::LOCAL_ADMIN_MARKER;
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::files;
@@ -15,7 +16,6 @@ use leasehold_proto_grpc::tls::{Material, TlsError, TlsFiles, key_hash};
 use leasehold_proto_grpc::token::Token;
 use rcgen::KeyPair;
 
-use super::local_admin::MARKER_FILE;
 use crate::setup::node_files::{create_private_dir, write_error};
 
 /// Identifies the token that the certificate beside it came from.
@@ -107,7 +107,7 @@ impl<'t> Destination<'t> {
                 &self.credential(*role, "cert.pem"),
                 "it is from another CA than the token. Delete it if this cluster's CA was replaced",
             ),
-            _ if self.credential(*role, MARKER_FILE).exists() => Ok(()),
+            _ if self.credential(*role, LOCAL_ADMIN_MARKER).exists() => Ok(()),
             Ok(old) if name.as_deref() != Some(old.identity().name()) => {
                 let create = format!(
                     "leasehold token create --role {role} --name {}",
@@ -188,7 +188,7 @@ impl<'t> Destination<'t> {
             write(&self.credential(role, name), content)?;
         }
 
-        let marker = self.credential(role, MARKER_FILE);
+        let marker = self.credential(role, LOCAL_ADMIN_MARKER);
         if marker.exists() {
             fs::remove_file(&marker).map_err(|error| write_error(&marker, &error))?;
         }

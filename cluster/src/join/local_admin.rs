@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::Path;
 
+use leasehold_client::LOCAL_ADMIN_MARKER;
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_proto::v1::StoreMember;
 use leasehold_proto_grpc::identity::{Identity, Role};
@@ -21,14 +22,12 @@ use crate::setup::address::HttpListen;
 use crate::setup::node_files::{NodeFiles, create_private_dir};
 
 const LIFETIME_SECS: i64 = 365 * 86_400;
-/// Marks credentials that this module may overwrite, even if they are expired or incomplete.
-pub(super) const MARKER_FILE: &str = "local";
 
 /// Whether `dir` has an admin profile from `init`, a token or an operator.
 pub(super) fn has_other_admin(dir: &Path) -> bool {
     let exists = |name: &&str| dir.join(name).symlink_metadata().is_ok();
     ["admin.toml", "admin/key.pem"].iter().any(exists)
-        && !dir.join("admin").join(MARKER_FILE).exists()
+        && !dir.join("admin").join(LOCAL_ADMIN_MARKER).exists()
 }
 
 /// Writes or refreshes `admin.toml` for the store node in `dir`. Returns a message for the user.
@@ -53,7 +52,7 @@ pub(super) fn install(dir: &Path) -> Result<String, Failure> {
     let credentials = dir.join("admin");
     create_private_dir(&credentials)?;
     write(
-        &credentials.join(MARKER_FILE),
+        &credentials.join(LOCAL_ADMIN_MARKER),
         "`leasehold join` may overwrite the files in this directory.\n",
     )?;
     write(&credentials.join("key.pem"), &key.serialize_pem())?;
