@@ -127,16 +127,18 @@ fn advice(views: &[PoolRow]) -> String {
     let mut waits = BTreeMap::new();
     for space in views.iter().flat_map(|view| &view.withheld) {
         if space.if_declared_ms != space.for_ms {
-            let wait = waits.entry(&space.frontend).or_default();
-            *wait = space.if_declared_ms.max(*wait);
+            let wait = space.if_declared_ms;
+            let (first, last) = waits.entry(&space.frontend).or_insert((wait, wait));
+            *first = wait.min(*first);
+            *last = wait.max(*last);
         }
     }
 
-    let paragraphs = waits.into_iter().map(|(name, wait)| {
+    let paragraphs = waits.into_iter().map(|(name, span)| {
         format!(
-            "\n\nTo reopen {name}'s ranges {}, make sure that the process that owned them is stopped, and run:\n  \
+            "\n\nTo free {name}'s space sooner{}, make sure that the process that owned it is stopped, and run:\n  \
              leasehold frontend declare-down {name}",
-            when(wait)
+            reopens(span)
         )
     });
     paragraphs.collect()
@@ -218,6 +220,13 @@ pub(super) fn when(ms: Option<i64>) -> String {
     }
 }
 
+fn reopens((first, last): (Option<i64>, Option<i64>)) -> String {
+    match (when(first), when(last)) {
+        (first, last) if first == last => format!(" (reopens {last})"),
+        (first, last) => format!(" (first reopens {first}, last {last})"),
+    }
+}
+
 /// The reasons why new clients cannot use all of the unleased space.
 fn notes(view: &PoolRow, count: impl Fn(&str) -> String) -> Vec<String> {
     let closed = count(&view.closed);
@@ -233,14 +242,7 @@ fn notes(view: &PoolRow, count: impl Fn(&str) -> String) -> Vec<String> {
                 when(space.for_ms)
             )
         });
-    let reopens = match view
-        .closed_for_ms
-        .map(|(first, last)| (when(first), when(last)))
-    {
-        None => String::new(),
-        Some((first, last)) if first == last => format!(" (reopens {last})"),
-        Some((first, last)) => format!(" (first reopens {first}, last {last})"),
-    };
+    let reopens = view.closed_for_ms.map(reopens).unwrap_or_default();
     let extent = if view.waits_after_restore {
         ""
     } else {
