@@ -260,7 +260,8 @@ impl StoreAccess {
     pub async fn probe_all(&self) {
         let start = Instant::now();
         let request = v1::ListStoreNodesRequest { stale: false };
-        let members = self
+        let without_retries = self.with_nodes(self.known_addresses().into_iter());
+        let members = without_retries
             .call(async |mut store| store.list_store_nodes(request).await)
             .await;
         let members = members.unwrap_or_default().nodes;
