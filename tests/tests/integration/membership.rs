@@ -6,6 +6,7 @@ mod bootstrap;
 mod clients;
 mod clocks;
 mod joining;
+mod replacing;
 mod site;
 mod two_machines;
 

@@ -14,7 +14,7 @@ impl Site {
             .to_owned()
     }
 
-    fn join_stores(&mut self) {
+    pub(super) fn join_stores(&mut self) {
         let token = self.token("--role store --uses 2");
         for name in ["store-2", "store-3"] {
             let (address, http) = (free_address(), free_address());

@@ -328,7 +328,7 @@ impl Site {
         });
     }
 
-    fn admin(&self, args: &[&str]) -> Output {
+    pub(super) fn admin(&self, args: &[&str]) -> Output {
         released::admin(&binary(), &self.path("admin.toml"), args)
     }
 
