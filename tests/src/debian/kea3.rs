@@ -10,7 +10,13 @@ use anyhow::{Context as _, Result};
 use super::fetch::{run, unpack};
 
 const SUITES: [&str; 2] = ["trixie", "trixie-backports"];
-const PACKAGES: [&str; 2] = ["kea-dhcp6-server", "kea-dhcp-ddns-server"];
+const PACKAGES: [&str; 3] = [
+    "kea-dhcp4-server",
+    "kea-dhcp6-server",
+    "kea-dhcp-ddns-server",
+];
+/// Must change with the packages, because a cached directory is never updated.
+const CACHE_NAME: &str = "kea3-dual-stack";
 
 /// The directory with Kea 3's hook libraries.
 ///
@@ -18,7 +24,7 @@ const PACKAGES: [&str; 2] = ["kea-dhcp6-server", "kea-dhcp-ddns-server"];
 ///
 /// If the packages cannot be fetched.
 pub fn hooks_dir() -> Result<PathBuf> {
-    Ok(libraries(&super::cached("kea3", fetch)?).join("kea/hooks"))
+    Ok(libraries(&super::cached(CACHE_NAME, fetch)?).join("kea/hooks"))
 }
 
 /// The command line of one of Kea 3's programs.
@@ -27,7 +33,7 @@ pub fn hooks_dir() -> Result<PathBuf> {
 ///
 /// If the packages cannot be fetched.
 pub fn argv(program: &str) -> Result<Vec<OsString>> {
-    let root = super::cached("kea3", fetch)?;
+    let root = super::cached(CACHE_NAME, fetch)?;
     let is_loader = |path: &PathBuf| {
         path.file_name()
             .is_some_and(|name| name.to_string_lossy().starts_with("ld-linux"))

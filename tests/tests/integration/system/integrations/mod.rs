@@ -2,6 +2,7 @@
 
 mod clients;
 mod dns_server;
+mod dual_stack;
 mod leasequery;
 mod name_conflicts;
 mod names;
