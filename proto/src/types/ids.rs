@@ -74,6 +74,12 @@ impl Epoch {
     pub fn is_none(self) -> bool {
         self.0 == 0
     }
+
+    /// This epoch, unless it is [`Self::NONE`].
+    #[must_use]
+    pub fn known(self) -> Option<Self> {
+        (!self.is_none()).then_some(self)
+    }
 }
 
 impl UpdateSeq {

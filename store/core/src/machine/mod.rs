@@ -45,7 +45,6 @@ pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
 pub use replica::withheld::Withheld;
 pub use replica::{Machine, invariants};
-pub(crate) use rules::data_loss::SessionOrigin;
 pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
 pub use rules::hosts::lookup::{Renumbered, check_store_hosts};
 pub use rules::hosts::obstacles::Obstacle;
@@ -53,6 +52,7 @@ pub use rules::leases::adoption::Promiser;
 pub use rules::names::{NAMES_PER_BATCH, NameJob};
 pub use rules::network::acceptance::accept_network;
 pub use rules::network::versions::{SOURCE_BYTES_MAX, is_same_network};
+pub(crate) use rules::recovery::data_loss::SessionOrigin;
 pub use tables::{
     Conflict, ConflictKind, Counters, DataLoss, EVENTS_MAX, Hook, HookEvent, HookTable,
     LeaseCopies, NameCounts, SharedLease, ZoneQueues, lease_of_row,

@@ -14,10 +14,9 @@ use crate::machine::rules::import::{self, Import, import_result};
 use crate::machine::rules::leases::{conflicts, quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
 use crate::machine::rules::ranges::{grants, ownership};
+use crate::machine::rules::recovery::{handover, holds, old_promises, unconfirmed};
 use crate::machine::rules::sessions::{opening, predecessor, termination};
-use crate::machine::rules::{
-    changes, handover, held, holds, old_promises, reconfigure, unconfirmed,
-};
+use crate::machine::rules::{changes, held, reconfigure};
 use crate::machine::tables::RowKey;
 use leasehold_model::session::{BatchOutcome, SessionBatch, StoreEvent};
 use leasehold_proto::lease::{Lease, LeaseState};

@@ -16,8 +16,8 @@ use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_POOL_WAITS, FORMAT_REC
 use crate::machine::outcome::Outcome;
 use crate::machine::rules::network::versions;
 use crate::machine::rules::ranges::ahead;
-use crate::machine::rules::unconfirmed::{self, Evidence};
-use crate::machine::rules::{handover, holds, old_promises};
+use crate::machine::rules::recovery::unconfirmed::{self, Evidence};
+use crate::machine::rules::recovery::{holds, old_promises, succession};
 use crate::machine::tables::{Activity, Cluster, DataLoss, Identity, RowKey};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{ClusterId, Epoch, FrontendId, LogIndex};
@@ -104,16 +104,18 @@ impl Machine {
                 self.load_row(kind, value)?;
                 self.cluster.time = self.cluster.time.max(time);
                 self.cluster.format = format;
-                handover::record_old_cluster(&mut self.cluster);
+                succession::record_old_cluster(&mut self.cluster);
                 // The bootstrap command sets the cluster's identity, and the new cluster has its own log.
                 self.cluster.identity = None;
                 self.cluster.applied = applied;
                 self.cluster.restoring = true;
             }
             RowKey::Session(epoch) => {
-                return handover::record_old_session(&mut self.cluster, epoch, value);
+                return succession::record_old_session(&mut self.cluster, epoch, value);
             }
-            RowKey::Handover => return handover::record_old_predecessors(&mut self.cluster, value),
+            RowKey::Handover => {
+                return succession::record_old_predecessors(&mut self.cluster, value);
+            }
             _ => self.load_row(kind, value)?,
         }
         match kind {
@@ -125,7 +127,7 @@ impl Machine {
             RowKey::Credentials => self.drop_tokens(),
             RowKey::Name(address) => self.name_writer().requeue_restored(address),
             RowKey::Range(range) => {
-                handover::record_old_range(&mut self.cluster, &self.pools, &self.ranges, range);
+                succession::record_old_range(&mut self.cluster, &self.pools, &self.ranges, range);
                 self.ranges.detach(range);
             }
             RowKey::Relationship(id) => {
@@ -183,11 +185,11 @@ impl Machine {
         };
         let same_network = options.same_network || options.ahead_seed.is_some();
         let is_same_network = same_network && inherited_wait <= self.cluster.time;
-        handover::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
+        succession::await_old_frontends(&mut self.cluster, &self.sessions, is_same_network);
         if is_recovery {
             self.cluster.successor_since_unix_ms = Some(0);
             self.cluster.touch(RowKey::DataLoss);
-            handover::succeed(
+            succession::identify_lost_cluster(
                 &mut self.cluster,
                 &options.predecessors,
                 lost.records(),
@@ -252,7 +254,7 @@ impl Machine {
     /// The lost cluster's log index in the restored rows: 0 without rows, and 1 for those of another cluster.
     #[must_use]
     pub fn restored_index(&self) -> LogIndex {
-        self.cluster.old_frontends.succession.rows_index
+        self.cluster.old_frontends.succession.rows.into()
     }
 
     /// Whether a frontend that the configuration does not list may connect, because it may have a newer one.
@@ -268,7 +270,7 @@ impl Machine {
             .old_frontends
             .by_name
             .iter()
-            .filter(|(_, old)| old.is_finished)
+            .filter(|(_, old)| old.is_finished())
             .map(|(name, _)| name)
     }
 

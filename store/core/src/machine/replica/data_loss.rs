@@ -3,8 +3,8 @@
 use super::Machine;
 use crate::machine::command::Vouch;
 use crate::machine::outcome::{Applied, Outcome, OverrideRefusal};
-use crate::machine::rules::data_loss::{self, SessionOrigin};
-use crate::machine::rules::{holds, unconfirmed};
+use crate::machine::rules::recovery::data_loss::{self, SessionOrigin};
+use crate::machine::rules::recovery::{holds, unconfirmed};
 use crate::machine::tables::{DataLoss, RowKey};
 use leasehold_model::pool::Pool;
 use leasehold_model::session::PreviousSession;

@@ -1,17 +1,17 @@
-//! The order of the steps in a handover. `rules/handover` decides what a handover proves.
+//! The order of the steps in a handover. `rules/recovery` decides what a handover proves.
 
 use super::Machine;
 use crate::machine::format::{FORMAT_POOL_WAITS, FORMAT_RECOVERY};
 use crate::machine::outcome::Applied;
-use crate::machine::rules::handover::{self, TimeShift};
-use crate::machine::rules::hosts::handed_over::{self as hosts, HostMerge};
-use crate::machine::rules::leases::handed_over as leases;
 use crate::machine::rules::ranges::{ahead, on_hold};
-use crate::machine::rules::{holds, old_promises, reconfigure};
-use crate::machine::tables::{RowKey, UNRELATED};
+use crate::machine::rules::reconfigure;
+use crate::machine::rules::recovery::hosts::{self, HostMerge};
+use crate::machine::rules::recovery::{handover, holds, leases, old_promises};
+use crate::machine::rules::time_shift::TimeShift;
+use crate::machine::tables::{AsOf, Authority, Progress, RowKey, WaitEnd};
 use leasehold_model::session::{Handover, HandoverHeader};
 use leasehold_proto::sabotage::{Mechanism, is_off};
-use leasehold_proto::types::{Epoch, FrontendId, LogIndex};
+use leasehold_proto::types::{Epoch, FrontendId};
 use std::time::Duration;
 
 /// How long readers wait for a handover to start or continue, and how long after a restore they wait at most.
@@ -30,11 +30,11 @@ impl Machine {
             && old
                 .by_name
                 .values()
-                .filter(|old| !old.is_finished)
+                .filter(|old| !old.is_finished())
                 .any(|old| {
-                    age(self
-                        .sessions
-                        .get(&old.sender)
+                    age(old
+                        .sender()
+                        .and_then(|sender| self.sessions.get(&sender))
                         .map_or(restored_at, |sender| sender.extended_at))
                         < READER_PATIENCE.0
                 })
@@ -63,14 +63,14 @@ impl Machine {
             return;
         }
         self.cluster.touch(RowKey::Handover);
-        let index = handover::index_of(&self.cluster.old_frontends, &frontend, part);
+        let as_of = handover::as_of(&self.cluster.old_frontends, &frontend, part);
         if let Some(header) = &part.header {
-            self.apply_header(&frontend, index, header, shift, out);
+            self.apply_header(&frontend, as_of, header, shift, out);
             handover::begin(
                 &mut self.cluster.old_frontends,
                 &frontend,
                 epoch,
-                index,
+                as_of,
                 part,
                 header,
             );
@@ -89,13 +89,13 @@ impl Machine {
             .old_frontends
             .by_name
             .get_mut(&frontend)
-            .filter(|old| old.sender == epoch);
+            .filter(|old| old.sender() == Some(epoch));
         let covered = old.map(|old| hosts::advance(&mut old.reached, part));
         if let Some(covered) = &covered {
             HostMerge {
                 writer: self.host_writer(),
                 frontend: &frontend,
-                index,
+                as_of,
                 shift,
             }
             .merge_hosts(covered, part, out);
@@ -103,7 +103,7 @@ impl Machine {
                 let merge = HostMerge {
                     writer: self.host_writer(),
                     frontend: &frontend,
-                    index,
+                    as_of,
                     shift,
                 };
                 if let Some(record) = merge.merged_reservation(reservation) {
@@ -116,7 +116,7 @@ impl Machine {
         }
         if !is_off(Mechanism::HandedOverLeases) {
             for (first, last) in
-                leases::record_all(&mut self.lease_writer(), epoch, index, shift, part, out)
+                leases::record_all(&mut self.lease_writer(), epoch, as_of, shift, part, out)
             {
                 self.cluster.old_frontends.closed.add(first, last);
                 self.cluster
@@ -131,15 +131,15 @@ impl Machine {
         }
         self.registrar()
             .apply_handover(epoch, shift, &part.registrations, out);
-        if covered.is_some() && index > UNRELATED {
-            leases::end_freed_in(&mut self.lease_writer(), &part.owned, index, out);
+        if covered.is_some() && as_of.is_of_lost_cluster() {
+            leases::end_freed_in(&mut self.lease_writer(), &part.owned, as_of, out);
             on_hold::open_proven(&mut self.range_allocator(), &part.owned);
         }
         handover::record_progress(
             &mut self.cluster.old_frontends,
             &frontend,
             epoch,
-            index,
+            as_of,
             part,
         );
     }
@@ -147,15 +147,15 @@ impl Machine {
     fn apply_header(
         &mut self,
         frontend: &FrontendId,
-        index: LogIndex,
+        as_of: AsOf,
         header: &HandoverHeader,
         shift: TimeShift,
         out: &mut Applied,
     ) {
         let old = &mut self.cluster.old_frontends;
-        let is_newest = handover::await_if_newest(old, index, &header.network);
-        let is_adopted = is_newest && !old.succession.is_network_edited;
-        let is_news = index > old.succession.rows_index;
+        let is_newest = handover::await_if_newest(old, as_of, &header.network);
+        let is_adopted = is_newest && old.succession.network_authority == Authority::NewestHandover;
+        let is_news = as_of > old.succession.rows;
         if is_newest {
             ahead::prepare_ahead(&mut self.pools, None);
         }
@@ -187,7 +187,7 @@ impl Machine {
         let old = self.cluster.old_frontends.by_name.get(frontend);
         if !self.cluster.old_promises_may_hold()
             || !from_previous_cluster
-            || old.is_some_and(|old| part.epoch < old.newest)
+            || old.is_some_and(|old| part.epoch.known() < old.awaited)
         {
             return;
         }
@@ -209,17 +209,22 @@ impl Machine {
             }
         }
         let is_vouched_for =
-            self.predecessors().is_empty() || self.cluster.old_frontends.succession.is_same_network;
+            self.predecessors().is_empty() || self.cluster.old_frontends.is_network_vouched_for();
         consistent &= is_vouched_for;
-        self.cluster.old_frontends.may_end_wait &= consistent;
+        if !consistent {
+            self.cluster.old_frontends.wait_ends = WaitEnd::Expiry;
+        }
+
         let is_tracked = !self.predecessors().is_empty();
         if part.is_last {
             if let Some(network) = &self.cluster.network {
                 handover::cover_relationships(&mut self.cluster.old_frontends, frontend, network);
             }
             if let Some(old) = self.cluster.old_frontends.by_name.get_mut(frontend) {
-                old.handed_over = old.handed_over.max(part.epoch);
-                old.is_finished = is_tracked;
+                old.handed_over = old.handed_over.max(part.epoch.known());
+                if is_tracked {
+                    old.progress = Progress::Finished(old.sender());
+                }
             }
         }
         if part.is_last || !consistent {

@@ -3,12 +3,12 @@
 use super::Machine;
 use crate::machine::format::{FORMAT_POOL_WAITS, STEP_MAX};
 use crate::machine::outcome::{Applied, Audience, NetworkRefusal, Outcome, invalid};
-use crate::machine::rules::holds::{self, Origin};
 use crate::machine::rules::hosts::lookup::{self, Renumbered};
 use crate::machine::rules::hosts::{edit, renumber};
 use crate::machine::rules::network::versions::{self, clear_ids};
 use crate::machine::rules::network::{cleanup, install, rebalance};
-use crate::machine::rules::old_promises;
+use crate::machine::rules::recovery::holds::{self, Origin};
+use crate::machine::rules::recovery::old_promises;
 use crate::machine::rules::sessions::former_partners;
 use crate::machine::tables::RowKey;
 use leasehold_model::host::Host;
@@ -40,7 +40,7 @@ impl Machine {
                 let old = &self.cluster.old_frontends;
                 let is_unknown = self.cluster.accepts_handover()
                     && !old.is_complete()
-                    && !old.succession.is_same_network;
+                    && !old.is_network_vouched_for();
                 let version = self.activate_network(network, versions::unexpanded(wire), out);
                 if is_unknown {
                     old_promises::cover_network(&mut self.cluster, &self.pools, &self.reservations);

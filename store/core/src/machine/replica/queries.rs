@@ -12,7 +12,7 @@ use crate::machine::rules::leases::adoption::{self, Promiser};
 use crate::machine::rules::membership;
 use crate::machine::rules::names::{self, NameJob};
 use crate::machine::rules::network::{consequences, rebalance, versions};
-use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, ZoneQueues};
+use crate::machine::tables::{Conflict, Counters, NameCounts, RangeUse, WaitEnd, ZoneQueues};
 use leasehold_model::host::{Host, HostKey, Reservation};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::Network;
@@ -294,8 +294,8 @@ impl Machine {
     pub fn awaited_frontends(&self) -> impl Iterator<Item = &FrontendId> {
         let old = &self.cluster.old_frontends;
         // A frontend hands over only once.
-        let is_possible =
-            old.may_end_wait && !old.awaited().any(|name| old.by_name[name].is_finished);
+        let is_possible = old.wait_ends == WaitEnd::Handover
+            && !old.awaited().any(|name| old.by_name[name].is_finished());
         let mut awaited = Vec::new();
         if is_possible && self.cluster.grants_are_held() {
             awaited.extend(old.awaited());

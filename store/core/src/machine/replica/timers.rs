@@ -5,8 +5,9 @@ use crate::machine::format::STEP_MAX;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::deadlines::leases::{free_deadline, lease_deadline};
 use crate::machine::rules::leases::writer;
+use crate::machine::rules::recovery::unconfirmed;
+use crate::machine::rules::registrations;
 use crate::machine::rules::sessions::ranges::has_ranges_to_withdraw;
-use crate::machine::rules::{registrations, unconfirmed};
 use crate::machine::tables::{Timer, Timers};
 use leasehold_proto::time::ClusterTime;
 

@@ -4,14 +4,11 @@
 //! `LeaseWriter`, which borrows mutably only the tables that these rules change.
 //!
 //! `membership` and `deadlines` only read, and the others build on them: `ranges`, then `leases`, then `sessions`
-//! and `network`.
+//! and `network`, then `recovery`.
 
 pub(crate) mod changes;
-pub(crate) mod data_loss;
 pub(crate) mod deadlines;
-pub(crate) mod handover;
 pub(crate) mod held;
-pub(crate) mod holds;
 pub(crate) mod hosts;
 pub(crate) mod import;
 pub(crate) mod leases;
@@ -19,9 +16,9 @@ pub(crate) mod membership;
 mod name_claims;
 pub(crate) mod names;
 pub(crate) mod network;
-pub(crate) mod old_promises;
 pub(crate) mod ranges;
 pub(crate) mod reconfigure;
+pub(crate) mod recovery;
 pub(crate) mod registrations;
 pub(crate) mod sessions;
-pub(crate) mod unconfirmed;
+pub(crate) mod time_shift;

@@ -13,8 +13,8 @@
 //! at their next load, and may lease those addresses until then.
 
 use super::changes::{record_registration, record_registration_end};
-use super::handover::TimeShift;
 use super::membership::{link_concerns, relationships_on};
+use super::time_shift::TimeShift;
 use crate::machine::format::FORMAT_REGISTRATION_LIFETIMES;
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::tables::{

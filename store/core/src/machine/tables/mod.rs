@@ -46,7 +46,9 @@ pub(super) use leases::{LeaseChange, LeaseTable, RegistrationTable};
 pub(super) use limits::PromiseLimits;
 pub(super) use margins::{Margins, PendingDecrease};
 pub(super) use names::{NameTable, ready_updates};
-pub(super) use old_frontends::{OldFrontend, OldFrontends, UNRELATED};
+pub(super) use old_frontends::{
+    AsOf, Authority, Coverage, NetworkEvidence, OldFrontend, OldFrontends, Progress, WaitEnd,
+};
 pub(super) use pool_state::{PoolState, max_lifetime};
 pub(super) use pools::PoolTable;
 pub(super) use ranges::{RangeState, RangeTable, RangeUse};

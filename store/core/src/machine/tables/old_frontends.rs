@@ -1,4 +1,5 @@
-//! Which frontends of a lost cluster have handed over their state after a restore.
+//! Which frontends of a lost cluster have handed over their state after a restore. `rules/recovery` has the state
+//! diagram.
 
 use super::address_spans::AddressSpans;
 use leasehold_model::session::Span;
@@ -14,8 +15,7 @@ pub(crate) struct OldFrontends {
     pub(crate) by_name: BTreeMap<FrontendId, OldFrontend>,
     /// The version of the old cluster's newest known network.
     pub(crate) network_version: u64,
-    /// The wait ends once all awaited frontends have handed over.
-    pub(crate) may_end_wait: bool,
+    pub(crate) wait_ends: WaitEnd,
     /// Addresses that terminated sessions may have leased.
     pub(crate) closed: AddressSpans,
     pub(crate) succession: Succession,
@@ -28,49 +28,173 @@ pub(crate) struct Succession {
     pub(crate) predecessors: Vec<ClusterId>,
     /// If the lost cluster was rolled back, the sessions that are known to predate that.
     pub(crate) witnesses: Vec<(FrontendId, Epoch)>,
-    /// The lost cluster's log index that the rows reflect, [`UNRELATED`], or 0 without rows.
-    pub(crate) rows_index: LogIndex,
+    /// The restored rows.
+    pub(crate) rows: AsOf,
     pub(crate) restored_at: ClusterTime,
     /// The end of the wait, even if an operator has overridden it. Handovers are accepted until then.
     pub(crate) accepts_until: ClusterTime,
-    /// The operator asserted that the network is unchanged since the export, and no handover contradicts that.
-    pub(crate) is_same_network: bool,
-    /// An operator has applied a network since the restore. No handover replaces it.
-    pub(crate) is_network_edited: bool,
-    /// An operator has changed hosts since the restore. Handovers only add others.
-    pub(crate) are_hosts_edited: bool,
+    pub(crate) network_evidence: NetworkEvidence,
+    pub(crate) network_authority: Authority,
+    pub(crate) hosts_authority: Authority,
     /// The relationships of the newest network for which no partner that saw this network has handed over.
     pub(crate) uncovered: BTreeSet<RelationshipId>,
     /// Addresses with handed-over leases that could not be recorded.
     pub(crate) unrecorded: AddressSpans,
 }
 
-/// The log index of data that is not the lost cluster's. It ranks below all data that is, and above having none.
-pub(crate) const UNRELATED: LogIndex = LogIndex(1);
+/// Which state of the lost cluster some data reflects. Better evidence compares greater.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum AsOf {
+    /// There is no data.
+    #[default]
+    Nothing,
+    /// The data is from another cluster, or from a reverted copy. It shows leases, but proves no address free.
+    Unrelated,
+    /// An index of the lost cluster's log, at least [`AsOf::INDEX_MIN`].
+    Index(LogIndex),
+}
+
+impl AsOf {
+    /// Rows use the lower numbers for the other variants.
+    pub(crate) const INDEX_MIN: LogIndex = LogIndex(2);
+
+    pub(crate) fn is_of_lost_cluster(self) -> bool {
+        matches!(self, Self::Index(_))
+    }
+}
+
+impl From<LogIndex> for AsOf {
+    fn from(index: LogIndex) -> Self {
+        match index.0 {
+            0 => Self::Nothing,
+            1 => Self::Unrelated,
+            _ => Self::Index(index),
+        }
+    }
+}
+
+impl From<AsOf> for LogIndex {
+    fn from(as_of: AsOf) -> Self {
+        match as_of {
+            AsOf::Nothing => Self(0),
+            AsOf::Unrelated => Self(1),
+            AsOf::Index(index) => index,
+        }
+    }
+}
+
+/// What ends the suspension of grants after a restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum WaitEnd {
+    /// Only time, because some leases may be unknown to every awaited frontend.
+    #[default]
+    Expiry,
+    /// A handover from all awaited frontends, if that comes first.
+    Handover,
+}
+
+/// Whether the restored network was the lost cluster's last.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum NetworkEvidence {
+    #[default]
+    Unknown,
+    /// The operator has said so, and no handover contradicts that.
+    Vouched,
+}
+
+/// Whose version of the network, or of a host, wins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Authority {
+    #[default]
+    NewestHandover,
+    /// An operator has made a change since the restore. Handovers only add hosts.
+    Operator,
+}
+
+/// How much a handover accounts for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Coverage {
+    /// Only the leases that it lists.
+    #[default]
+    Partial,
+    /// Everything that its frontend may have promised, so it counts towards ending the wait.
+    Whole,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Progress {
+    #[default]
+    NotStarted,
+    /// This session of the restored cluster is sending the handover.
+    Receiving(Epoch),
+    /// The sender is not tracked for release 0.2.0.
+    Finished(Option<Epoch>),
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OldFrontend {
-    /// The frontend's newest known session. A handover from an earlier session is out of date. `Epoch::NONE` if
-    /// the frontend is not awaited.
-    pub(crate) newest: Epoch,
+    /// The frontend's newest known session, if its handover is awaited. One from an earlier session is out of date.
+    pub(crate) awaited: Option<Epoch>,
     /// The newest session whose handover is complete.
-    pub(crate) handed_over: Epoch,
-    /// The session in this cluster that sends the handover.
-    pub(crate) sender: Epoch,
-    /// The lost cluster's log index that the handover reflects, or [`UNRELATED`].
-    pub(crate) index: LogIndex,
-    /// The position of the last host or reservation received (`hosts/handed_over`).
+    pub(crate) handed_over: Option<Epoch>,
+    pub(crate) progress: Progress,
+    pub(crate) coverage: Coverage,
+    pub(crate) as_of: AsOf,
+    /// The position of the last host or reservation received (`recovery/hosts`).
     pub(crate) reached: Vec<u8>,
-    /// The handover counts towards ending the wait.
-    pub(crate) is_whole: bool,
-    pub(crate) is_finished: bool,
 }
 
 impl OldFrontend {
-    pub(crate) fn awaiting(newest: Epoch) -> Self {
+    pub(crate) fn awaiting(session: Epoch) -> Self {
         Self {
-            newest,
+            awaited: Some(session),
             ..Self::default()
+        }
+    }
+
+    pub(crate) fn sender(&self) -> Option<Epoch> {
+        match self.progress {
+            Progress::NotStarted => None,
+            Progress::Receiving(sender) => Some(sender),
+            Progress::Finished(sender) => sender,
+        }
+    }
+
+    pub(crate) fn is_finished(&self) -> bool {
+        matches!(self.progress, Progress::Finished(_))
+    }
+
+    fn to_row(&self, name: &FrontendId) -> v1::HandoverFrontend {
+        let number = |epoch: Option<Epoch>| epoch.unwrap_or(Epoch::NONE).0;
+        v1::HandoverFrontend {
+            name: name.as_str().to_owned(),
+            newest: number(self.awaited),
+            handed_over: number(self.handed_over),
+            sender: number(self.sender()),
+            index: LogIndex::from(self.as_of).0,
+            reached: self.reached.clone(),
+            whole: self.coverage == Coverage::Whole,
+            finished: self.is_finished(),
+        }
+    }
+
+    fn from_row(row: &v1::HandoverFrontend) -> Self {
+        let progress = match Epoch(row.sender).known() {
+            sender if row.finished => Progress::Finished(sender),
+            Some(sender) => Progress::Receiving(sender),
+            None => Progress::NotStarted,
+        };
+        Self {
+            awaited: Epoch(row.newest).known(),
+            handed_over: Epoch(row.handed_over).known(),
+            progress,
+            coverage: if row.whole {
+                Coverage::Whole
+            } else {
+                Coverage::Partial
+            },
+            as_of: LogIndex(row.index).into(),
+            reached: row.reached.clone(),
         }
     }
 }
@@ -79,13 +203,17 @@ impl OldFrontends {
     pub(crate) fn awaited(&self) -> impl Iterator<Item = &FrontendId> {
         self.by_name
             .iter()
-            .filter(|(_, old)| old.handed_over < old.newest)
+            .filter(|(_, old)| old.handed_over < old.awaited)
             .map(|(name, _)| name)
+    }
+
+    pub(crate) fn is_network_vouched_for(&self) -> bool {
+        self.succession.network_evidence == NetworkEvidence::Vouched
     }
 
     /// Whether ranges may be granted although old promises are still valid.
     pub(crate) fn is_complete(&self) -> bool {
-        self.may_end_wait
+        self.wait_ends == WaitEnd::Handover
             && self.network_version > 0
             && self.succession.uncovered.is_empty()
             && self.awaited().next().is_none()
@@ -97,34 +225,24 @@ impl OldFrontends {
             && self
                 .by_name
                 .values()
-                .all(|old| old.newest.is_none() || old.is_whole)
+                .all(|old| old.awaited.is_none() || old.coverage == Coverage::Whole)
     }
 
-    /// After a complete handover, the lost cluster's log index up to which the frontends knew every lease at an
-    /// address. 0 if there is none.
-    pub(crate) fn known_as_of(&self, prefix: Prefix) -> LogIndex {
+    /// After a complete handover, the state in which the frontends knew every lease at an address.
+    pub(crate) fn known_as_of(&self, prefix: Prefix) -> AsOf {
         if self.closed.intersects(prefix.bits(), prefix.last_bits()) {
-            return LogIndex(0);
+            return AsOf::Nothing;
         }
-        let indexes = self
+        let states = self
             .by_name
             .values()
-            .filter(|old| !old.newest.is_none())
-            .map(|old| old.index);
-        indexes.min().unwrap_or_default()
+            .filter(|old| old.awaited.is_some())
+            .map(|old| old.as_of);
+        states.min().unwrap_or_default()
     }
 
     pub(crate) fn to_row(&self, format_version: u32) -> Option<v1::HandoverRow> {
-        let frontends = self.by_name.iter().map(|(name, old)| v1::HandoverFrontend {
-            name: name.as_str().to_owned(),
-            newest: old.newest.0,
-            handed_over: old.handed_over.0,
-            sender: old.sender.0,
-            index: old.index.0,
-            reached: old.reached.clone(),
-            whole: old.is_whole,
-            finished: old.is_finished,
-        });
+        let frontends = self.by_name.iter().map(|(name, old)| old.to_row(name));
         let closed = self.closed.spans().map(|(first, last)| v1::HistoryRow {
             format_version,
             first: first.to_be_bytes().to_vec(),
@@ -133,7 +251,7 @@ impl OldFrontends {
         let row = v1::HandoverRow {
             format_version,
             network_version: self.network_version,
-            may_end_wait: self.may_end_wait,
+            may_end_wait: self.wait_ends == WaitEnd::Handover,
             frontends: frontends.collect(),
             closed: closed.collect(),
             succession: Some(self.succession.to_row())
@@ -146,20 +264,17 @@ impl OldFrontends {
     pub(crate) fn from_row(row: &v1::HandoverRow) -> Result<Self, ConvertError> {
         let mut state = Self {
             network_version: row.network_version,
-            may_end_wait: row.may_end_wait,
+            wait_ends: if row.may_end_wait {
+                WaitEnd::Handover
+            } else {
+                WaitEnd::Expiry
+            },
             ..Self::default()
         };
         for raw in &row.frontends {
-            let old = OldFrontend {
-                newest: Epoch(raw.newest),
-                handed_over: Epoch(raw.handed_over),
-                sender: Epoch(raw.sender),
-                index: LogIndex(raw.index),
-                reached: raw.reached.clone(),
-                is_whole: raw.whole,
-                is_finished: raw.finished,
-            };
-            state.by_name.insert(FrontendId::new(&raw.name)?, old);
+            state
+                .by_name
+                .insert(FrontendId::new(&raw.name)?, OldFrontend::from_row(raw));
         }
         for span in &row.closed {
             state
@@ -186,12 +301,12 @@ impl Succession {
         v1::Succession {
             predecessors: self.predecessors.iter().map(|id| id.0).collect(),
             witnesses: self.witnesses.iter().map(witness).collect(),
-            rows_index: self.rows_index.0,
+            rows_index: LogIndex::from(self.rows).0,
             restored_at_ms: self.restored_at.as_millis(),
             accepts_until_ms: self.accepts_until.as_millis(),
-            same_network: self.is_same_network,
-            network_edited: self.is_network_edited,
-            hosts_edited: self.are_hosts_edited,
+            same_network: self.network_evidence == NetworkEvidence::Vouched,
+            network_edited: self.network_authority == Authority::Operator,
+            hosts_edited: self.hosts_authority == Authority::Operator,
             uncovered: self.uncovered.iter().map(|id| id.0).collect(),
             unrecorded: self.unrecorded.spans().map(Into::into).collect(),
         }
@@ -201,6 +316,14 @@ impl Succession {
         let witness = |raw: &v1::HandoverFrontend| {
             FrontendId::new(&raw.name).map(|name| (name, Epoch(raw.newest)))
         };
+        let authority = |is_edited| {
+            if is_edited {
+                Authority::Operator
+            } else {
+                Authority::NewestHandover
+            }
+        };
+
         let mut unrecorded = AddressSpans::default();
         for span in &row.unrecorded {
             let (first, last) = Span::try_from(span)?;
@@ -213,12 +336,16 @@ impl Succession {
                 .iter()
                 .map(witness)
                 .collect::<Result<_, _>>()?,
-            rows_index: LogIndex(row.rows_index),
+            rows: LogIndex(row.rows_index).into(),
             restored_at: ClusterTime::from_millis(row.restored_at_ms),
             accepts_until: ClusterTime::from_millis(row.accepts_until_ms),
-            is_same_network: row.same_network,
-            is_network_edited: row.network_edited,
-            are_hosts_edited: row.hosts_edited,
+            network_evidence: if row.same_network {
+                NetworkEvidence::Vouched
+            } else {
+                NetworkEvidence::Unknown
+            },
+            network_authority: authority(row.network_edited),
+            hosts_authority: authority(row.hosts_edited),
             uncovered: row.uncovered.iter().copied().map(RelationshipId).collect(),
             unrecorded,
         })

@@ -26,7 +26,7 @@ const BYTES_MAX: usize = 4096;
 
 /// Why a valid host cannot be stored or removed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum EditRefusal {
+pub(crate) enum EditRefusal {
     #[error("there is no network configuration yet: apply one first")]
     NoNetwork,
     /// The answer to a lookup has the name of an operator's host.
@@ -170,7 +170,7 @@ pub(crate) fn swap_host(
     }
 }
 
-pub(super) fn put_host(
+pub(crate) fn put_host(
     writer: &mut HostWriter<'_>,
     network: &Network,
     host: Arc<Host>,

@@ -5,7 +5,6 @@
 
 pub(crate) mod edit;
 pub(crate) mod fixed_leases;
-pub(crate) mod handed_over;
 mod lines;
 pub(crate) mod lookup;
 pub(crate) mod obstacles;

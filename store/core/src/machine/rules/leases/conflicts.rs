@@ -16,7 +16,7 @@ use leasehold_proto::types::{BindingKey, Epoch, PoolId, Prefix};
 const CONFLICTS_MAX: usize = 1000;
 
 /// R8: records that an update promised another client's address.
-pub(super) fn record_two_clients(
+pub(crate) fn record_two_clients(
     writer: &mut LeaseWriter<'_>,
     epoch: Epoch,
     update: &LeaseUpdate,

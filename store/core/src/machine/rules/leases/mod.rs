@@ -4,12 +4,11 @@
 //!   and unrecorded ones (R7).
 //! - `reclaim`: frees ended leases (R2).
 //! - `conflicts`: R8 and R9.
-//! - `handed_over`, `quarantine`: leases from a lost cluster, and operator requests.
+//! - `quarantine`: operator requests.
 
 pub(crate) mod adoption;
 mod clamp;
 pub(crate) mod conflicts;
-pub(crate) mod handed_over;
 pub(crate) mod promise;
 pub(crate) mod quarantine;
 pub(crate) mod reclaim;

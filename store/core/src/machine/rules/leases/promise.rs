@@ -15,9 +15,9 @@ use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
 
 /// A lease's current pool, which differs from the update's if the session has not seen a configuration change yet.
 #[derive(Clone, Copy)]
-pub(super) struct LeasePool {
-    pub(super) pool: PoolId,
-    pub(super) relationship: RelationshipId,
+pub(crate) struct LeasePool {
+    pub(crate) pool: PoolId,
+    pub(crate) relationship: RelationshipId,
 }
 
 impl LeasePool {
@@ -33,7 +33,7 @@ impl LeasePool {
 
 /// Whether an update matches the recorded client, or another on its line, and the pool. The lease may have migrated to
 /// another pool since the session saw it.
-pub(super) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
+pub(crate) fn is_same_assignment(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> bool {
     let [recorded, reported] =
         [&record.extra, &update.extra].map(|extra| LeaseExtra::first_binding(extra.as_ref()));
     let is_same_client = record
@@ -133,7 +133,7 @@ fn creation_index(writer: &LeaseWriter<'_>, epoch: Epoch, home: LeasePool) -> Lo
 }
 
 /// Creates the record of a new assignment, which does not inherit `acked_until` (R2).
-pub(super) fn fresh_lease(
+pub(crate) fn fresh_lease(
     writer: &LeaseWriter<'_>,
     epoch: Epoch,
     update: &LeaseUpdate,
@@ -280,7 +280,7 @@ fn acknowledge(cluster: &Cluster, record: &Lease, update: &LeaseUpdate) -> Lease
 }
 
 /// Resolves an update's pool. A session that has not seen a change may specify a pool that now has a successor.
-pub(super) fn pool_of_update<'a>(
+pub(crate) fn pool_of_update<'a>(
     cluster: &'a Cluster,
     pools: &'a PoolTable,
     update: &LeaseUpdate,

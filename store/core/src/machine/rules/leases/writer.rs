@@ -141,13 +141,13 @@ impl LeaseWriter<'_> {
         }
     }
 
-    pub(super) fn emit_lease(&self, update: &LeaseUpdate, audience: Audience, out: &mut Applied) {
+    pub(crate) fn emit_lease(&self, update: &LeaseUpdate, audience: Audience, out: &mut Applied) {
         if let Some(lease) = self.leases.get_recent(update.prefix) {
             out.emit(audience, StoreEvent::Lease(lease));
         }
     }
 
-    pub(super) fn registrar(&mut self) -> Registrar<'_> {
+    pub(crate) fn registrar(&mut self) -> Registrar<'_> {
         let Self {
             cluster,
             sessions,

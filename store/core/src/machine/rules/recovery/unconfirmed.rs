@@ -3,12 +3,12 @@
 //!
 //! This module marks them, applies an operator's assertions, and settles those that nothing has confirmed.
 
-use super::leases::conflicts::record_dispute;
-use super::leases::handed_over::end_if_freed;
-use super::leases::writer::LeaseWriter;
+use super::leases::end_if_freed;
 use crate::machine::command::Vouch;
 use crate::machine::format::{FORMAT_RECOVERY, STEP_MAX};
 use crate::machine::outcome::Applied;
+use crate::machine::rules::leases::conflicts::record_dispute;
+use crate::machine::rules::leases::writer::LeaseWriter;
 use crate::machine::tables::{Cluster, LeaseTable, ReservationTable, RowKey};
 use leasehold_model::session::Span;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};

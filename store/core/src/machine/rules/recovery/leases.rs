@@ -1,15 +1,18 @@
 //! Records leases that frontends hand over after a restore (`handover`).
 
-use super::conflicts::record_two_clients;
-use super::promise::{LeasePool, fresh_lease, is_same_assignment, pool_of_update};
-use super::writer::LeaseWriter;
+use super::handover::{credited, is_certain};
 use crate::machine::format::{
     FORMAT_HANDOVER_KEEPS_ACKS, FORMAT_HANDOVER_RESPECTS_GRANTS, FORMAT_SUBSCRIBERS,
 };
 use crate::machine::outcome::{Applied, Audience};
-use crate::machine::rules::handover::{TimeShift, credited, is_certain};
+use crate::machine::rules::leases::conflicts::record_two_clients;
+use crate::machine::rules::leases::promise::{
+    LeasePool, fresh_lease, is_same_assignment, pool_of_update,
+};
+use crate::machine::rules::leases::writer::LeaseWriter;
 use crate::machine::rules::ranges::selection::held_by_others;
-use crate::machine::tables::UNRELATED;
+use crate::machine::rules::time_shift::TimeShift;
+use crate::machine::tables::AsOf;
 use leasehold_model::pool::Pool;
 use leasehold_model::session::{Handover, Span};
 use leasehold_proto::lease::{Confirmation, Lease, LeaseState, LeaseUpdate, UpdateKind};
@@ -23,22 +26,21 @@ const FREED_MAX: usize = 16_384;
 /// Partners convert the same expiry to slightly different times. The safety margin covers the difference.
 const SHIFT_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// Records the leases of one part, which reflects log index `index` of the lost cluster. Returns spans that cover
-/// those that may be in use but could not be recorded.
+/// Records the leases of one part. Returns spans that cover those that may be in use but could not be recorded.
 pub(crate) fn record_all(
     writer: &mut LeaseWriter<'_>,
     sender: Epoch,
-    index: LogIndex,
+    as_of: AsOf,
     shift: TimeShift,
     part: &Handover,
     out: &mut Applied,
 ) -> Vec<Span> {
     let cluster = writer.cluster;
-    let is_news = index > cluster.old_frontends.succession.rows_index;
+    let is_news = as_of > cluster.old_frontends.succession.rows;
     let mut unrecorded = BTreeMap::new();
     for old in &part.leases {
         let (prefix, valid_until) = (old.prefix, shift.apply(old.valid_until));
-        let confirmation = match credited(index, part.confirmation) {
+        let confirmation = match credited(as_of, part.confirmation) {
             hint if hint.awaits_renewal() && valid_until <= cluster.time => Confirmation::Outdated,
             credited => credited,
         };
@@ -228,16 +230,16 @@ fn is_only_in_rows(lease: &Lease) -> bool {
 }
 
 /// Ends a restored lease that the lost cluster must have freed, given that all its leases at this address were handed
-/// over as of log index `index`. Returns whether it did.
+/// over `as_of` a later state. Returns whether it did.
 pub(crate) fn end_if_freed(
     writer: &mut LeaseWriter<'_>,
     prefix: Prefix,
-    index: LogIndex,
+    as_of: AsOf,
     out: &mut Applied,
 ) -> bool {
-    let rows_index = writer.cluster.old_frontends.succession.rows_index;
+    let rows = writer.cluster.old_frontends.succession.rows;
     let is_freed =
-        |lease: &Lease| is_only_in_rows(lease) && UNRELATED < rows_index && rows_index < index;
+        |lease: &Lease| is_only_in_rows(lease) && rows.is_of_lost_cluster() && rows < as_of;
     let Some(lease) = writer.leases.get(&prefix).filter(|lease| is_freed(lease)) else {
         return false;
     };
@@ -255,7 +257,7 @@ pub(crate) fn end_if_freed(
 pub(crate) fn end_freed_in(
     writer: &mut LeaseWriter<'_>,
     owned: &[Span],
-    index: LogIndex,
+    as_of: AsOf,
     out: &mut Applied,
 ) {
     let within = |&(first, last): &Span| {
@@ -275,7 +277,7 @@ pub(crate) fn end_freed_in(
         .copied()
         .collect::<Vec<_>>()
     {
-        end_if_freed(writer, prefix, index, out);
+        end_if_freed(writer, prefix, as_of, out);
     }
 }
 

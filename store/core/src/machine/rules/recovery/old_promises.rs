@@ -3,9 +3,9 @@
 //! The wait starts from what the rows show, and grows with each piece of evidence of longer promises. `holds`
 //! shortens it for individual pools.
 
-use super::deadlines::fixed::max_fixed_expiry_from_now;
-use super::handover::TimeShift;
 use crate::machine::format::FORMAT_POOL_WAITS;
+use crate::machine::rules::deadlines::fixed::max_fixed_expiry_from_now;
+use crate::machine::rules::time_shift::TimeShift;
 use crate::machine::tables::{
     Cluster, LeaseTable, PoolState, PoolTable, PromiseLimits, ReservationTable, RowKey,
 };

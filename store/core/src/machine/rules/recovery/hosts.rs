@@ -3,13 +3,14 @@
 //! Every frontend has all of them, so the newest copy wins. Copies arrive concurrently, in parts, and may break off.
 //! They are therefore sorted, and each item is taken from the newest copy that has reached its position.
 
-use super::edit::{put_host, remove_hosts};
-use super::transfer::HostWriter;
+use super::handover::{credited, is_certain};
 use crate::machine::format::FORMAT_SUBSCRIBERS;
 use crate::machine::outcome::Applied;
 use crate::machine::rules::changes::record_lease_change;
-use crate::machine::rules::handover::{TimeShift, credited, is_certain};
-use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
+use crate::machine::rules::hosts::edit::{put_host, remove_hosts};
+use crate::machine::rules::hosts::transfer::HostWriter;
+use crate::machine::rules::time_shift::TimeShift;
+use crate::machine::tables::{ANY_LINK, AsOf, Authority, Cluster, ReservationRecord};
 use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_model::session::Handover;
 use leasehold_proto::lease::{Lease, LeaseState};
@@ -56,11 +57,11 @@ pub(crate) fn advance(reached: &mut Vec<u8>, part: &Handover) -> Covered {
     }
 }
 
-/// One frontend's copy, as of log index `index` of the lost cluster.
+/// One frontend's copy.
 pub(crate) struct HostMerge<'a> {
     pub(crate) writer: HostWriter<'a>,
     pub(crate) frontend: &'a FrontendId,
-    pub(crate) index: LogIndex,
+    pub(crate) as_of: AsOf,
     pub(crate) shift: TimeShift,
 }
 
@@ -71,18 +72,13 @@ impl HostMerge<'_> {
             .by_name
             .iter()
             .filter(|(name, _)| *name != self.frontend);
-        self.index > old.succession.rows_index
+        self.as_of > old.succession.rows
             && !others
-                .any(|(_, other)| other.index >= self.index && other.reached.as_slice() >= position)
+                .any(|(_, other)| other.as_of >= self.as_of && other.reached.as_slice() >= position)
     }
 
     fn may_replace(&self, host: &Host) -> bool {
-        !self
-            .writer
-            .cluster
-            .old_frontends
-            .succession
-            .are_hosts_edited
+        self.writer.cluster.old_frontends.succession.hosts_authority == Authority::NewestHandover
             && self.is_newest_at(&host_position(host))
     }
 
@@ -204,7 +200,7 @@ impl HostMerge<'_> {
             Access::Only(_) => (true, is_taken || !record.is_port()),
             Access::Nobody | Access::Paused(_) => (false, true),
         };
-        let mut confirmation = credited(self.index, old.confirmation);
+        let mut confirmation = credited(self.as_of, old.confirmation);
         let is_newest = self.is_newest_at(&reservation_position(old.prefix));
         let is_proof =
             is_usable && confirmation.is_confirmed() && (!waits || record.wait.is_some());

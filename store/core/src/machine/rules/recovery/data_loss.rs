@@ -1,7 +1,7 @@
 //! R11: detects data loss from the sessions that frontends report, and takes back what was granted before that.
 
-use super::ranges::ownership::emit_range;
 use crate::machine::outcome::Applied;
+use crate::machine::rules::ranges::ownership::emit_range;
 use crate::machine::tables::{
     Cluster, PoolTable, RangeState, RangeTable, RangeUse, ReservationTable, SessionTable,
 };

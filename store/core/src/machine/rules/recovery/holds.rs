@@ -2,9 +2,9 @@
 //!
 //! `old_promises` calculates the overall wait from the same evidence. A hold only ever grows, until it is opened.
 
-use super::handover::TimeShift;
 use super::old_promises::{self, with_margin};
 use crate::machine::outcome::OverrideRefusal;
+use crate::machine::rules::time_shift::TimeShift;
 use crate::machine::tables::{
     Cluster, DataLoss, Hold, LeaseTable, PoolTable, PromiseLimits, ReservationTable,
 };
