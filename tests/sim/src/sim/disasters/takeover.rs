@@ -14,6 +14,7 @@ use rand::{Rng, SeedableRng};
 /// When the survivor stops receiving entries, in the scripted runs.
 const BEHIND_AT: Nanos = secs(70);
 const LOST_AT: Nanos = secs(200);
+const COMMAND_AT: Nanos = secs(220);
 
 impl Plan {
     /// Machines with a store node and a frontend each fail in turn, among all other faults.
@@ -76,7 +77,7 @@ impl Plan {
         let mut plan = Self::first_node_survives(seed, 3);
         plan.during(
             BEHIND_AT,
-            LOST_AT + secs(1),
+            COMMAND_AT + ms(1),
             Fault::NodePartition { node: 0 },
         );
         plan
@@ -88,7 +89,7 @@ impl Plan {
         let mut plan = Self::first_node_survives(seed, 2);
         plan.during(
             BEHIND_AT,
-            LOST_AT + secs(1),
+            COMMAND_AT + ms(1),
             Fault::NodePartition { node: 0 },
         );
         plan.disaster_at(BEHIND_AT + ms(1), Disaster::RemovalMissed { node: 0 });
@@ -100,6 +101,12 @@ impl Plan {
     pub fn survivor_reverted(seed: u64) -> Self {
         let mut plan = Self::first_node_survives(seed, 2);
         plan.journals = true;
+        // A connected node of the model would catch up even without a leader.
+        plan.during(
+            LOST_AT,
+            COMMAND_AT + ms(1),
+            Fault::NodePartition { node: 0 },
+        );
         plan.disaster_at(LOST_AT + ms(500), Disaster::NodeReverted { node: 0 });
         plan
     }
@@ -111,10 +118,7 @@ impl Plan {
         for node in 1..nodes {
             plan.during(LOST_AT, LOST_AT + secs(60), Fault::NodeCrash { node });
         }
-        plan.disaster_at(
-            LOST_AT + secs(20),
-            Disaster::OthersDeclaredLost { survivor: 0 },
-        );
+        plan.disaster_at(COMMAND_AT, Disaster::OthersDeclaredLost { survivor: 0 });
         plan.with_restart(0, LOST_AT).with_restart(1, LOST_AT)
     }
 
@@ -178,7 +182,7 @@ impl World {
 
             // A sabotaged run continues, and no duplicate in it is excused.
             self.revert_store(&image);
-            return self.record_witness();
+            self.record_witness();
         }
 
         self.crash_node(survivor);
