@@ -27,6 +27,7 @@ mod node;
 mod process;
 pub mod relay;
 pub mod relays;
+mod wan;
 mod wide;
 
 pub use capture::{Capture, Datagram};
@@ -39,6 +40,7 @@ pub use lab::Lab;
 pub use networkd::Networkd;
 pub use node::{Node, Place, Side};
 pub use process::Proc;
+pub use wan::{Wan, WanSettings};
 pub use wide::Wide;
 
 use std::fs;

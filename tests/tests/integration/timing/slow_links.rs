@@ -1,11 +1,13 @@
-//! A remote frontend behind a slow link that loses packets. Each transfer takes longer than the session's timeouts.
+//! A remote frontend or site behind a slow link that loses packets. Each transfer takes longer than the session's timeouts.
 
 use std::fmt::Write as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use leasehold_tests::interop::{Deployment, ExtraConfig, Setup, load_report};
-use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
+use leasehold_tests::cluster::{Timeouts, binary};
+use leasehold_tests::disasters::Disaster;
+use leasehold_tests::interop::{Deployment, ExtraConfig, Setup, cluster_dir, load_report};
+use leasehold_tests::netns::{Lab, Node, Side, Wan, WanSettings, in_lab, wait_until};
 
 const FRONTEND: Node = Node::Frontend(Side::A);
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -81,6 +83,113 @@ fn a_frontend_reports_and_loads_leases_at_one_megabit_per_second() {
     in_lab(
         "a_frontend_reports_and_loads_leases_at_one_megabit_per_second",
         report_and_restart,
+    )
+    .unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+/// The remote site has a store node and the primary frontend, whose traffic shares the link.
+fn transfers_between_sites(lab: &Lab) -> Result<()> {
+    const REMOTE_STORE: Node = Node::Store(3);
+    const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
+
+    let settings = WanSettings {
+        delay: Duration::from_millis(100),
+        loss: 0.01,
+        bits_per_second: 1_000_000,
+    };
+    let _wan = Wan::connect(lab, &[REMOTE_STORE, FRONTEND], settings)?;
+    let setup = Setup {
+        preferred_secs: 3600,
+        valid_secs: 7200,
+        timeouts: Timeouts::Default,
+        extra: ExtraConfig {
+            // As docs/guides/maintenance.md advises for this round-trip time.
+            store: "\n[raft]\nheartbeat = '400ms'\nsilence = '2400ms'\n".to_owned(),
+            ..ExtraConfig::default()
+        },
+        ..Setup::default()
+    };
+    let mut cluster = Deployment::start_with(lab, setup)?;
+    cluster.admin(&["nodes", "lead", "store-1"])?;
+
+    let mut started = Instant::now();
+    let mut report = |step: &str| {
+        println!("{step}: {:.0?}", started.elapsed());
+        started = Instant::now();
+    };
+    let wait_for_leases = |cluster: &Deployment<'_>| {
+        wait_until("the store to have all leases", TRANSFER_TIMEOUT, || {
+            std::thread::sleep(Duration::from_secs(1));
+            Ok(cluster
+                .active_leases()
+                .is_ok_and(|leases| leases.len() >= CLIENTS)
+                .then_some(()))
+        })
+    };
+    let run = |node, arguments: &str| {
+        let output = lab
+            .command(node, "timeout")
+            .arg(TRANSFER_TIMEOUT.as_secs().to_string())
+            .arg(binary())
+            .args(arguments.split(' '))
+            .args(["-c", "admin.toml"])
+            .current_dir(cluster_dir(lab))
+            .output()?;
+        ensure!(output.status.success(), "{arguments}: {output:?}");
+        Ok(())
+    };
+
+    let load = cluster.load(&[
+        "--clients",
+        &CLIENTS.to_string(),
+        "--rate",
+        "1000",
+        "--duration",
+        "8s",
+    ])?;
+    load_report(load, TIMEOUT)?;
+    wait_for_leases(&cluster)?;
+    report("reporting");
+
+    cluster.stop_node(FRONTEND)?;
+    cluster.run(FRONTEND)?;
+    cluster
+        .process(FRONTEND)?
+        .wait_output("leases_loaded", TRANSFER_TIMEOUT)?;
+    report("loading");
+
+    cluster.kill_node(REMOTE_STORE)?;
+    std::fs::remove_dir_all(Deployment::data_dir(lab, REMOTE_STORE)?)?;
+    cluster.run(REMOTE_STORE)?;
+    cluster
+        .process(REMOTE_STORE)?
+        .wait_output("has joined the cluster", TRANSFER_TIMEOUT)?;
+    report("replacing the remote disk");
+
+    run(REMOTE_STORE, "backup remote.backup")?;
+    report("backup");
+
+    // Only the remote frontend has the leases.
+    cluster.kill_node(Node::Frontend(Side::B))?;
+    Disaster::AllLost.strike(&mut cluster)?;
+    run(Node::Core, "recover --yes")?;
+    wait_for_leases(&cluster)?;
+    report("handover");
+
+    cluster.kill_node(FRONTEND)?;
+    Disaster::AllLost.strike(&mut cluster)?;
+    run(Node::Core, "recover remote.backup --yes")?;
+    wait_for_leases(&cluster)?;
+    report("restore");
+    Ok(())
+}
+
+#[test]
+#[ignore = "suite: timing"]
+fn transfers_complete_between_two_distant_sites() {
+    in_lab(
+        "transfers_complete_between_two_distant_sites",
+        transfers_between_sites,
     )
     .unwrap_or_else(|error| panic!("{error:?}"));
 }
