@@ -28,6 +28,14 @@ start frontend dhcp1
 poll 'leasehold nodes' 'store-1.*follower'
 poll 'status --check'
 
-crash frontend dhcp1 dhcp2
-crash store dhcp1 dhcp2
+crash frontend dhcp1
+crash store dhcp1
+run 'recover --lost' 'the only voter'
+poll replace-machine '^leasehold join'
+on dhcp3 bash -c "$(grep '^leasehold join' "$WORK/last.log")" >"$WORK/join.log" 2>&1 || fail "$(<"$WORK/join.log")"
+poll 'leasehold nodes' 'store-1.*follower'
+poll 'status --check'
+
+crash frontend dhcp2 dhcp3
+crash store dhcp2 dhcp3
 rm -rf "$WORK"/dhcp?/{etc/leasehold/*,var/lib/*,home/.config}

@@ -33,6 +33,7 @@ mod released;
 mod restore;
 mod reverted;
 mod rotation;
+mod saved_files;
 mod site;
 mod system;
 mod terminal;

@@ -8,5 +8,6 @@ mod nemesis;
 mod scale;
 mod slow_followers;
 mod slow_links;
+mod two_machines;
 mod two_sites;
 mod under_load;
