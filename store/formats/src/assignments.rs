@@ -48,6 +48,19 @@ fn line_ids(holder: &Holder) -> Option<[&[u8]; 3]> {
     Some([&path.interface_id, &path.remote_id, &path.subscriber_id])
 }
 
+/// Port names repeat across relays, so the relay counts here.
+fn is_on_line_of(holding: &Holding, other: &Holder) -> bool {
+    let Some(own) = &holding.holder else {
+        return false;
+    };
+
+    let paths = own.path.as_ref().zip(other.path.as_ref());
+    let has_line = line_ids(own).is_some_and(|ids| ids.iter().any(|id| !id.is_empty()));
+    has_line
+        && line_ids(own) == line_ids(other)
+        && paths.is_some_and(|(own, other)| own.relay == other.relay)
+}
+
 fn is_from_pool(holding: &Holding) -> bool {
     holding
         .holder
@@ -109,8 +122,11 @@ impl Assignments {
             // This ends it for all the DUIDs and IAIDs that have had it, but only the last is recorded.
             self.end_others(&key, change.at_unix_ms, |_| true);
         } else if is_fixed && starts {
-            // It replaces the pool's lease, whose router may have brought it to this line.
-            self.end_others(&key, change.at_unix_ms, is_from_pool);
+            // It replaces the pool's lease, whose router may have brought it to this line. Another router on the same line
+            // keeps its lease, which may outlast this one.
+            self.end_others(&key, change.at_unix_ms, |old| {
+                is_from_pool(old) && !is_on_line_of(old, &holder)
+            });
         }
 
         let mut new = Holding {
@@ -188,7 +204,7 @@ impl Assignments {
     }
 
     /// Ends the selected assignments of the same address to other bindings.
-    fn end_others(&mut self, last: &Key, at_unix_ms: u64, is_selected: fn(&Holding) -> bool) {
+    fn end_others(&mut self, last: &Key, at_unix_ms: u64, is_selected: impl Fn(&Holding) -> bool) {
         for (key, old) in self.open_at(last) {
             if key != *last && at_unix_ms < old.until_unix_ms && is_selected(&old) {
                 self.open.remove(&key);
@@ -332,6 +348,23 @@ mod tests {
             change(ChangeKind::Expired, 1, "pool", 100, 100),
         ];
         assert_eq!(holders_at(75, &changes), 1);
+    }
+
+    #[test]
+    fn a_pool_lease_outlasts_the_fixed_lease_of_another_router_on_its_line() {
+        for (relay, expected) in [(1, 1), (2, 0)] {
+            let mut changes = [
+                change(ChangeKind::Leased, 1, "pool", 0, 100),
+                change(ChangeKind::Leased, 2, "", 50, 150),
+                change(ChangeKind::Released, 2, "", 60, 60),
+            ];
+            for (change, relay) in changes.iter_mut().zip([1, relay, relay]) {
+                let path = change.holder.as_mut().unwrap().path.get_or_insert_default();
+                path.relay = vec![relay];
+                path.interface_id = b"port-1".into();
+            }
+            assert_eq!(holders_at(75, &changes), expected);
+        }
     }
 
     #[test]
