@@ -41,7 +41,7 @@ use crate::codec::{Discard, decode, validate, validate_sender};
 use budget::{PoolFigures, ReachabilityTracker, StoreReachability, SurvivalBudget};
 use exchange::{Exchange, Handler, LocalNetwork};
 use leasehold_model::network::Network;
-use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, ToStore};
+use leasehold_model::session::{FromStore, HostProof, InterfaceHealth, RefusalReason, ToStore};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::trace::TraceFilter;
 use leasehold_proto::types::{FrontendId, PoolId};
@@ -65,6 +65,8 @@ pub struct Engine {
     trace: TraceLog,
     local: LocalNetwork,
     ignored_relays: IgnoredRelays,
+    /// The store has neither welcomed this process nor forbidden it to serve.
+    may_use_saved_network: bool,
 }
 
 impl Engine {
@@ -85,6 +87,7 @@ impl Engine {
             trace: TraceLog::default(),
             local: LocalNetwork::default(),
             ignored_relays: IgnoredRelays::default(),
+            may_use_saved_network: true,
         }
     }
 
@@ -160,8 +163,11 @@ impl Engine {
         for item in &notifications {
             match item {
                 Notification::CaughtUp => self.handler(now, replies).on_caught_up(),
-                Notification::Welcomed { .. } if self.leases.network().is_none() => {
-                    self.local.clear_network()
+                Notification::Welcomed { .. } => self.drop_saved_network(),
+                Notification::ConnectionRefused(refused)
+                    if refused.reason == RefusalReason::Forbidden =>
+                {
+                    self.drop_saved_network()
                 }
                 Notification::Network => {
                     if let Some(network) = self.leases.network() {
@@ -397,15 +403,22 @@ impl Engine {
         self.leases.position_write(now, is_last)
     }
 
-    /// Answers the messages that need no lease from an earlier process's network, until the store opens a session.
-    /// Returns false if it already has.
+    /// Answers the messages that need no lease from an earlier process's network, until the store opens or forbids a
+    /// session. Returns false if it already has.
     pub fn use_saved_network(&mut self, network: Arc<Network>) -> bool {
-        if self.has_reached_store() {
+        if !self.may_use_saved_network {
             return false;
         }
         self.local
             .set_network(network, self.leases.session().frontend());
         true
+    }
+
+    fn drop_saved_network(&mut self) {
+        self.may_use_saved_network = false;
+        if self.leases.network().is_none() {
+            self.local.clear_network();
+        }
     }
 
     /// The change that brings the journal up to date. If it fails, call [`Engine::journal_failed`].

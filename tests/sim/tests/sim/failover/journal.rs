@@ -636,3 +636,14 @@ fn leases_in_an_unsealed_journal_outlast_a_power_cut_without_closing_their_sessi
         assert!(leases(&serve(&mut pair, 1000, 300)).is_disjoint(&leases(&lost)));
     }
 }
+
+#[test]
+fn a_standby_saves_its_position_after_the_leases_of_its_partner() {
+    let mut pair = site(256, &[A, B]);
+    pair.advance(secs(3));
+    let before = disk(&mut pair, B).durable.position.clone();
+
+    serve(&mut pair, 1, 1);
+    pair.advance(secs(3));
+    assert_ne!(disk(&mut pair, B).durable.position, before);
+}

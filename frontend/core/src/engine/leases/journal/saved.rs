@@ -11,9 +11,8 @@ use leasehold_proto::v1;
 use prost::Message;
 use std::time::Duration;
 
-/// How often the position is saved while this frontend reports pool leases, and otherwise.
-const INTERVAL_BUSY: Duration = Duration::from_secs(2);
-const INTERVAL_IDLE: Duration = Duration::from_secs(60);
+/// The shortest time between two writes of one session's position.
+const INTERVAL: Duration = Duration::from_secs(2);
 
 /// The position that an earlier process has left, and the one that this process has saved. An older position detects
 /// less, but is never wrong.
@@ -22,7 +21,6 @@ pub(in crate::engine::leases) struct PositionFile {
     position: SavedPosition,
     /// When the position's time was current.
     as_of: LocalTime,
-    decided_before: u64,
 }
 
 impl PositionFile {
@@ -61,14 +59,8 @@ impl PositionFile {
     ) -> Option<Vec<u8>> {
         let is_new_session =
             session.epoch() != self.position.epoch || session.cluster() != self.position.cluster;
-        let interval = if is_last {
-            Duration::ZERO
-        } else if session.decided_before() != self.decided_before {
-            INTERVAL_BUSY
-        } else {
-            INTERVAL_IDLE
-        };
-        let is_due = session.events_read() != self.position.index && now >= self.as_of + interval;
+        let is_due = session.events_read() != self.position.index
+            && (is_last || now >= self.as_of + INTERVAL);
         if session.cluster().is_none() || !(is_new_session || is_due) {
             return None;
         }
@@ -81,7 +73,6 @@ impl PositionFile {
             time: session.cluster_time_at_most(now)?,
         };
         self.as_of = now;
-        self.decided_before = session.decided_before();
 
         let record = v1::SavedPosition {
             frontend: session.frontend().to_string(),
