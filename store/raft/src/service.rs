@@ -31,7 +31,8 @@ use crate::state::snapshot::{Received, SnapshotData};
 use crate::types::{Types, Vote};
 
 const OVERWRITTEN: &str = "it has committed entries that the leader has lost, because other nodes were started \
-    from older data. Addresses may be assigned twice: see \"Reverted nodes\" in docs/guides/maintenance.md";
+    from older data. Addresses may be assigned twice, and this may be the only copy of their leases. First export \
+    it with `leasehold store-export`, and see \"Reverted nodes\" in docs/guides/maintenance.md";
 
 /// Created by `RaftNode::service`.
 pub struct RaftService {

@@ -34,9 +34,10 @@ pub struct RecoverCommand {
 /// Facts that only the operator can confirm.
 #[derive(Args, Clone, Debug)]
 pub(super) struct Assertions {
-    /// Confirm that an unreachable store node is permanently lost (repeatable).
+    /// Confirm that a store node is off or has lost its disk (repeatable).
     ///
-    /// If such nodes are still running behind a network partition, two clusters will assign the same addresses.
+    /// With two nodes, the other one takes over without a restore. Never do that on both. With more nodes, if the
+    /// lost nodes are still running behind a network partition, two clusters will assign the same addresses.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
     /// Restore a cluster that looks healthy, because its machines were reverted to a snapshot or image.

@@ -241,15 +241,11 @@ impl Report {
                 match plan_takeover(survey, sources, options) {
                     Ok(_) | Err(NoTakeover::NoSurvivor) => {}
                     Err(why) => lines.push(format!(
-                        "A takeover without a restore is not possible: {why}."
+                        "No takeover, which would avoid the restore: {why}."
                     )),
                 }
                 if survey.is_split() {
-                    lines.push(
-                        "Two nodes have both taken over, so addresses may have been assigned twice. The other side's \
-                         leases come from its running frontends."
-                            .into(),
-                    );
+                    lines.extend(describe_split(source));
                 } else if survey.is_reverted(options) && !options.reverted {
                     lines.push(
                         "Clients are renewing leases that the store does not know. Continue if it was reverted \
@@ -287,8 +283,9 @@ impl Report {
                 Plan::Nothing | Plan::Override | Plan::Amend => "Start or replace these nodes.",
                 Plan::TakeOver(_) => "They rejoin when they return.",
                 _ => {
-                    "Start them first if their data has survived. Otherwise EMPTY THEIR DATA DIRECTORIES before they \
-                     start again: if they form a quorum with their old data, they assign the same addresses."
+                    "They may have newer data: start them first, or run `leasehold store-export` on them and pass the \
+                     file. After the restore, EMPTY THEIR DATA DIRECTORIES before they start again: if they form a quorum \
+                     with their old data, they assign the same addresses."
                 }
             };
             lines.push(format!(
@@ -317,16 +314,38 @@ fn describe_takeover(survey: &Survey, takeover: &Takeover, options: &Options) ->
 
     let mut lines = vec![
         format!(
-            "Plan: make {survivor} the only voter. It has every committed change, so nothing is restored or lost."
+            "Plan: make {survivor} the only voter. It keeps all its data, and no pool has to wait."
         ),
         format!(
-            "Continue only if {lost} has not taken over, and never will before the two have met again."
+            "If {lost} has taken over before, or this machine was reverted to a snapshot, add --reverted to restore \
+             instead. Otherwise addresses could be assigned twice."
         ),
     ];
     if options.has_override() {
         lines.push(
             "The other options are not applied, because a takeover starts no wait.".to_owned(),
         );
+    }
+    lines
+}
+
+fn describe_split(source: Option<&Source>) -> Vec<String> {
+    let mut lines = vec![
+        "Two nodes have both taken over. The other node's pool leases are added if it is reachable, but not its changes \
+         to the network configuration and host reservations."
+            .to_owned(),
+    ];
+
+    let clashes: Vec<String> = source
+        .iter()
+        .flat_map(|source| &source.clashes)
+        .map(ToString::to_string)
+        .collect();
+    if !clashes.is_empty() {
+        lines.push(format!(
+            "These are in use on both sides, so the other node's clients lose them: {}.",
+            list(&clashes)
+        ));
     }
     lines
 }

@@ -104,7 +104,15 @@ pub(super) async fn download(
     while let Some(node) = nodes.pop() {
         if let Some(export) = download_from(access, node).await? {
             nodes.retain(|other| !node.accounts_for(other));
-            sources.push(load(node.info.name.clone(), false, export)?);
+            let mut source = load(node.info.name.clone(), false, export)?;
+
+            if let Some(rival) = survey.node(&node.info.rival)
+                && let Some(export) = download_from(access, rival).await?
+            {
+                let theirs = load(rival.info.name.clone(), false, export)?;
+                source = source.merge_fork(theirs).map_err(Failure::other)?;
+            }
+            sources.push(source);
         }
     }
     Ok(sources)

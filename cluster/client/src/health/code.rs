@@ -80,7 +80,8 @@ codes! {
         "run `leasehold recover`, with your latest backup if you have one";
     NoLeader("no_leader", Action, Quorum, "store nodes have no leader"):
         "leave the frontends running. Run `systemctl start leasehold-store` on stopped nodes, and check the \
-         connections between them. If their data is lost, run `leasehold recover`";
+         connections between them. If their data is lost, run `leasehold recover`. If one of two nodes is lost or \
+         stays off, add `--lost NODE`";
     ElectionBlocked("election_blocked", Action, Warnings, "store nodes cannot elect a leader"):
         "start the missing store nodes, or run `leasehold recover` if their data is lost";
     NoNetwork("no_network", Action, Frontends, "store nodes have no network configuration"):

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold_proto::lease::{Confirmation, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{ClusterId, LogIndex};
+use leasehold_proto::types::{ClusterId, LogIndex, Prefix};
 use leasehold_proto::v1;
 
 use super::survey::Node;
@@ -45,6 +45,8 @@ pub struct Source {
     pub unconfirmed_reservations: u64,
     /// The number of active leases that may have expired since the data was saved.
     pub outdated_leases: u64,
+    /// The leases that [`Self::merge_fork`] had to leave out.
+    pub clashes: Vec<Prefix>,
 }
 
 impl Source {
@@ -89,6 +91,28 @@ impl Source {
         drop(machine);
         source.rehearse();
         Ok(source)
+    }
+
+    /// Adds the leases of another node that has taken over the same cluster.
+    ///
+    /// # Errors
+    /// If a row is invalid.
+    pub fn merge_fork(self, other: Self) -> Result<Self, RowError> {
+        let own = Machine::from_rows(&mut self.rows.into_iter())?;
+        let merged = own.merge_fork(&Machine::from_rows(&mut other.rows.into_iter())?);
+        drop(own);
+
+        let source = Self::new(
+            self.name,
+            self.is_backup,
+            self.header,
+            self.age,
+            merged.rows,
+        )?;
+        Ok(Self {
+            clashes: merged.clashes,
+            ..source
+        })
     }
 
     /// Restores the data in memory, so that the forecast follows the store's own rules.

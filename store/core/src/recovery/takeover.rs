@@ -25,7 +25,9 @@ pub enum NoTakeover {
     NotTwoVoters(usize),
     #[error("{0} has an unfinished membership change, or runs an older release")]
     Unsettled(String),
-    #[error("{0} has not been named with --lost")]
+    #[error(
+        "it needs `--lost {0}`, which confirms that this node's data is gone and that it had not taken over"
+    )]
     NotDeclaredLost(String),
     #[error("{0} shows that the surviving node has lost data")]
     Reverted(String),

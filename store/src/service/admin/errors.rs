@@ -35,6 +35,14 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
         .iter()
         .copied()
         .partition(|m| is_reachable(metrics, m));
+    let advice = match voters.iter().find(|m| !own(m)) {
+        Some(other) if voters.len() == 2 && metrics.is_voter() => format!(
+            "if {0} stays off or has lost its disk, run `leasehold recover --lost {0}`",
+            other.node.name
+        ),
+        _ => "if their data is lost, run `leasehold recover`".to_owned(),
+    };
+
     if metrics.role != NodeRole::Leader && reachable.len() >= needed.min(voters.len()) {
         let mut others: Vec<&str> = voters
             .iter()
@@ -49,8 +57,7 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
             ),
             false => Unavailable::Election.status(format!(
                 "no store node leads the cluster: try again in a second. If this persists, fewer than \
-                 {needed} of {} store nodes are up and connected: check {}; if their data is lost, run \
-                 `leasehold recover`",
+                 {needed} of {} store nodes are up and connected: check {}; {advice}",
                 voters.len(),
                 others.join(", ")
             )),
@@ -65,8 +72,7 @@ pub(super) fn no_quorum(metrics: &NodeMetrics) -> Status {
     missing.sort_by(|a, b| a.node.name.cmp(&b.node.name));
     let missing: Vec<&str> = missing.iter().map(|m| m.node.name.as_str()).collect();
     Status::unavailable(format!(
-        "no quorum: {} of {} store nodes {} reachable, {needed} are needed; missing: {}; if their data is \
-         lost, run `leasehold recover`",
+        "no quorum: {} of {} store nodes {} reachable, {needed} are needed; missing: {}; {advice}",
         reachable.len(),
         voters.len(),
         if reachable.len() == 1 { "is" } else { "are" },

@@ -1,9 +1,11 @@
 //! The site of docs/guides/planning.md#two-machines: each machine has a voting store node and a frontend.
 
+use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use leasehold_tests::cluster::{KillOnDrop, binary};
+use leasehold_load::{Plan, Run};
+use leasehold_tests::cluster::{KillOnDrop, LINK_ADDRESS, binary};
 use nix::sys::signal::Signal;
 
 use super::site::{Site, free_address, until};
@@ -46,6 +48,35 @@ impl Site {
     fn take_over_from(&self, lost: Machine) -> String {
         self.try_run(&format!("recover -c admin.toml --yes --lost {}", lost[0]))
             .unwrap()
+    }
+
+    fn lease_to_new_clients(&self, seed: u64) -> Vec<String> {
+        let plan = Plan {
+            seed,
+            duration: Duration::from_secs(1),
+            grace: TIMEOUT,
+            ..Plan::relayed(self.servers.clone(), LINK_ADDRESS, 5)
+        };
+        let held = Run::start(plan).unwrap().join().unwrap().held;
+        assert_eq!(held.len(), 5);
+
+        let leases: Vec<_> = held
+            .iter()
+            .map(|held| Ipv6Addr::from_bits(held.prefix.bits()).to_string())
+            .collect();
+        self.expect_recorded(&leases);
+        leases
+    }
+
+    fn expect_recorded(&self, leases: &[String]) {
+        for lease in leases {
+            until(lease, || {
+                check_contains(
+                    self.try_run(&format!("lease {lease} -c admin.toml"))?,
+                    "ACTIVE",
+                )
+            });
+        }
     }
 
     fn cluster_id(&self) -> String {
@@ -111,6 +142,8 @@ fn recover_without(lost: Machine, survivor: Machine) {
     let cluster_id = site.cluster_id();
     site.fail(lost);
     site.under_load("an outage and the recovery", |site| {
+        let advice = site.try_run("status -c admin.toml").unwrap_err();
+        check_contains(advice, &format!("recover --lost {}", lost[0])).unwrap();
         let refusal = site.try_run("recover -c admin.toml --yes").unwrap_err();
         check_contains(refusal, &format!("`--lost {}`", lost[0])).unwrap();
         check_contains(site.take_over_from(lost), "the only voter").unwrap();
@@ -219,6 +252,7 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
         "a",
     ]);
 
+    let mut leases = site.lease_to_new_clients(11);
     site.fail(FIRST);
     site.boot(SECOND);
     site.take_over_from(FIRST);
@@ -233,7 +267,11 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
     ]);
     site.wait_serving(SECOND[1]);
 
-    site.boot(FIRST);
+    leases.extend(site.lease_to_new_clients(12));
+
+    // Only the store nodes know these leases.
+    site.kill(SECOND[1]);
+    site.start(FIRST[0], &[]);
     for [node, _] in [FIRST, SECOND] {
         site.wait_logged(node, "has taken over too");
     }
@@ -263,6 +301,8 @@ fn a_takeover_on_both_machines_is_detected_and_keeps_the_data_of_both() {
     site.expect_members(&["store-1", "store-2"]);
     for [node, frontend] in [FIRST, SECOND] {
         site.wait_logged(node, "data was set aside");
+        site.start(frontend, &[]);
         site.wait_serving(frontend);
     }
+    site.expect_recorded(&leases);
 }

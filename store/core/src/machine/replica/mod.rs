@@ -7,6 +7,7 @@ mod apply;
 mod bootstrap;
 mod credentials;
 mod data_loss;
+mod fork;
 mod handover;
 pub(crate) mod hooks;
 pub mod invariants;

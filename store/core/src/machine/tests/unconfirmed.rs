@@ -230,3 +230,32 @@ fn an_ended_lease_that_is_handed_over_late_does_not_displace_an_unreported_promi
 
     fx.promise(owner, address(HELD), 2).unwrap();
 }
+
+#[test]
+fn the_leases_of_both_sides_of_a_split_can_be_renewed_unless_they_clash() {
+    let side = |idle_secs, leases: &[(u16, u8)]| {
+        let mut fx = Fixture::new();
+        let session = fx.open("a");
+        fx.advance_with(session, idle_secs);
+        fx.grant(session, 1);
+        for (last, client) in leases {
+            fx.promise(session, address(*last), *client).unwrap();
+        }
+        fx
+    };
+    // By the first side's clock, the other's leases would have expired.
+    let mut own = side(600, &[(0x10, 1), (0x11, 2)]);
+    let other = side(0, &[(0x10, 1), (0x11, 3), (0x12, 4)]);
+
+    let merged = own.machine.merge_fork(&other.machine);
+    assert_eq!(merged.clashes, [address(0x11)]);
+
+    own.machine = crate::machine::Machine::from_rows(&mut merged.rows.into_iter()).unwrap();
+    let mut fx = restore_with(&own, aged(1));
+    let session = fx.open("a");
+    for (last, client) in [(0x10, 1), (0x11, 2), (0x12, 4)] {
+        assert_eq!(fx.lease(address(last)).confirmation, Restored);
+        fx.promise(session, address(last), client).unwrap();
+    }
+    assert_eq!(fx.grant(session, 1).len(), 0);
+}
