@@ -12,6 +12,7 @@ mod imported;
 mod lookups;
 mod margins;
 mod membership;
+mod merging;
 mod predecessor;
 mod retention;
 mod successors;
