@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{Change, ChangeKind, Holder, Holding, TimeSpan};
+use leasehold_store_core::machine::RENEWAL_STEP_MS;
 
 /// Maximum assignments per response.
 pub const ASSIGNMENTS_MAX: usize = 10_000;
@@ -66,6 +67,16 @@ fn is_from_pool(holding: &Holding) -> bool {
         .holder
         .as_ref()
         .is_some_and(|holder| !holder.pool.is_empty())
+}
+
+/// The end of a pool lease is recorded, but not every renewal. Without an end, it may thus have outlasted its expiry.
+fn latest_end(holding: &Holding) -> u64 {
+    let unrecorded = if is_from_pool(holding) {
+        RENEWAL_STEP_MS
+    } else {
+        0
+    };
+    holding.until_unix_ms.saturating_add(unrecorded)
 }
 
 /// Collects the assignments that overlap an interval.
@@ -136,7 +147,7 @@ impl Assignments {
             end: String::new(),
         };
         if starts {
-            self.end_earlier(&key, new.from_unix_ms);
+            self.end_earlier(&key, new.from_unix_ms, is_fixed);
         }
         let mut assignment = match self.open.remove(&key) {
             // The history may have a renewal or move that is missing from the backup.
@@ -193,9 +204,15 @@ impl Assignments {
 
     /// Closes an address's assignments that expired before a new one started. No end is recorded if a fixed lease ran
     /// out or the end fell into a gap.
-    fn end_earlier(&mut self, new: &Key, from_unix_ms: u64) {
+    fn end_earlier(&mut self, new: &Key, from_unix_ms: u64, is_fixed: bool) {
         for (key, old) in self.open_at(new) {
-            if old.until_unix_ms < from_unix_ms {
+            // Only a fixed lease can start while a pool lease lasts.
+            let until = if is_fixed {
+                latest_end(&old)
+            } else {
+                old.until_unix_ms
+            };
+            if until < from_unix_ms {
                 self.open.remove(&key);
                 self.record_end(key);
                 self.end(old, "expired");
@@ -206,7 +223,7 @@ impl Assignments {
     /// Ends the selected assignments of the same address to other bindings.
     fn end_others(&mut self, last: &Key, at_unix_ms: u64, is_selected: impl Fn(&Holding) -> bool) {
         for (key, old) in self.open_at(last) {
-            if key != *last && at_unix_ms < old.until_unix_ms && is_selected(&old) {
+            if key != *last && at_unix_ms < latest_end(&old) && is_selected(&old) {
                 self.open.remove(&key);
                 if is_from_pool(&old) {
                     self.reserved_keys.insert(key.clone());
@@ -365,6 +382,16 @@ mod tests {
             }
             assert_eq!(holders_at(75, &changes), expected);
         }
+    }
+
+    #[test]
+    fn a_fixed_lease_also_replaces_a_pool_lease_whose_renewals_were_not_recorded() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "pool", 0, 10),
+            change(ChangeKind::Leased, 2, "", 50, 150),
+            change(ChangeKind::Released, 1, "pool", 100, 100),
+        ];
+        assert_eq!(holders_at(75, &changes), 1);
     }
 
     #[test]

@@ -45,6 +45,7 @@ pub use replica::pool_view::{ClosedUntil, PoolFill, PoolShare, PoolView};
 pub use replica::queries::{RangeStatus, RangeView, SessionView};
 pub use replica::withheld::Withheld;
 pub use replica::{Machine, invariants};
+pub use rules::changes::RENEWAL_STEP_MS;
 pub use rules::hosts::edit::{HOSTS_MAX, HOSTS_PER_COMMAND};
 pub use rules::hosts::lookup::{Renumbered, check_store_hosts};
 pub use rules::hosts::obstacles::Obstacle;

@@ -9,13 +9,13 @@ use crate::machine::tables::{
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::Epoch;
+use leasehold_proto::types::{Epoch, PoolId};
 use leasehold_proto::v1::ChangeKind;
 use std::sync::Arc;
 
 /// A renewal is recorded only if it moves the expiry into another interval of this length, so a client that renews
 /// continuously adds six changes an hour.
-const RENEWAL_STEP_MS: u64 = 600_000;
+pub const RENEWAL_STEP_MS: u64 = 600_000;
 
 fn is_same_step(one: ClusterTime, other: ClusterTime) -> bool {
     one.as_millis() / RENEWAL_STEP_MS == other.as_millis() / RENEWAL_STEP_MS
@@ -33,6 +33,18 @@ pub(crate) fn record_lease_change(
     if activity.changes.is_none() {
         return;
     }
+
+    // The history ends a pool lease together with the fixed lease at its address, so it needs the next renewal.
+    let is_fixed = new.pool == PoolId(0);
+    let was_overlaid = !is_fixed && activity.overlaid.remove(&new.prefix);
+    if is_fixed
+        && leases
+            .get(&new.prefix)
+            .is_some_and(|lease| lease.state == LeaseState::Active)
+    {
+        activity.overlaid.insert(new.prefix);
+    }
+
     let old = old.filter(|old| old.state == LeaseState::Active);
     let (kind, lease) = match (old, new.state) {
         (Some(old), LeaseState::Active)
@@ -40,7 +52,7 @@ pub(crate) fn record_lease_change(
         {
             // A restored record has no session. Always record its first renewal, because the history may show it
             // as ended.
-            let is_first = old.epoch.is_none() && !new.epoch.is_none();
+            let is_first = was_overlaid || old.epoch.is_none() && !new.epoch.is_none();
             if !is_first && is_same_step(old.valid_until, new.valid_until) && old.extra == new.extra
             {
                 return;

@@ -14,6 +14,8 @@ pub(crate) struct Activity {
     pub(crate) changes: Option<Vec<Change>>,
     /// The leases that the entry promises in response to a Request, if there are hooks.
     pub(crate) requested: Option<BTreeSet<Prefix>>,
+    /// Active pool leases for which the history shows a fixed lease instead.
+    pub(crate) overlaid: BTreeSet<Prefix>,
 }
 
 impl Activity {

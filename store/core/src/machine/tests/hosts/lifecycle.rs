@@ -292,3 +292,21 @@ fn r10_the_end_waits_for_a_frontend_until_it_knows_that_it_has_left_the_link() {
         assert_eq!(fx.obstacles(address(OUTSIDE)), expected);
     }
 }
+
+#[test]
+fn the_history_gets_the_first_renewal_of_a_pool_lease_after_its_reservation() {
+    let (mut fx, session) = with_owner();
+    fx.promise(session, address(INSIDE), 1).unwrap();
+    fx.put(host("printer", 1, INSIDE)).unwrap();
+    fx.acknowledge(session);
+    fx.report_now(session, Promise, INSIDE, 1);
+    fx.remove_host("printer").unwrap();
+    fx.report_now(session, Release, INSIDE, 1);
+    fx.acknowledge(session);
+    fx.take_changes();
+
+    for _ in 0..2 {
+        fx.promise(session, address(INSIDE), 1).unwrap();
+    }
+    assert_eq!(fx.take_changes(), [v1::ChangeKind::Renewed]);
+}
