@@ -69,16 +69,6 @@ fn is_from_pool(holding: &Holding) -> bool {
         .is_some_and(|holder| !holder.pool.is_empty())
 }
 
-/// The end of a pool lease is recorded, but not every renewal. Without an end, it may thus have outlasted its expiry.
-fn latest_end(holding: &Holding) -> u64 {
-    let unrecorded = if is_from_pool(holding) {
-        RENEWAL_STEP_MS
-    } else {
-        0
-    };
-    holding.until_unix_ms.saturating_add(unrecorded)
-}
-
 /// Collects the assignments that overlap an interval.
 pub struct Assignments {
     during: TimeSpan,
@@ -208,7 +198,7 @@ impl Assignments {
         for (key, old) in self.open_at(new) {
             // Only a fixed lease can start while a pool lease lasts.
             let until = if is_fixed {
-                latest_end(&old)
+                self.latest_end(&key, &old)
             } else {
                 old.until_unix_ms
             };
@@ -223,7 +213,7 @@ impl Assignments {
     /// Ends the selected assignments of the same address to other bindings.
     fn end_others(&mut self, last: &Key, at_unix_ms: u64, is_selected: impl Fn(&Holding) -> bool) {
         for (key, old) in self.open_at(last) {
-            if key != *last && at_unix_ms < latest_end(&old) && is_selected(&old) {
+            if key != *last && at_unix_ms < self.latest_end(&key, &old) && is_selected(&old) {
                 self.open.remove(&key);
                 if is_from_pool(&old) {
                     self.reserved_keys.insert(key.clone());
@@ -237,6 +227,16 @@ impl Assignments {
                     "ended",
                 );
             }
+        }
+    }
+
+    /// The end of a pool lease is recorded, but not every renewal. Without an end, it may thus have outlasted its
+    /// expiry. That does not follow once it has become a fixed lease, which runs out unrecorded.
+    fn latest_end(&self, key: &Key, holding: &Holding) -> u64 {
+        if is_from_pool(holding) && !self.reserved_keys.contains(key) {
+            holding.until_unix_ms.saturating_add(RENEWAL_STEP_MS)
+        } else {
+            holding.until_unix_ms
         }
     }
 
@@ -392,6 +392,17 @@ mod tests {
             change(ChangeKind::Released, 1, "pool", 100, 100),
         ];
         assert_eq!(holders_at(75, &changes), 1);
+    }
+
+    #[test]
+    fn a_reserved_lease_that_has_run_out_is_not_extended_to_the_next() {
+        let changes = [
+            change(ChangeKind::Leased, 1, "pool", 0, 10),
+            change(ChangeKind::Leased, 1, "", 5, 20),
+            change(ChangeKind::Leased, 2, "", 50, 150),
+        ];
+        // Only the second, whose assignment began at 0 like all others here.
+        assert_eq!(holders_at(30, &changes), 1);
     }
 
     #[test]
