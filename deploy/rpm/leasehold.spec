@@ -38,7 +38,7 @@ gzip -9n usr/share/man/man1/*
 %post
 # A restarted frontend serves no leases until it reaches the store. Allows time for a restarted store node to return.
 frontend_has_lost_store() {
-    systemctl --quiet is-active leasehold-frontend.service || return 1
+    [ -S /run/leasehold-frontend/status.sock ] || return 1
     for _ in $(seq 15); do
         sleep 2
         status=$(leasehold frontend-status --json 2>/dev/null) || return 1
