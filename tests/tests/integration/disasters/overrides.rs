@@ -90,7 +90,7 @@ fn r11_a_site_that_was_reverted_whole_is_recovered_as_status_advises() {
     // Without their files the frontends get other ranges, so the lost leases cannot be adopted.
     restart_after(
         &mut cluster,
-        "mkdir snapshot; cp -a *.data snapshot; rm *.journal *.working-set",
+        "mkdir snapshot; cp -a *.data *.position snapshot; rm *.journal *.working-set",
     );
     let mut clients = Clients::new(servers(&cluster));
     add_clients(&mut cluster, &mut clients);
