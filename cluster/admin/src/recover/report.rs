@@ -210,7 +210,9 @@ impl Report {
                 )
             }
             Plan::TakeOver(takeover) => {
-                wait_ms = Some(0).filter(|_| !survey.nodes[takeover.survivor].is_waiting());
+                if !survey.nodes[takeover.survivor].is_waiting() {
+                    wait_ms = Some(0);
+                }
                 ("takeover", describe_takeover(survey, takeover, options))
             }
             Plan::Resume(_) => (
