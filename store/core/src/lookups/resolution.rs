@@ -85,7 +85,7 @@ impl Resolution {
             Verdict::Accepted(host) => {
                 match answer::complete(*host, network, (query, &keys), old, now) {
                     Ok(host) => {
-                        // A second answer for the same router, behind a redundant relay, would be outdated by this one.
+                        // Before format 6, the state machine keeps the same router's answer behind a redundant relay.
                         let other = keys
                             .alias
                             .as_ref()

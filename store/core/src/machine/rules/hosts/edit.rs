@@ -5,9 +5,9 @@
 
 use super::lookup::{Renumbered, find_clash, host_named};
 use super::transfer::HostWriter;
-use crate::machine::format::FORMAT_LINES;
+use crate::machine::format::{FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience, Outcome};
-use leasehold_model::host::{Host, HostEvent};
+use leasehold_model::host::{Host, HostEvent, HostKey};
 use leasehold_model::network::{Network, NetworkError};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::v1::{self, HostChange, HostRefusal, HostResult};
@@ -147,6 +147,18 @@ fn evict_answers(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
     }
 }
 
+/// Removes the answer that a new answer's router has behind a redundant relay. It would alternate between the two.
+fn evict_same_router(writer: &mut HostWriter<'_>, host: &Host, out: &mut Applied) {
+    if writer.cluster.format >= FORMAT_SUBSCRIBERS
+        && let Some(alias) = host
+            .answer()
+            .and_then(|answer| HostKey::from_bytes(&answer.alias))
+        && let Some(other) = writer.hosts.with_alias(&alias).cloned()
+    {
+        remove_answer(writer, &other.name, out);
+    }
+}
+
 /// The comparison is part of the entry, because the leader cannot see changes that are still in flight.
 pub(crate) fn swap_host(
     writer: &mut HostWriter<'_>,
@@ -216,6 +228,7 @@ pub(crate) fn put_host(
 
 fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
     evict_answers(writer, &host, out);
+    evict_same_router(writer, &host, out);
     writer.hosts.add(Arc::clone(&host));
     writer.reserve_for(&host, out);
     out.emit(Audience::Everyone, StoreEvent::Host(HostEvent::Host(host)));

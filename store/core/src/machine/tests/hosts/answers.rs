@@ -46,6 +46,18 @@ fn an_answer_takes_nothing_from_another_host_or_answer() {
     );
 }
 
+/// A handover stores answers that no lookup has compared with the existing ones.
+#[test]
+fn an_answer_replaces_the_same_routers_answer_behind_another_relay() {
+    let mut fx = Fixture::new();
+    for (name, relay) in [("old", 1), ("new", 2)] {
+        let mut host = answer(name, relay, OUTSIDE + u16::from(relay));
+        host.answer.get_or_insert_default().alias = b"router".to_vec();
+        assert_eq!(change(&mut fx, &[], vec![host]), [HostChange::Added]);
+    }
+    assert!(fx.machine.host_named("old").is_none());
+}
+
 #[test]
 fn a_host_evicts_the_answers_with_its_key_or_address() {
     let mut fx = Fixture::new();
