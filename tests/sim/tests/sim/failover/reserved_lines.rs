@@ -6,7 +6,7 @@ use leasehold_proto::lease::LeaseState;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
-use leasehold_store_core::machine::Command;
+use leasehold_store_core::machine::{Command, FORMAT_LINES, FORMAT_VERSION};
 
 fn reserved(line: u8) -> Prefix {
     format!("2001:db8:e00:{line}00::/56")
@@ -80,6 +80,29 @@ fn r10_any_router_on_the_line_gets_its_reservation_even_without_the_store() {
         forger.duid = b"\0\0line p1".to_vec();
         assert_ne!(boot(&mut pair, &mut forger), reserved(1));
     }
+}
+
+#[test]
+fn a_frontend_that_has_missed_the_upgrade_does_not_choose_a_line_alone() {
+    let mut pair = Pair::in_format(identified_by("interface_id"), FORMAT_LINES);
+    pair.command(Command::PutHosts {
+        hosts: vec![host(1)],
+        replace: false,
+    });
+    for name in BOTH {
+        pair.start(name);
+    }
+    pair.advance(secs(3));
+    pair.cut("fe-b");
+    pair.format = FORMAT_VERSION;
+
+    let reply = router(1, "p1").obtain_at(&mut pair, Some("fe-a"), TIMEOUT);
+    assert_eq!(reply.unwrap().lease(), Some(reserved(1)));
+
+    let mut stranger = Client::with_prefix(2);
+    stranger.relays.push(Relay::new(2, "p1"));
+    let reply = stranger.obtain_at(&mut pair, Some("fe-b"), TIMEOUT);
+    assert_ne!(reply.unwrap().lease(), Some(reserved(1)));
 }
 
 #[test]

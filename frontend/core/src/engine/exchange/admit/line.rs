@@ -116,7 +116,7 @@ pub(crate) fn match_holder(
                 setting,
             )
         }),
-        None if leases.fixed().needs_claim(host) => return LineMatch::Unclaimed,
+        None if leases.fixed().needs_claim(leases.session(), host) => return LineMatch::Unclaimed,
         None => return LineMatch::Unrestricted,
     };
     if is_same == Some(true) {

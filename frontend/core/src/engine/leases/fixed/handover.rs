@@ -93,7 +93,7 @@ impl Fixed {
         let is_unclaimed = match setting {
             Some((host, setting)) => {
                 setting.is_per_relay()
-                    && self.needs_claim(host)
+                    && host.answer().is_none()
                     && self.line_of(reservation).is_none()
             }
             None => key.is_port(),
