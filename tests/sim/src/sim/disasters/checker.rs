@@ -3,16 +3,17 @@
 use crate::sim::oracle::Promiser;
 use crate::sim::report::Kind;
 use crate::sim::world::{Event, World};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Prefix};
+use leasehold_proto::types::Prefix;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What the store knew when it last lost data.
 #[derive(Default)]
 pub(super) struct Unreported {
-    /// The leases that had expired but were not free, with their clients.
-    expired: BTreeMap<Prefix, Duid>,
+    /// The leases that had expired but were not free.
+    expired: BTreeMap<Prefix, Arc<Lease>>,
     /// The processes that no handover waits for.
     superseded: BTreeSet<Promiser>,
 }
@@ -33,9 +34,7 @@ impl World {
         for prefix in self.last_clients.keys() {
             match machine.lease(*prefix) {
                 Some(lease) if lease.state == LeaseState::Expired => {
-                    unreported
-                        .expired
-                        .insert(*prefix, lease.binding.duid.clone());
+                    unreported.expired.insert(*prefix, lease);
                 }
                 // An earlier handover has ended it.
                 Some(lease) if lease.state == LeaseState::Reset => {}
@@ -69,7 +68,7 @@ impl World {
             && unreported
                 .expired
                 .get(&prefix)
-                .is_some_and(|duid| duid.as_bytes() == self.clients[client].duid)
+                .is_some_and(|lease| self.is_lease_of(client, lease))
             && (has_crashed || unreported.superseded.contains(&by))
     }
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
 use leasehold_frontend_core::codec::wire::opt;
 use leasehold_frontend_core::codec::{RawOption, RelayHeader, Writer, encode_relay_forward};
+use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1;
+use leasehold_store_formats::relay_path;
 use rand::Rng;
 
 use crate::sim::client::ClientState;
@@ -66,6 +68,22 @@ impl World {
             line.port() == path.interface_id
                 && (0..2).any(|which| path.relay == line.relay(which).octets())
         })
+    }
+
+    /// Whether a lease was recorded for this client, or for an earlier router on its line.
+    pub(in crate::sim) fn is_lease_of(&self, client: usize, lease: &Lease) -> bool {
+        let mut path = None;
+        if let Some(relay) = lease.extra.as_ref().and_then(LeaseExtra::relay) {
+            relay_path::parse_into(relay, &mut path);
+        }
+
+        match path.zip(self.subscribers.plugged.get(&client)) {
+            Some((path, line)) => {
+                path.peer_address == client_address(client).octets()
+                    || self.line_of(&path) == Some(*line)
+            }
+            None => lease.binding.duid.as_bytes() == self.clients[client].duid,
+        }
     }
 
     /// Whether one reservation matches both lines.
