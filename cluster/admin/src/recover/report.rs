@@ -345,7 +345,7 @@ fn describe_split(source: Option<&Source>) -> Vec<String> {
         .collect();
     if !clashes.is_empty() {
         lines.push(format!(
-            "These are in use on both sides, so the other node's clients lose them: {}.",
+            "The two sides have assigned or reserved these differently, so the other node's clients lose them: {}.",
             list(&clashes)
         ));
     }

@@ -107,7 +107,7 @@ impl Source {
             self.is_backup,
             self.header,
             self.age,
-            merged.rows,
+            merged.rows.into_iter().collect(),
         )?;
         Ok(Self {
             clashes: merged.clashes,

@@ -14,6 +14,13 @@ impl Pair {
         OldRows(self.machine.rows().collect())
     }
 
+    /// Connects the frontends of a scenario that has run for the same time to this store.
+    pub fn take_frontends_of(&mut self, mut other: Self) {
+        assert_eq!(self.now, other.now);
+        other.set_store_up(false);
+        self.fronts.append(&mut other.fronts);
+    }
+
     /// Destroys the store and restores it from `rows`, which may be empty. A cluster's ID is its incarnation.
     pub fn restore(&mut self, rows: OldRows, mut options: RestoreOptions) {
         self.set_store_up(false);

@@ -293,7 +293,7 @@ impl Machine {
         })
     }
 
-    fn cluster_row(&self) -> v1::ClusterRow {
+    pub(super) fn cluster_row(&self) -> v1::ClusterRow {
         let (cluster, incarnation, seed) = match &self.cluster.identity {
             Some(c) => (
                 c.name.clone(),

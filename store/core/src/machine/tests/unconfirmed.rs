@@ -246,11 +246,13 @@ fn the_leases_of_both_sides_of_a_split_can_be_renewed_unless_they_clash() {
     // By the first side's clock, the other's leases would have expired.
     let mut own = side(600, &[(0x10, 1), (0x11, 2)]);
     let other = side(0, &[(0x10, 1), (0x11, 3), (0x12, 4)]);
+    own.advance(5);
 
     let merged = own.machine.merge_fork(&other.machine);
     assert_eq!(merged.clashes, [address(0x11)]);
 
     own.machine = crate::machine::Machine::from_rows(&mut merged.rows.into_iter()).unwrap();
+    crate::machine::invariants::check(&own.machine).unwrap();
     let mut fx = restore_with(&own, aged(1));
     let session = fx.open("a");
     for (last, client) in [(0x10, 1), (0x11, 2), (0x12, 4)] {

@@ -13,6 +13,7 @@ mod reserved_lines;
 mod returning;
 mod reuse;
 mod slow_commits;
+mod split_brain;
 mod subscribers;
 mod survival;
 mod unrecorded;
