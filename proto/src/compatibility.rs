@@ -63,3 +63,35 @@ fn api_is_backward_compatible() {
         }
     }
 }
+
+/// Lists the messages, enums and services that importing a file makes available.
+fn exports(dir: &Path, file: &Path) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for line in std::fs::read_to_string(dir.join(file)).unwrap().lines() {
+        match line.split([' ', '"']).collect::<Vec<_>>()[..] {
+            ["message" | "enum" | "service", name, ..] => found.extend([name.to_owned()]),
+            ["import", "public", "", path, ..] => found.extend(exports(dir, Path::new(path))),
+            _ => {}
+        }
+    }
+    found
+}
+
+/// Python has a module for each file, so moving a message breaks clients although the wire format stays.
+#[test]
+fn released_types_stay_available_from_their_files() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for release in std::fs::read_dir(root.join("../tests/released")).unwrap() {
+        let dir = release.unwrap().path().join("proto");
+        if !dir.is_dir() {
+            continue;
+        }
+
+        for entry in std::fs::read_dir(dir.join("leasehold/v1")).unwrap() {
+            let path = entry.unwrap().path();
+            let file = path.strip_prefix(&dir).unwrap();
+            let missing = &exports(&dir, file) - &exports(&root.join("proto"), file);
+            assert!(missing.is_empty(), "{}: {missing:?}", path.display());
+        }
+    }
+}
