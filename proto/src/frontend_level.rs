@@ -14,6 +14,8 @@ impl FrontendLevel {
     pub const THIRD: Self = Self(2);
     /// Release 0.4.0: clients identified by line, and reserved prefixes without a link.
     pub const FOURTH: Self = Self(3);
+    /// The release after 0.4.0: `urlencode()` in expressions.
+    pub const FIFTH: Self = Self(4);
     /// The level of this binary.
-    pub const CURRENT: Self = Self::FOURTH;
+    pub const CURRENT: Self = Self::FIFTH;
 }

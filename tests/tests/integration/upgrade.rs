@@ -264,6 +264,48 @@ fn a_cluster_of_the_third_release_is_upgraded_node_by_node() {
     rolling_upgrade(Release::Third, Timeouts::Generous);
 }
 
+#[test]
+#[ignore = "suite: upgrades"]
+fn urlencode_is_refused_until_every_process_knows_it() {
+    let (mut cluster, dir) = released_cluster(&program(Release::Latest), Timeouts::Generous);
+    let option = "boot_file_url.expression = \"'http://boot/' + urlencode(duid)\"";
+    let file = dir.path().join("new.toml");
+    std::fs::write(
+        &file,
+        NETWORK.replace("[options]", &format!("[options]\n{option}")),
+    )
+    .unwrap();
+    let apply = ["network", "apply", file.to_str().unwrap()];
+    let add = [&ADD_HOST[..], &["--options", option]].concat();
+    let expect_refusals = |cluster: &mut LocalCluster, reason: &str| {
+        for args in [&apply[..], &add] {
+            until(cluster, reason, |cluster| {
+                let output = admin(&binary(), &cluster.layout().profile_file(), args);
+                assert!(!output.status.success(), "{output:?}");
+                check_contains(String::from_utf8(output.stderr).unwrap(), reason)
+            });
+        }
+    };
+
+    replace_binary(&mut cluster, STORES[0], &binary());
+    transfer_leadership(&mut cluster, STORES[0]);
+    expect_refusals(&mut cluster, "on all store nodes");
+
+    for name in &STORES[1..] {
+        replace_binary(&mut cluster, name, &binary());
+    }
+    cluster.wait_serving(&FRONTENDS).unwrap();
+    expect_refusals(&mut cluster, "older frontends");
+
+    for name in FRONTENDS {
+        stop(&mut cluster, name);
+        start(&mut cluster, name, &binary());
+    }
+    cluster.wait_serving(&FRONTENDS).unwrap();
+    admin_json(&cluster, &apply);
+    admin_json(&cluster, &add);
+}
+
 mod durability {
     use super::{Release, Timeouts, rolling_upgrade};
 

@@ -126,6 +126,7 @@ pub(super) enum Function {
     Hexstring,
     Lowercase,
     Uppercase,
+    UrlEncode,
     AddressText,
     NumberText {
         bytes: usize,

@@ -44,6 +44,7 @@ impl Function {
         match self {
             Self::Substring(..) => 0,
             Self::Hexstring | Self::Split(_) => len.saturating_mul(2 + second_len),
+            Self::UrlEncode => len.saturating_mul(3),
             _ => len,
         }
     }
@@ -67,6 +68,7 @@ impl Function {
         Some(match self {
             Self::Lowercase => value.iter().map(u8::to_ascii_lowercase).collect(),
             Self::Uppercase => value.iter().map(u8::to_ascii_uppercase).collect(),
+            Self::UrlEncode => url_encode(value),
             Self::Widen => [0, 0].iter().chain(value).copied().collect(),
             Self::AddressText => text(match <[u8; 4]>::try_from(value) {
                 Ok(bytes) => Ipv4Addr::from(bytes).to_string(),
@@ -106,6 +108,20 @@ impl Function {
             Self::NumberText { .. } | Self::Substring(..) | Self::Split(_) => return None,
         })
     }
+}
+
+/// Percent-encodes all but the unreserved characters (RFC 3986 §2.3).
+fn url_encode(value: &[u8]) -> SmallVec<[u8; 40]> {
+    let digit = |nibble: u8| b"0123456789ABCDEF"[usize::from(nibble)];
+    let mut encoded = SmallVec::new();
+    for &byte in value {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            encoded.push(byte);
+        } else {
+            encoded.extend([b'%', digit(byte >> 4), digit(byte & 15)]);
+        }
+    }
+    encoded
 }
 
 /// A negative start counts from the end. A negative length selects the bytes before the start.

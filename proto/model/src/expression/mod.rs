@@ -24,3 +24,4 @@ pub use index::{Candidates, ExpressionIndex};
 pub use inputs::Input;
 pub use names::kea_names;
 pub use parse::{ParseError, SIZE_MAX};
+pub(crate) use parse::{needs_fifth_release, string_literals};

@@ -136,6 +136,14 @@ const TRUE: &str = r"
     addrtotext(192.0.2.1) == '192.0.2.1' and 0x0100 > 255 and not option[20].hex < 1";
 
 #[test]
+fn urlencode_keeps_only_unreserved_characters() {
+    assert!(matches("urlencode('aZ09-._~') == 'aZ09-._~'"));
+    assert!(matches("urlencode('e 1/1#7%&') == 'e%201%2F1%237%25%26'"));
+    assert!(matches("urlencode(0x000d0aff) == '%00%0D%0A%FF'"));
+    assert!(matches("urlencode('') == ''"));
+}
+
+#[test]
 fn sv_157_semantics_match_kea() {
     for text in TRUE.trim().lines() {
         assert!(

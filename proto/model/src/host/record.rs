@@ -90,6 +90,9 @@ impl Host {
             options,
             ..
         } = self.settings();
+        if options.needs_fifth_release() {
+            return FrontendLevel::FIFTH;
+        }
         if !identify_by.is_empty()
             || answer.is_some()
             || options.needs_fourth_release()

@@ -3,6 +3,7 @@
 use super::auto::configured_name;
 use super::defaults;
 use super::model::{Link, Network};
+use crate::expression;
 use crate::host::{FixedBounds, Host, HostKey, KeyField};
 use crate::line::{IdentifyBy, has_pseudo_duid};
 use crate::options::Options;
@@ -85,7 +86,9 @@ impl Network {
     /// The oldest frontends that read this network correctly.
     #[must_use]
     pub fn frontend_level(&self) -> FrontendLevel {
-        if self
+        if self.needs_fifth_release() {
+            FrontendLevel::FIFTH
+        } else if self
             .links
             .iter()
             .any(|link| link.identify_by.is_some() || link.lookup.is_some())
@@ -103,6 +106,22 @@ impl Network {
         } else {
             FrontendLevel::FIRST
         }
+    }
+
+    fn needs_fifth_release(&self) -> bool {
+        let wire = &self.wire;
+        let link_names = wire.links.iter().flat_map(|link| &link.names);
+        let rules = link_names.chain(&wire.names).map(|names| &names.rule);
+        let lines = wire.links.iter().map(|link| &link.identify_by);
+        let tests = wire.classes.iter().map(|class| &class.test);
+        let mut expressions = rules.chain(lines).chain(tests);
+
+        expressions.any(|text| expression::needs_fifth_release(text))
+            || self.option_scopes().any(Options::needs_fifth_release)
+            || self
+                .hosts
+                .iter()
+                .any(|host| host.frontend_level() == FrontendLevel::FIFTH)
     }
 
     fn needs_third_release(&self) -> bool {

@@ -6,6 +6,7 @@ use super::dictionary::Dictionary;
 use super::encode::encode;
 use super::grammar::Type;
 use super::scope::OptionValue;
+use super::url;
 use super::value::Value;
 use leasehold_proto::v1::{ComputedOption, OptionPath};
 
@@ -60,6 +61,10 @@ impl Dictionary {
     /// The option that an expression's result stands for. `None` if it is not a valid value.
     #[must_use]
     pub fn encode_computed(&self, option: &ComputedOption, result: &[u8]) -> Option<OptionValue> {
+        if url::is_invalid(option, result) {
+            return None;
+        }
+
         let path = option.path?;
         let ty = if option.raw {
             None

@@ -17,6 +17,7 @@ pub mod grammar;
 mod rules;
 mod scope;
 mod unset;
+mod url;
 mod value;
 
 #[cfg(test)]

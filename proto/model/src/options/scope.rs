@@ -1,6 +1,7 @@
 //! Encoded option values, set on the network, a link, a pool, a class or a host, and their inheritance (OP-05).
 
 use super::catalogue::{VENDOR_OPTS, enterprise_of};
+use crate::expression;
 use leasehold_proto::v1::{self, OptionPath};
 use std::borrow::Cow;
 
@@ -50,6 +51,13 @@ impl Options {
                 .values
                 .iter()
                 .any(|value| !value.forced && !super::is_requestable(value.code))
+    }
+
+    /// Whether release 0.4.0 would refuse one of these options.
+    pub(crate) fn needs_fifth_release(&self) -> bool {
+        self.computed
+            .iter()
+            .any(|option| expression::needs_fifth_release(&option.expression))
     }
 
     pub const NONE: Self = Self {

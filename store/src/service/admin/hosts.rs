@@ -19,6 +19,9 @@ use super::scan::link_filter;
 use super::{AdminService, errors, lease_loss, lines, reservations};
 use crate::replica::{Replica, lock};
 
+/// Nodes with an older format cannot parse `urlencode()`, so they would refuse what the others apply.
+const FORMAT_URLENCODE: u32 = 6;
+
 /// Refuses a change that would lock out connected frontends. `needed` is called only if there are older ones.
 pub(super) fn require_frontend_level(
     replica: &Replica,
@@ -65,6 +68,19 @@ pub(super) fn require_format_5(replica: &Replica) -> Result<(), Status> {
     Err(Status::failed_precondition(
         "`identify_by`, `description`, lookups, computed options, `vendor_class` without `force`, `--sync` and \
          reserved prefixes without a link need release 0.4.0 on all store nodes: upgrade them first",
+    ))
+}
+
+/// Refuses expressions that older store nodes cannot parse. `needed` is called only if there may be such nodes.
+pub(super) fn require_known_functions(
+    replica: &Replica,
+    needed: impl FnOnce() -> FrontendLevel,
+) -> Result<(), Status> {
+    if replica.machine.format() >= FORMAT_URLENCODE || needed() < FrontendLevel::FIFTH {
+        return Ok(());
+    }
+    Err(Status::failed_precondition(
+        "`urlencode()` needs a release after 0.4.0 on all store nodes: upgrade them first",
     ))
 }
 
@@ -343,11 +359,13 @@ impl AdminService {
             {
                 require_format_5(&replica)?;
             }
-            require_frontend_level(&replica, || {
+            let level = || {
                 valid()
                     .map(|host| host.frontend_level())
                     .fold(FrontendLevel::SECOND, Ord::max)
-            })?;
+            };
+            require_known_functions(&replica, level)?;
+            require_frontend_level(&replica, level)?;
             names
                 .iter()
                 .map(|name| replica.machine.host_named(name).cloned())

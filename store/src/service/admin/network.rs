@@ -338,6 +338,7 @@ impl AdminService {
             machine.network().map_or(0, |n| n.version),
             checked.frontend_level(),
         );
+        super::hosts::require_known_functions(&replica, || level)?;
         super::hosts::require_frontend_level(&replica, || level)?;
         if level >= FrontendLevel::FOURTH
             || checked

@@ -139,3 +139,31 @@ fn merging_unset_and_signed_types_need_upgraded_frontends() {
         );
     }
 }
+
+#[test]
+fn urlencode_needs_new_frontends_wherever_it_is_used() {
+    let option = "options.boot_file_url = { expression = \"VALUE\" }";
+    let link = "[[link]]\nname = 'other'\nprefixes = ['2001:db8:77::/64']";
+    for table in [
+        "[options]\nboot_file_url = { expression = \"VALUE\" }",
+        "[names]\ndomain = 'example.org'\nrule = \"VALUE\"",
+        "[[class]]\nname = 'c'\ntest = \"VALUE == 'a'\"",
+        &format!("[[host]]\nname = 'h'\nduid = '00:03:00:01:52:54:00:00:00:01'\n{option}"),
+        &format!("{link}\n{option}"),
+        &format!("{link}\nidentify_by = \"VALUE\""),
+    ] {
+        let level = |value| {
+            let text = format!("{MINIMAL}\n{}", table.replace("VALUE", value));
+            read(&text).network.frontend_level()
+        };
+        assert_eq!(
+            level("'' + urlencode(duid)"),
+            FrontendLevel::FIFTH,
+            "{table}"
+        );
+        assert!(
+            level("'urlencode' + duid") < FrontendLevel::FIFTH,
+            "{table}"
+        );
+    }
+}

@@ -30,7 +30,7 @@ const PATTERN_SIZE: usize = 40;
 
 const KEYWORDS: &str = "option relay6 vendor vendor-class user-class duid fqdn pkt pkt6 member known unknown link pool match \
     substring split concat ifelse hexstring lcase ucase addrtotext int8totext int16totext int32totext uint8totext \
-    uint16totext uint32totext not";
+    uint16totext uint32totext urlencode not";
 
 enum Node {
     Test(Test),
@@ -69,6 +69,18 @@ impl ValueExpression {
         })
         .map(|(value, uses)| (Self(value), uses))
     }
+}
+
+/// Whether release 0.4.0 would fail to parse this valid expression.
+pub(crate) fn needs_fifth_release(text: &str) -> bool {
+    // Strings have no escapes, so every other piece is outside them.
+    let mut code = text.split('\'').step_by(2);
+    code.any(|piece| piece.contains("urlencode"))
+}
+
+/// The contents of a valid expression's strings.
+pub(crate) fn string_literals(text: &str) -> impl Iterator<Item = &str> {
+    text.split('\'').skip(1).step_by(2)
 }
 
 fn parse_all<T>(
@@ -355,6 +367,7 @@ impl Parser<'_> {
             }
             "lcase" => Function::Lowercase,
             "ucase" => Function::Uppercase,
+            "urlencode" => Function::UrlEncode,
             "addrtotext" => Function::AddressText,
             _ => {
                 let bits = word

@@ -5,6 +5,7 @@ mod document;
 mod grammar;
 mod round_trip;
 mod rules;
+mod urls;
 mod validation;
 mod vectors;
 
