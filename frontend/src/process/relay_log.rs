@@ -151,6 +151,7 @@ mod tests {
                     interface_index: 7,
                     relay,
                     reason,
+                    messages: 1,
                 },
                 "eth7",
             );

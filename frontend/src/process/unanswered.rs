@@ -11,6 +11,8 @@ use leasehold_proto::v1::{Warning, WarningCode};
 use super::relay_log;
 
 const RELAYS_SHOWN: usize = 5;
+/// A client that gets no response sends this many messages within seconds. Fewer may be a probe and its duplicate.
+const RELAY_MESSAGES_MIN: u32 = 3;
 /// Messages are counted over this period or, to avoid a gap after each, up to twice as long.
 const PERIOD: Duration = Duration::from_secs(60);
 /// A reason is reported if it accounts for this many messages, and for a tenth of all.
@@ -77,18 +79,8 @@ impl Unanswered {
             self.starts[1].clone_from(counters);
             self.period_ends = now + PERIOD;
         }
-        let mut texts = Vec::from_iter(relays.iter().take(RELAYS_SHOWN).map(relay_log::describe));
-        if relays.len() > RELAYS_SHOWN {
-            texts.push(
-                "more relays are ignored; look for `relay_unanswered` in the frontend's log"
-                    .to_owned(),
-            );
-        }
-        let mut problems = Vec::from_iter(
-            texts
-                .into_iter()
-                .map(|text| Warning::new(WarningCode::RelayIgnored, text)),
-        );
+
+        let mut problems = relay_problems(relays);
         let start = &self.starts[0];
         let all = counters.packets - start.packets;
         for (reasons, code, text) in REASONS {
@@ -102,6 +94,29 @@ impl Unanswered {
         }
         problems
     }
+}
+
+fn relay_problems(relays: &[IgnoredRelay]) -> Vec<Warning> {
+    let is_stray = |relay: &IgnoredRelay| relay.messages < RELAY_MESSAGES_MIN;
+    let mut relays = relays.to_vec();
+    relays.sort_by_key(is_stray);
+
+    let mut problems = Vec::new();
+    for relay in relays.iter().take(RELAYS_SHOWN) {
+        let code = if is_stray(relay) {
+            WarningCode::RelayStray
+        } else {
+            WarningCode::RelayIgnored
+        };
+        problems.push(Warning::new(code, relay_log::describe(relay)));
+    }
+
+    // Many strays need action too, because they can crowd a real relay out of the engine's list.
+    if relays.len() > RELAYS_SHOWN {
+        let text = "more relays are ignored; look for `relay_unanswered` in the frontend's log";
+        problems.push(Warning::new(WarningCode::RelayIgnored, text.to_owned()));
+    }
+    problems
 }
 
 #[cfg(test)]

@@ -65,11 +65,13 @@ impl Replica {
         for problem in process
             .coded_problems
             .iter()
-            .filter(|problem| !known.contains(problem))
+            .filter(|problem| known.iter().all(|old| old.text != problem.text))
         {
             if matches!(
                 problem.code(),
-                WarningCode::RelayIgnored | WarningCode::ClientsUnanswered
+                WarningCode::RelayIgnored
+                    | WarningCode::RelayStray
+                    | WarningCode::ClientsUnanswered
             ) {
                 self.record_event(frontend.as_str(), "clients unanswered", &problem.text, true);
             }

@@ -176,6 +176,9 @@ codes! {
     ClientsRefused("clients_refused", Info, Frontends, "reports of many refused clients"):
         "if this is not intended, run `leasehold trace --link-layer 52:54:00:12:34:56` with a client's MAC address to \
          see which rule refuses it";
+    RelayStray("relay_stray", Info, Frontends, "reports of stray relayed messages"):
+        "no client has kept retrying. If the relay is yours, make the change that the message names. Otherwise this \
+         clears after 15 minutes";
     RangesClosed("ranges_closed", Info, Ranges, "pools have closed ranges after a frontend crash"):
         "the ranges reopen automatically, and existing leases are unaffected";
 }
@@ -211,6 +214,7 @@ impl From<WarningCode> for Code {
             WarningCode::LookupAnswerInvalid => Self::LookupAnswerInvalid,
             WarningCode::LookupMisconfigured => Self::LookupMisconfigured,
             WarningCode::RelayIgnored => Self::RelayIgnored,
+            WarningCode::RelayStray => Self::RelayStray,
             WarningCode::ClientsUnanswered => Self::ClientsUnanswered,
             WarningCode::ClientsRefused => Self::ClientsRefused,
             WarningCode::Unspecified => Self::Other,

@@ -80,6 +80,8 @@ pub struct IgnoredRelay {
     pub interface_index: u32,
     pub relay: Ipv6Addr,
     pub reason: IgnoreReason,
+    /// How many of its messages were ignored.
+    pub messages: u32,
 }
 
 /// Tracks ignored relays, so that each is logged once and shown in the status.
@@ -123,6 +125,7 @@ impl IgnoredRelays {
         self.known.retain(|sighting| now < sighting.until);
         if let Some(sighting) = self.known.iter_mut().find(|sighting| sighting.key == key) {
             sighting.until = now + REPORTED_FOR;
+            sighting.relay.messages = sighting.relay.messages.saturating_add(1);
             return;
         }
         if self.known.len() >= REPORTED_MAX || self.unreported.len() >= REPORTED_MAX {
@@ -138,6 +141,7 @@ impl IgnoredRelays {
             interface_index: packet.interface_index,
             relay: packet.source,
             reason,
+            messages: 1,
         };
         self.known.push(Sighting {
             key,

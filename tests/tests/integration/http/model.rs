@@ -246,6 +246,22 @@ fn a_relay_without_a_link_is_reported(site: &mut Site, api: &Client) {
             check_contains(output(cluster, command), "link-address 2001:db8:77::1")
         });
     }
+
+    // One packet needs no action, but a client that keeps trying does.
+    let finding = |code: &str| {
+        let status = api.get("/v1/status").expect(200);
+        let findings = status["findings"].as_array().unwrap();
+        findings.iter().find(|found| found["code"] == code).cloned()
+    };
+    let stray = wait_until("the stray", TIMEOUT, || Ok(finding("relay_stray"))).unwrap();
+    assert_eq!(stray["severity"], "info");
+    assert_eq!(finding("relay_ignored"), None);
+    for _ in 0..2 {
+        solicit(site, "2001:db8:77::1");
+    }
+    let ignored = wait_until("the finding", TIMEOUT, || Ok(finding("relay_ignored"))).unwrap();
+    assert_eq!(ignored["severity"], "action");
+
     api.put(
         "/v1/links/vlan77",
         &json!({ "prefixes": ["2001:db8:77::/64"] }),
