@@ -18,13 +18,14 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use leasehold_common::exit::{ExitKind, Failure};
 use leasehold_common::output;
 use leasehold_config::parser::Checked;
 use leasehold_config::{lines, schema};
+use leasehold_store_hooks::{Lookup, Receiver};
 
 pub(crate) use any::AnyConfig;
 pub(crate) use frontend::FrontendFile;
@@ -42,10 +43,14 @@ pub(crate) struct ConfigCommand {
 enum ConfigAction {
     /// Validate a node file, admin profile or network file.
     ///
-    /// Prints the effective configuration, including defaults, or lists the errors in the file.
+    /// Prints the effective configuration, including defaults, or lists the errors in the file. The output
+    /// includes any passwords and URLs in the file.
     Check {
         /// File to validate, or `-` for standard input.
         file: PathBuf,
+        /// Print only problems, and fail unless a store node could load the file's hooks and lookups.
+        #[arg(long)]
+        for_reload: bool,
     },
     /// Print the network file's JSON Schema, for completion and help in editors.
     Schema,
@@ -53,10 +58,43 @@ enum ConfigAction {
 
 /// Runs `leasehold config`.
 pub(crate) fn run(command: &ConfigCommand) -> Result<(), Failure> {
-    let file = match &command.action {
-        ConfigAction::Check { file } => file,
-        ConfigAction::Schema => return output::print(format_args!("{:#}", schema())),
+    match &command.action {
+        ConfigAction::Check { file, for_reload } if *for_reload => check_for_reload(file),
+        ConfigAction::Check { file, .. } => print_effective(file),
+        ConfigAction::Schema => output::print(format_args!("{:#}", schema())),
+    }
+}
+
+/// The output goes to the system log, so it must not include the configuration.
+fn check_for_reload(file: &Path) -> Result<(), Failure> {
+    let refuse = |why: String| {
+        Failure::new(
+            ExitKind::Configuration,
+            format!("{}: {why}", file.display()),
+        )
     };
+    let checked =
+        AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;
+    let AnyConfig::Store(store) = &checked.config else {
+        return Err(refuse(
+            "only a store node's file can be reloaded; omit --for-reload".to_owned(),
+        ));
+    };
+
+    for hook in &store.process.hooks {
+        Receiver::open(hook).map_err(|error| refuse(error.to_string()))?;
+    }
+    for lookup in store.process.lookups.iter().flat_map(|all| &all.lookups) {
+        Lookup::open(lookup).map_err(|error| refuse(error.to_string()))?;
+    }
+
+    if !checked.warnings.is_empty() {
+        output::eprint(lines(&checked.warnings));
+    }
+    Ok(())
+}
+
+fn print_effective(file: &Path) -> Result<(), Failure> {
     let Checked {
         config, warnings, ..
     } = AnyConfig::check(file).map_err(|errors| Failure::new(ExitKind::Configuration, errors))?;

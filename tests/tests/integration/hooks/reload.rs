@@ -1,9 +1,11 @@
 //! Changing hooks and lookups without a restart, and nodes that lack them.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
 use leasehold_load::local::LocalCluster;
-use leasehold_tests::cluster::{NETWORK, lay_out};
+use leasehold_tests::cluster::{NETWORK, binary, lay_out};
 use nix::sys::signal::Signal;
 
 use super::delivery::{Endpoint, serve, wait_for_hook};
@@ -86,4 +88,51 @@ fn hooks_and_lookups_are_reloaded_and_a_leader_that_lacks_them_yields() {
         .unwrap();
     expect_finding(&mut cluster, "lookup crm is missing");
     assert_eq!(cluster.pids(), pids);
+}
+
+#[test]
+fn the_unit_checks_a_reload_without_logging_secrets() {
+    let (cluster, dir) = lay_out(1, &[]);
+    let file = cluster.layout().config_file("store-1");
+    let node = fs::read_to_string(&file).unwrap();
+    let secret = dir.path().join("secret");
+    fs::write(&secret, format!("whsec_{}=", "A".repeat(43))).unwrap();
+    fs::set_permissions(&secret, fs::Permissions::from_mode(0o600)).unwrap();
+
+    let unit = include_str!("../../../../deploy/systemd/leasehold-store.service");
+    let (_, command) = unit.split_once("ExecReload=/usr/bin/leasehold ").unwrap();
+    let (arguments, _) = command.split_once(" /etc/").unwrap();
+    let passes = |table: &str, secret_file: &str| {
+        let text = format!("{node}\n{table}\nname = 'a'\nsecret_file = '{secret_file}'");
+        fs::write(&file, text).unwrap();
+        let output = Command::new(binary())
+            .args(arguments.split(' '))
+            .arg(&file)
+            .output()
+            .unwrap();
+        let logged = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!logged.contains("hush"), "{logged}");
+        output.status.success()
+    };
+
+    for table in [
+        "[[hook]]\nurl = 'http://[::1]/hush'",
+        "[[hook]]\nradius = ['::1']",
+        "[[lookup]]\nurl = 'http://[::1]/?token=hush'",
+        "[[lookup]]\nradius = ['::1']\nattributes.User-Password = 'hush'",
+    ] {
+        assert!(passes(table, "secret"), "{table}");
+        assert!(!passes(table, "missing"), "{table}");
+    }
+
+    for table in [
+        "[[hook]]\nurl = 'http://me:hush@[::1]/'",
+        "[[hook]]\nurl = 'htp://[::1]/ hush'",
+        "[[hook]]\nurl = ['http://[::1]/hush']",
+        "[[hook]]\nurl = 'http://[::1]/hush'\nurl = 'http://[::1]/hush'",
+        "[[lookup]]\nradius = ['::1']\nattributes.User-Password = hush",
+        "[[lookup]]\nradius = ['::1']\nattributes.User-Pasword = 'hush'",
+    ] {
+        assert!(!passes(table, "secret"), "{table}");
+    }
 }
