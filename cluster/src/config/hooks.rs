@@ -126,7 +126,7 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
         table,
         &[
             &["url", "secret_file", "ca"],
-            &["program", "read", "write", "kea"],
+            &["program", "read", "write", "kea", "one_lease_per_call"],
             &radius_keys,
         ],
     );
@@ -137,6 +137,7 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
     let command = values(table.list("program", non_empty));
     let [read, write] = ["read", "write"].map(|key| values(table.list(key, path)));
     let kea = table.bool("kea").is_some_and(|it| it.value);
+    let one_lease_per_call = table.bool("one_lease_per_call").is_some_and(|it| it.value);
     let Some((program, args)) = command.split_first() else {
         return webhook.or(radius);
     };
@@ -147,6 +148,7 @@ fn read_target(table: &mut Table<'_>, source: &Source) -> Option<Target> {
         read,
         write,
         kea,
+        one_lease_per_call,
         protected: Vec::new(),
     }))
 }
@@ -236,6 +238,7 @@ enum TargetText<'c> {
         read: &'c [PathBuf],
         write: &'c [PathBuf],
         kea: bool,
+        one_lease_per_call: Option<bool>,
     },
     Radius(RadiusText<'c>),
 }
@@ -259,6 +262,7 @@ impl<'c> HookText<'c> {
                 read,
                 write,
                 kea,
+                one_lease_per_call,
                 ..
             }) => {
                 let program = [path.as_path()]
@@ -270,6 +274,8 @@ impl<'c> HookText<'c> {
                     read,
                     write,
                     kea: *kea,
+                    one_lease_per_call: (*kea || *one_lease_per_call)
+                        .then_some(*one_lease_per_call),
                 }
             }
         };

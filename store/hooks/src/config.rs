@@ -29,10 +29,16 @@ pub struct HookConfig {
 }
 
 impl HookConfig {
-    /// Whether this is a script written for Kea, which gets the leases of one Reply together.
+    /// Whether this is a script written for Kea.
     #[must_use]
     pub fn is_kea(&self) -> bool {
         matches!(&self.target, Target::Program(program) if program.kea)
+    }
+
+    /// Whether the leases of one Reply are delivered together.
+    #[must_use]
+    pub fn groups_events(&self) -> bool {
+        matches!(&self.target, Target::Program(program) if program.kea && !program.one_lease_per_call)
     }
 }
 
@@ -79,6 +85,8 @@ pub struct ProgramConfig {
     pub write: Vec<PathBuf>,
     /// Calls the program as Kea's `run_script` hook does.
     pub kea: bool,
+    /// With `kea`, reports each lease as if it had its own Reply.
+    pub one_lease_per_call: bool,
     /// The node's keys and data. The program does not run if an allowed path overlaps one of these.
     pub protected: Vec<PathBuf>,
 }

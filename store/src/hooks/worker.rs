@@ -201,7 +201,7 @@ pub(super) async fn run(
 ) {
     let settings = settings(config);
     let worker = Worker {
-        groups_events: config.is_kea(),
+        groups_events: config.groups_events(),
         ..register(outbox, &settings).await
     };
     let format = || lock(outbox.node.replica()).machine.format();

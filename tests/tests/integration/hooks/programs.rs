@@ -9,6 +9,7 @@ use leasehold_tests::cluster::{LINK_ADDRESS, NETWORK, TIMEOUT, binary, lay_out, 
 use leasehold_tests::dhcp::{Level, Message, Relay, cidr, code, kind};
 use serde_json::Value;
 
+use super::delivery::{serve, wait_for_hook};
 use crate::site::{admin_json, append_config, check_contains, until};
 
 const RECORD: &str = r#"cat > "$LEASEHOLD_TYPE.json"; env > env; mv env "$LEASEHOLD_TYPE.$2""#;
@@ -163,6 +164,43 @@ fn programs_get_hostile_text_as_data_and_cannot_read_the_store() {
     until(&mut cluster, "the end of the program's child", |_| {
         fs::read_to_string(&stat).map_or(Ok(()), |stat| check_contains(stat, ") Z "))
     });
+}
+
+#[test]
+#[ignore = "suite: system"]
+fn a_kea_script_can_get_one_lease_per_call() {
+    let (mut cluster, dir) = lay_out(1, &["fe-a"]);
+    let script = "echo $LEASES6_SIZE $LEASES6_AT0_TYPE >> $0";
+    for (name, setting) in [("together", ""), ("apart", "one_lease_per_call = true")] {
+        let out = dir.path().join(name);
+        fs::write(&out, "").unwrap();
+        let hook = format!(
+            "[[hook]]\nname = '{name}'\nprogram = ['/bin/sh', '-c', '{script}', {out:?}]\n\
+             write = [{out:?}]\nkea = true\ntimeout = '60s'\n{setting}"
+        );
+        append_config(&cluster, "store-1", &hook);
+    }
+    serve(&mut cluster);
+    for name in ["together", "apart"] {
+        wait_for_hook(&mut cluster, name, |_| true);
+    }
+
+    let solicit = Message::new(kind::SOLICIT, 1)
+        .option(14, [])
+        .na(1, &[])
+        .pd(2, &[]);
+    exchange(&mut cluster, &Level::on(&LINK_ADDRESS.to_string()), solicit);
+
+    for (name, expected) in [
+        ("together", &["2 IA_NA"][..]),
+        ("apart", &["1 IA_NA", "1 IA_PD"]),
+    ] {
+        wait_for_hook(&mut cluster, name, |hook| hook["delivered"] == 2);
+        let calls = fs::read_to_string(dir.path().join(name)).unwrap();
+        let mut calls = Vec::from_iter(calls.lines());
+        calls.sort_unstable();
+        assert_eq!(calls, expected);
+    }
 }
 
 #[test]
