@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
 use leasehold_load::local::free_address;
-use leasehold_tests::cluster::KillOnDrop;
+use leasehold_tests::cluster::{KillOnDrop, wrap_processes};
 use leasehold_tests::debian;
 use serde_json::json;
 
@@ -51,6 +51,24 @@ fn conditions_and_downloads_survive_what_proxies_do() {
         }
     }
     // The client speaks HTTP/1.0, in which only the length reveals an interrupted download.
+    for path in ["/v1/hosts.csv", "/v1/leases.csv", "/v1/backup"] {
+        let download = api.get(path);
+        assert_eq!(
+            (download.status, download.header("content-length")),
+            (200, Some(&*download.body.len().to_string()))
+        );
+    }
+}
+
+#[test]
+fn downloads_need_no_temporary_directory() {
+    let mut site = Site::start_with(1, |_| {});
+    let api = site.client("admin");
+    site.cluster.kill("store-1").unwrap();
+    wrap_processes(&mut site.cluster, "env TMPDIR=/nonexistent");
+    site.cluster.start("store-1").unwrap();
+    site.cluster.wait_serving(&["fe-a"]).unwrap();
+
     for path in ["/v1/hosts.csv", "/v1/leases.csv", "/v1/backup"] {
         let download = api.get(path);
         assert_eq!(
