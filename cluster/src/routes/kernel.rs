@@ -206,12 +206,24 @@ impl Kernel {
         self.install(desired).await
     }
 
-    async fn install(&self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
-        let installed = list(&format!(
+    async fn installed(&self) -> Result<BTreeMap<Prefix, KernelRoute>, String> {
+        list(&format!(
             "table {} proto {} metric {METRIC}",
             self.table, self.protocol
         ))
-        .await?;
+        .await
+    }
+
+    /// The interface of each installed route.
+    pub(super) async fn interfaces(&self) -> Result<Vec<(Prefix, String)>, String> {
+        let routes = self.installed().await?.into_iter();
+        Ok(routes
+            .filter_map(|(prefix, route)| Some((prefix, route.dev?)))
+            .collect())
+    }
+
+    async fn install(&self, desired: &BTreeMap<Prefix, Hop>) -> Result<(), String> {
+        let installed = self.installed().await?;
         let is_installed = |prefix, hop: &Hop| {
             installed.get(prefix).is_some_and(|route| {
                 route.gateway == Some(hop.via)

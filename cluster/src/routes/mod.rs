@@ -8,6 +8,7 @@ mod kernel;
 mod lines;
 mod subscribers;
 mod table;
+mod uptime;
 
 #[cfg(test)]
 mod tests;
@@ -33,6 +34,7 @@ use kernel::Kernel;
 use lines::lines;
 use subscribers::{Subscribers, system_device};
 use table::{Attached, RouteTable, Router};
+use uptime::ipv6_uptime;
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Interval between successful reconciliations of the kernel's routes, unless they are slow.
@@ -121,7 +123,7 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
         .interface
         .iter()
         .filter(|argument| !has_wildcard(argument));
-    let router = Router {
+    let mut router = Router {
         interfaces: exact
             .map(|(link, name)| (link.clone(), name.as_str().to_owned()))
             .collect(),
@@ -137,6 +139,16 @@ pub(crate) fn run(command: &RoutesCommand) -> Result<(), Failure> {
         let feed = access
             .feed()
             .map_err(|error| Failure::new(ExitKind::Configuration, error))?;
+
+        if let Some(kernel) = &kernel
+            && command.interface.iter().any(has_wildcard)
+        {
+            // If this fails, so does the first reconciliation, which reports it.
+            for (prefix, name) in kernel.interfaces().await.unwrap_or_default() {
+                router.subscribers.inherit(prefix, &name, system_device);
+            }
+        }
+
         let table = RouteTable::new(router, command.aggregate);
         Follower {
             command,
@@ -224,6 +236,7 @@ impl<'c> Follower<'c> {
                         is_snapshot,
                         unix_ms,
                         system_device,
+                        |device| ipv6_uptime(device.index).ok(),
                     ));
                     self.report_unplaced(&leases);
                     self.set_problem(0, None);

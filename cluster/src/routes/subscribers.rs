@@ -4,6 +4,7 @@
 //! session, which must not get the traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use leasehold_frontend_core::engine::Interface;
 use leasehold_proto::convert;
@@ -15,6 +16,9 @@ use super::attached::{Attachment, has_wildcard};
 
 /// A lease that changes within this time after its client was heard shows that the client is on the interface now.
 const RECENT_SECS: u32 = 10;
+/// The store's clock and this machine's may disagree about a duration by this much, plus one part in `DRIFT_DIVISOR`.
+const CLOCK_TOLERANCE: Duration = Duration::from_millis(500);
+const DRIFT_DIVISOR: u32 = 5000;
 
 /// One incarnation of an interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +44,7 @@ struct Heard {
     lease: HeldLease,
     /// When the client was last heard, in Unix milliseconds.
     at_ms: u64,
-    /// What the interface was then.
+    /// What the interface was then, or `None` if that one was already gone when the lease arrived.
     device: Option<Device>,
 }
 
@@ -55,6 +59,15 @@ pub(super) struct Subscribers {
     patterns: Vec<Attachment>,
     by_interface: BTreeMap<String, Subscriber>,
     interfaces: BTreeMap<Prefix, String>,
+    /// The devices that an earlier run routed to. A route disappears with its device, so these sessions have lasted.
+    inherited: BTreeMap<Prefix, Device>,
+}
+
+/// Whether a client was last heard before its interface came up, and so in an earlier session. `silent_secs` errs on the
+/// short side.
+fn predates(lease: &HeldLease, uptime: Duration) -> bool {
+    Duration::from_secs(lease.silent_secs.into())
+        > uptime + uptime / DRIFT_DIVISOR + CLOCK_TOLERANCE
 }
 
 fn prefix_of(lease: &HeldLease) -> Option<Prefix> {
@@ -71,6 +84,23 @@ impl Subscribers {
         Self {
             patterns,
             ..Self::default()
+        }
+    }
+
+    /// Notes a route that was in the kernel at startup.
+    pub(super) fn inherit(
+        &mut self,
+        prefix: Prefix,
+        name: &str,
+        device_of: impl Fn(&str) -> Option<Device>,
+    ) {
+        if self
+            .patterns
+            .iter()
+            .any(|(_, pattern)| pattern.matches(name))
+            && let Some(device) = device_of(name)
+        {
+            self.inherited.insert(prefix, device);
         }
     }
 
@@ -120,6 +150,7 @@ impl Subscribers {
         is_snapshot: bool,
         unix_ms: u64,
         device_of: impl Fn(&str) -> Option<Device>,
+        uptime_of: impl Fn(Device) -> Option<Duration>,
     ) -> Vec<HeldLease> {
         let changed: BTreeSet<Prefix> = leases.iter().filter_map(prefix_of).collect();
         let mut touched = BTreeSet::new();
@@ -156,10 +187,17 @@ impl Subscribers {
                 }
                 _ => {
                     let at_ms = unix_ms.saturating_sub(u64::from(lease.silent_secs) * 1000);
+                    let is_later_session = |device: Device| {
+                        device.is_point_to_point
+                            && self.inherited.get(&prefix) != Some(&device)
+                            && uptime_of(device).is_some_and(|uptime| predates(lease, uptime))
+                    };
                     Heard {
                         lease: lease.clone(),
                         at_ms,
-                        device: subscriber.device,
+                        device: subscriber
+                            .device
+                            .filter(|device| !is_later_session(*device)),
                     }
                 }
             };
@@ -167,6 +205,8 @@ impl Subscribers {
             self.interfaces.insert(prefix, name.to_owned());
             touched.insert(name.to_owned());
         }
+        self.inherited.clear();
+
         let mut others = Vec::new();
         for name in touched {
             let Some(subscriber) = self.by_interface.get(&name) else {

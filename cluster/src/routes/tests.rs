@@ -151,6 +151,9 @@ fn prefixes_behind_one_relay_aggregate_to_one_route() {
     );
 }
 
+/// The age of every interface of an `AccessRouter`.
+const UPTIME_SECS: u32 = 600;
+
 /// A router with an interface for each subscriber, and the device behind each name.
 struct AccessRouter {
     table: RouteTable,
@@ -203,6 +206,7 @@ impl AccessRouter {
             false,
             self.unix_ms,
             device_of,
+            |_| Some(std::time::Duration::from_secs(UPTIME_SECS.into())),
         ));
         self.table.apply(&leases, false);
     }
@@ -257,5 +261,37 @@ fn the_next_session_with_the_same_name_does_not_get_the_traffic() {
         assert_eq!(router.routes(), [(2, "ppp0")]);
         router.dial(3, "ppp0");
         assert_eq!(router.routes().len(), if is_point_to_point { 1 } else { 2 });
+    }
+}
+
+#[test]
+fn a_lease_from_before_a_session_is_not_routed_to_it() {
+    for (silent_secs, is_point_to_point, is_in_kernel, is_routed) in [
+        (UPTIME_SECS, true, false, true),
+        (UPTIME_SECS + 1, true, false, false),
+        (UPTIME_SECS + 1, true, true, true),
+        (UPTIME_SECS + 1, false, false, true),
+    ] {
+        let mut router = AccessRouter::new();
+        router.set_device("ppp0", Some(1), is_point_to_point);
+        let old = HeldLease {
+            server_interface: "ppp0".into(),
+            silent_secs,
+            ..lease(1, "")
+        };
+        if is_in_kernel {
+            let prefix = leasehold_proto::convert::prefix(old.prefix.as_ref().unwrap()).unwrap();
+            let subscribers = &mut router.table.router.subscribers;
+            subscribers.inherit(prefix, "ppp0", |name| router.devices.get(name).copied());
+        }
+
+        // The second time stands for a later snapshot.
+        for _ in 0..2 {
+            router.hear(old.clone());
+            assert_eq!(router.routes().len(), usize::from(is_routed));
+        }
+
+        router.dial(1, "ppp0");
+        assert_eq!(router.routes(), [(1, "ppp0")]);
     }
 }

@@ -8,6 +8,7 @@ mod name_conflicts;
 mod names;
 mod restored_names;
 mod routes;
+mod session_routes;
 
 use std::ffi::OsString;
 use std::fs;

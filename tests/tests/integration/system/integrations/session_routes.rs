@@ -1,0 +1,89 @@
+//! Routes through point-to-point interfaces whose names pass from one subscriber to the next.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use leasehold_tests::cluster::binary;
+use leasehold_tests::dhcp::{Level, Message, Relay, kind};
+use leasehold_tests::interop::ExtraConfig;
+use leasehold_tests::netns::{Lab, Node, Side, in_lab, wait_until};
+
+use super::{TIMEOUT, cluster, expand_lab_dir, machine};
+
+/// Longer than the uncertainty about when a client was heard.
+const SESSION_LENGTH: Duration = Duration::from_secs(5);
+
+fn start_session(lab: &Lab, router: Node, number: u8) -> Result<()> {
+    let name = format!("ppp{number}");
+    lab.configure(
+        router,
+        &format!(
+            "tuntap add {name} mode tun; link set {name} up; address add fe80::ff:1/64 dev {name}"
+        ),
+    )
+}
+
+fn obtain_prefix(lab: &Lab, relay: &Relay, number: u8) -> Result<()> {
+    let level =
+        Level::new(lab.relay_link_address(), number.into()).option(18, format!("ppp{number}"));
+    let mut server = Vec::new();
+    for kind in [kind::SOLICIT, kind::REQUEST] {
+        let message = Message::new(kind, u32::from_be_bytes([0, 0, number, kind]))
+            .identifiers(&[0, 3, 0, 1, 2, 0, 0, 0, 0, number], &server)
+            .pd(1, &[]);
+        let response = wait_until("a prefix", TIMEOUT, || {
+            let response = relay.exchange(&level, &message)?;
+            Ok(response.filter(|response| !response.assigned().is_empty()))
+        })?;
+        server = response.server_id().unwrap().to_vec();
+    }
+    Ok(())
+}
+
+/// Runs `leasehold routes` once, and returns the interfaces that then have routes.
+fn install_routes(lab: &Lab, router: Node) -> Result<Vec<String>> {
+    let mut command = vec![binary().display().to_string()];
+    let arguments = "routes --once --kernel --interface ppp*=far -c $LAB/leasehold/admin.toml";
+    command.extend(arguments.split(' ').map(|word| expand_lab_dir(lab, word)));
+    lab.run(router, &command)?;
+
+    let routes = lab.run(router, &["ip", "-6", "route", "show", "proto", "200"])?;
+    let names = routes.split(' ').filter(|word| word.starts_with("ppp"));
+    let mut names = Vec::from_iter(names.map(str::to_owned));
+    names.sort();
+    Ok(names)
+}
+
+#[test]
+#[ignore = "suite: system"]
+fn a_restart_does_not_route_a_prefix_to_the_next_session() -> Result<()> {
+    in_lab("session routes", |lab| {
+        let _cluster = cluster(lab, ExtraConfig::default())?;
+        let router = machine(lab)?;
+        let relay = Relay::in_lab(lab, "2001:db8:1::9".parse()?, &[Side::A, Side::B])?;
+        for number in 0..4 {
+            start_session(lab, router, number)?;
+            obtain_prefix(lab, &relay, number)?;
+        }
+        wait_until("all routes", TIMEOUT, || {
+            Ok((install_routes(lab, router)?.len() == 4).then_some(()))
+        })?;
+        std::thread::sleep(SESSION_LENGTH);
+
+        // ppp0 and ppp1 pass to subscribers without leases. The second does not use IPv6.
+        lab.configure(router, "link del ppp0; link del ppp1")?;
+        start_session(lab, router, 0)?;
+        lab.configure(router, "tuntap add ppp1 mode tun; link set ppp1 up")?;
+
+        // The other sessions last. One has only its age to show that, and the other only its route.
+        lab.configure(router, "-6 route flush dev ppp2 proto 200")?;
+        lab.configure(
+            router,
+            "address add fe80::ff:2/64 dev ppp3; address del fe80::ff:1/64 dev ppp3",
+        )?;
+
+        let routed = install_routes(lab, router)?;
+        ensure!(routed == ["ppp2", "ppp3"], "{routed:?}");
+        Ok(())
+    })
+}
