@@ -11,7 +11,7 @@ use crate::line::IdentifyBy;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity<'a> {
     pub duid: &'a [u8],
-    /// `None` if it is unknown, as for an imported lease.
+    /// `None` if it is unknown, as for a lease that was imported without it.
     pub relay: Option<RelayData<'a>>,
 }
 
@@ -78,7 +78,7 @@ mod tests {
         let relay = RelayData {
             peer_address: Ipv6Addr::from([peer; 16]),
             relay_chain: &relay_chain,
-            relay_source: None,
+            relay_source: Some((Ipv6Addr::LOCALHOST, 547)),
         };
         v1::HostQuery {
             duid: vec![0, 4, duid],

@@ -141,10 +141,15 @@ impl IdentifyBy {
     /// The line of a lease with this relay data, if it has any, and this DUID.
     #[must_use]
     pub fn line_of_lease(&self, relay: Option<RelayData<'_>>, duid: &[u8]) -> Option<Line> {
-        match relay {
-            Some(relay) => self.line(relay, duid),
-            None => Line::of_pseudo_duid(duid).or_else(|| self.line(RelayData::NONE, duid)),
+        if let Some(relay) = relay
+            && (relay.relay_source.is_some() || relay.relay_chain.is_empty())
+        {
+            return self.line(relay, duid);
         }
+
+        // An imported chain lacks the relay's address, without which an Interface-Id names no line.
+        let usable = relay.filter(|_| !self.is_per_relay());
+        Line::of_pseudo_duid(duid).or_else(|| self.line(usable.unwrap_or(RelayData::NONE), duid))
     }
 
     /// The line of a client. `None` if its message lacks the identifier.
@@ -251,7 +256,8 @@ pub fn port_of(relay_chain: &[u8]) -> Vec<u8> {
 }
 
 /// The levels of a stored relay chain, from the server towards the client.
-pub(crate) fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
+#[must_use]
+pub fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
     let mut levels = SmallVec::new();
     while let Some(([_type, _hop_count], rest)) = chain.split_first_chunk()
         && let Some((link_address, rest)) = rest.split_first_chunk()

@@ -31,6 +31,10 @@ pub(in crate::import) struct Lease {
     pub(in crate::import) duid: Vec<u8>,
     /// Empty if it is not known.
     pub(in crate::import) hardware_address: Vec<u8>,
+    pub(in crate::import) relay: Option<Box<v1::RelayData>>,
+    pub(in crate::import) has_unreadable_relay: bool,
+    /// Kea's subnet, after which `import kea` names the link.
+    pub(in crate::import) subnet_id: Option<u32>,
     pub(in crate::import) iaid: u32,
     pub(in crate::import) preferred_secs: u32,
     pub(in crate::import) valid_secs: u32,
@@ -134,6 +138,11 @@ impl Lease {
                 self.duid.iter().copied().take(131).collect()
             },
             hardware_address: self.hardware_address.clone(),
+            relay: self.relay.as_deref().cloned(),
+            link: self
+                .subnet_id
+                .map(|id| format!("subnet-{id}"))
+                .unwrap_or_default(),
             iaid: self.iaid,
             preferred_lifetime_secs: self.preferred_secs,
             valid_lifetime_secs: self.valid_secs,

@@ -120,6 +120,9 @@ pub(crate) const FORMAT_LATE_KEYS: u32 = 6;
 /// Since this format, importing a prefix does not end its client's fixed lease of another length.
 pub(crate) const FORMAT_IMPORT_KEEPS_FIXED: u32 = 6;
 
+/// Since this format, an import keeps relay data, and leases outside the pools on links with a lookup.
+pub(crate) const FORMAT_IMPORT_SUBSCRIBERS: u32 = 6;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

@@ -125,6 +125,9 @@ fn lease(ia: &Statement, entry: &Statement, is_big_endian: bool) -> Option<Lease
         kind,
         duid: duid.to_vec(),
         hardware_address: Vec::new(),
+        relay: None,
+        has_unreadable_relay: false,
+        subnet_id: None,
         iaid: if is_big_endian {
             u32::from_be_bytes(*iaid)
         } else {

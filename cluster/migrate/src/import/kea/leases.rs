@@ -9,13 +9,14 @@ use leasehold_proto::types::{IaKind, Prefix};
 use super::database::{Database, Dialect};
 use super::json;
 use super::node::server_of;
+use super::relay_info;
 use crate::import::lease_set::{Lease, LeaseSet, State, read_text};
 use crate::import::values;
 
 const DATA_DIR: &str = "/var/lib/kea";
 const SERVER_ID: &str = "kea-dhcp6-serverid";
-/// The columns to read. Kea 1.0 files do not have the last two.
-const COLUMNS: [&str; 10] = [
+/// The columns to read.
+const COLUMNS: [&str; 12] = [
     "address",
     "duid",
     "valid_lifetime",
@@ -26,7 +27,11 @@ const COLUMNS: [&str; 10] = [
     "prefix_len",
     "state",
     "hwaddr",
+    "subnet_id",
+    "user_context",
 ];
+/// How many of the columns a file must have. Older versions of Kea lack some of the others.
+const REQUIRED_LEN: usize = 8;
 /// How many lines and columns are searched for the header.
 const SEARCHED_MAX: usize = 100;
 
@@ -155,7 +160,7 @@ impl<'t> Header<'t> {
     }
 
     fn missing(&self) -> impl Iterator<Item = &'static str> {
-        (0..COLUMNS.len() - 2)
+        (0..REQUIRED_LEN)
             .filter(|at| self.indexes[*at].is_none())
             .map(|at| COLUMNS[at])
     }
@@ -205,15 +210,17 @@ fn load_database(database: &Database<'_>, set: &mut LeaseSet) -> Result<(), Stri
         "floor(extract(epoch FROM expire))::bigint"
     };
     let rows = database.query(&format!(
-        "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state, {} FROM lease6", sql.address("lease6"), sql.hex("duid"), sql.hex("hwaddr")
+        "SELECT {}, {}, valid_lifetime, {expire}, pref_lifetime, lease_type, iaid, prefix_len, state, {}, subnet_id, {} FROM lease6", sql.address("lease6"), sql.hex("duid"), sql.hex("hwaddr"), sql.hex_of_text("user_context")
     ))?;
     set.start_source(format!("{}, row", database.name()));
     for (number, row) in (1..).zip(rows.lines()) {
         let mut cells = row.split('\t');
-        set.add(
-            number,
-            parse_lease(COLUMNS.map(|_| cells.next().unwrap_or_default())),
-        );
+        let mut cells = COLUMNS.map(|_| cells.next().unwrap_or_default());
+
+        let context = values::parse_binary(cells[11]).unwrap_or_default();
+        let context = String::from_utf8_lossy(&context);
+        cells[11] = &context;
+        set.add(number, parse_lease(cells));
     }
     Ok(())
 }
@@ -257,7 +264,17 @@ fn parse_lease(cells: [&str; COLUMNS.len()]) -> Result<Lease, String> {
         (0..=2, _) => return Err(invalid(8)),
         _ => return Err(invalid(5)),
     };
+
+    let is_relayed = state == State::Active && relay_info::is_present(cells[11]);
+    let relay = if is_relayed {
+        relay_info::parse(cells[11])
+    } else {
+        None
+    };
     Ok(Lease {
+        has_unreadable_relay: is_relayed && relay.is_none(),
+        relay: relay.map(Box::new),
+        subnet_id: unsigned(10).ok(),
         prefix: Prefix::new(address.to_bits(), length).map_err(|_| invalid(7))?,
         kind,
         duid: values::parse_binary(cells[1]).ok_or_else(|| invalid(1))?,

@@ -23,6 +23,7 @@ mod node;
 mod options;
 mod pools;
 mod radius;
+mod relay_info;
 mod selection;
 mod stored_hosts;
 mod subnet;

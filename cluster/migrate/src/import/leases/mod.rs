@@ -26,6 +26,8 @@ use super::{dhcpd, kea};
 
 /// Maximum number of refused leases printed per reason in text output.
 const PER_REASON_MAX: usize = 10;
+/// The relay data in one request, in bytes. The rest of the store's limit of 1 MiB is enough for all other fields.
+const RELAY_BYTES_MAX: usize = 700 << 10;
 
 #[derive(Args, Debug)]
 pub(super) struct Arguments {
@@ -98,12 +100,29 @@ pub(super) fn run(arguments: &Arguments) -> Result<(), Failure> {
             "warning: no leases found; check that you copied all of the old server's lease files",
         );
     }
+    warn_of_unreadable_relays(&set);
+
     let summary = runtime()?.block_on(send(arguments, &access, &set))?;
     output::print(arguments.output.render(&summary, Summary::text)?)?;
     if summary.refused.is_empty() {
         Ok(())
     } else {
         Err(Failure::new(ExitKind::Configuration, summary.refusals()))
+    }
+}
+
+fn warn_of_unreadable_relays(set: &LeaseSet) {
+    let mut unreadable = set
+        .leases
+        .values()
+        .filter(|(_, lease)| lease.has_unreadable_relay);
+    if let Some(((source, line), _)) = unreadable.next() {
+        output::eprint(format_args!(
+            "warning: {}:{line}: the relay data in `user_context` is malformed or too long (affected leases: {}); \
+             leasequery cannot return it until the clients renew",
+            set.sources[*source],
+            1 + unreadable.count()
+        ));
     }
 }
 
@@ -158,11 +177,17 @@ async fn send(
     loop {
         let now = jiff::Timestamp::now().as_second();
         let (mut leases, mut origins) = (Vec::new(), Vec::new());
+        let mut relay_bytes = 0;
         while leases.len() < HOSTS_PER_COMMAND
+            && relay_bytes < RELAY_BYTES_MAX
             && let Some(origin @ (_, lease)) = all.next()
         {
             match lease.to_wire(now) {
                 Some(lease) => {
+                    relay_bytes += lease
+                        .relay
+                        .as_ref()
+                        .map_or(0, |relay| relay.relay_chain.len());
                     leases.push(lease);
                     origins.push(origin);
                 }
@@ -202,7 +227,7 @@ async fn send(
                 }
             }
         }
-        if origins.len() < HOSTS_PER_COMMAND {
+        if origins.len() < HOSTS_PER_COMMAND && relay_bytes < RELAY_BYTES_MAX {
             summary.refused_count = summary.refused.len() + set.error_count - set.errors.len();
             return Ok(summary);
         }

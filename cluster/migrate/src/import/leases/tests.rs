@@ -211,3 +211,47 @@ fn huge_list_in_a_kea_configuration_is_refused() {
             .contains(":1: the list or object exceeds")
     );
 }
+
+fn read_with_context(context: &str) -> Lease {
+    let text = format!(
+        "{HEADER}::1,00:03:01,900,1600,4,300,0,7,128,0,0,,,0,{},,\n",
+        context.replace(',', "&#x2c")
+    );
+    let mut set = read(&[("l.csv", text.as_bytes())]).unwrap();
+    set.leases.remove(&1).unwrap().1
+}
+
+#[test]
+fn relay_data_becomes_a_chain_of_relay_forwards() {
+    let context = r#"{ "own": "", "ISC": { "relay-info": [ { "hop": 1, "link": "::1", "peer": "::2" }, { "hop": 0, "link": "::", "peer": "::3", "options": "0x00120001AB" } ] } }"#;
+    let chain = format!(
+        "0c01{:032x}{:032x}000900270c00{:032x}{:032x}00120001ab",
+        1, 2, 0, 3
+    );
+
+    let of_kea_2 = context.replace("relay-info", "relays");
+    let quoted = format!("\"{}\"", context.replace('"', "\"\""));
+    for context in [context, &of_kea_2, &quoted] {
+        let sent = read_with_context(context).to_wire(1000).unwrap();
+        let relay = sent.relay.unwrap();
+        assert_eq!(hex(&relay.relay_chain), chain);
+        assert_eq!(relay.peer_address, 3u128.to_be_bytes());
+        assert_eq!(sent.link, "subnet-4");
+    }
+}
+
+#[test]
+fn a_lease_is_kept_if_its_relay_data_is_unusable() {
+    for options in ["0x00120009AB", "0x00", "zz", "\"", &"00120000".repeat(600)] {
+        let lease = read_with_context(&format!(
+            r#"{{ "ISC": {{ "relay-info": [ {{ "link": "::", "peer": "::3", "options": "{options}" }} ] }} }}"#
+        ));
+        assert!(
+            lease.relay.is_none() && lease.has_unreadable_relay,
+            "{options}"
+        );
+    }
+    assert!(
+        !read_with_context(r#"{ "ISC": { "client-classes": ["relayed"] } }"#).has_unreadable_relay
+    );
+}

@@ -359,6 +359,12 @@ impl Machine {
                     }
                     fixed_leases::import_fixed(&mut self.host_writer(), lease, out);
                 }
+                Ok(Import::WithoutHost(lease, is_by_line)) => fixed_leases::import_without_host(
+                    &mut self.host_writer(),
+                    lease,
+                    is_by_line,
+                    out,
+                ),
                 Ok(Import::EndOfFixed(prefix)) => {
                     fixed_leases::end_imported_fixed(&mut self.host_writer(), prefix, out)
                 }

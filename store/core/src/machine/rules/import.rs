@@ -4,13 +4,14 @@
 //! assigned the address meanwhile, its update reveals the conflict (R8).
 
 use super::leases::writer::stamp;
-use crate::machine::format::FORMAT_LINES;
+use crate::machine::format::{FORMAT_IMPORT_SUBSCRIBERS, FORMAT_LINES};
 use crate::machine::tables::{Cluster, LeaseTable, PoolTable, ReservationTable, SessionTable};
 use leasehold_model::host::{Access, HostKey, Reservation};
-use leasehold_model::line::Line;
+use leasehold_model::line::{Line, levels_of};
+use leasehold_model::network::{Link, Network};
 use leasehold_model::pool::Pool;
 use leasehold_proto::convert::{self, ConvertError};
-use leasehold_proto::lease::{Confirmation, Lease, LeaseState};
+use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
     BindingKey, Duid, Epoch, IaKind, Iaid, LinkId, LogIndex, PoolId, Prefix, UpdateSeq,
@@ -22,6 +23,9 @@ use std::time::Duration;
 /// Repeated imports of one lease yield expiry times that differ by the request latency.
 const EXPIRY_TOLERANCE: Duration = Duration::from_secs(5);
 
+/// The longest relay chain that frontends record, in bytes.
+const CHAIN_LEN_MAX: usize = 2048;
+
 /// Why a lease cannot be imported.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImportRefusal {
@@ -30,7 +34,7 @@ pub(crate) enum ImportRefusal {
     #[error("there is no network configuration yet: apply one first")]
     NoNetwork,
     #[error(
-        "not in any pool or host reservation: import the hosts first, or add a pool with `renew_only`"
+        "not in any pool or host reservation: import the hosts first, set the link's `lookup`, or add a pool with `renew_only`"
     )]
     OutsidePools,
     #[error(
@@ -45,6 +49,10 @@ pub(crate) enum ImportRefusal {
     PossiblyAssigned,
     #[error("overlaps a lease of a removed pool: wait until that lease is freed")]
     OverlapsRemovedPool,
+    #[error(
+        "a frontend may already have assigned a part of it from a pool: stop the frontends, or use --replace"
+    )]
+    PossiblyInUse,
 }
 
 /// The action to take for an imported lease.
@@ -52,6 +60,8 @@ pub(crate) enum Import {
     Record(Lease),
     /// The flag is whether the client is known to be the reserved host.
     Fixed(Lease, bool),
+    /// A fixed lease whose host a lookup has yet to supply. The flag is whether it belongs to its line.
+    WithoutHost(Lease, bool),
     EndOfFixed(Prefix),
     Nothing(ImportChange),
 }
@@ -62,7 +72,7 @@ pub(crate) fn import_result(action: &Result<Import, ImportRefusal>) -> v1::Impor
             state: LeaseState::Expired,
             ..
         })) => (ImportChange::Withdrawn, String::new()),
-        Ok(Import::Record(_)) => (ImportChange::Taken, String::new()),
+        Ok(Import::Record(_) | Import::WithoutHost(..)) => (ImportChange::Taken, String::new()),
         Ok(Import::Fixed(_, true)) => (ImportChange::Fixed, String::new()),
         Ok(Import::Fixed(_, false)) => (ImportChange::PerhapsFixed, String::new()),
         Ok(Import::EndOfFixed(_)) => (ImportChange::Withdrawn, String::new()),
@@ -95,6 +105,25 @@ impl<'r> Candidate<'r> {
             duid: Duid::new(&raw.duid)?,
             replace,
         })
+    }
+
+    /// The link of a lease outside the pools, if anything shows it.
+    fn link_in<'n>(&self, network: &'n Network) -> Option<&'n Link> {
+        if self.prefix.is_address() {
+            return network.link_at(self.prefix);
+        }
+        if let Some(pool) = network.pools_at(self.prefix).next() {
+            return network.link(pool.link);
+        }
+
+        let chain = self.raw.relay.as_ref().map(|relay| &relay.relay_chain[..]);
+        let link_address = levels_of(chain.unwrap_or_default())
+            .iter()
+            .map(|level| u128::from_be_bytes(level.link_address))
+            .rfind(|address| *address != 0);
+        link_address
+            .and_then(|address| network.link_at(Prefix::address(address)))
+            .or_else(|| network.link_named(&self.raw.link))
     }
 
     fn binding(&self, link: LinkId) -> BindingKey {
@@ -140,6 +169,12 @@ impl ImportChecker<'_> {
             .pools_at(prefix)
             .filter_map(|pool| self.pools.get(&pool.id));
         let home = pools.find(|state| state.pool.kind == candidate.kind && state.offers(prefix));
+        if home.is_none()
+            && let Some(link) = self.lookup_link(&candidate, network)
+        {
+            return self.check_import_without_host(&candidate, network, link);
+        }
+
         if let Some(reserved) = self.reservations.at(prefix).next()
             && let Some(import) =
                 self.check_reserved_import(&candidate, reserved, home.is_some())?
@@ -161,6 +196,73 @@ impl ImportChecker<'_> {
             lease.valid_until = lease.valid_until.max(own.valid_until);
         }
         self.check_pool_import(&candidate, lease)
+    }
+
+    /// The link whose lookup may have assigned a lease for which there is no pool or host.
+    fn lookup_link<'n>(&self, candidate: &Candidate<'_>, network: &'n Network) -> Option<&'n Link> {
+        let prefix = candidate.prefix;
+        let has_host = self
+            .reservations
+            .at(prefix)
+            .any(|reserved| reserved.host.is_some());
+        if self.cluster.format < FORMAT_IMPORT_SUBSCRIBERS
+            || has_host
+            || candidate.raw.declined
+            || candidate.kind != prefix.kind()
+        {
+            return None;
+        }
+
+        let link = match candidate.link_in(network) {
+            Some(link) => link,
+            None if prefix.is_address() => return None,
+            // The lease moves to the right link at its first renewal.
+            None => network.links.iter().find(|link| link.lookup.is_some())?,
+        };
+        (link.lookup.is_some() && network.reservation_error(Some(link), prefix).is_none())
+            .then_some(link)
+    }
+
+    fn check_import_without_host(
+        &self,
+        candidate: &Candidate<'_>,
+        network: &Network,
+        link: &Link,
+    ) -> Result<Import, ImportRefusal> {
+        let prefix = candidate.prefix;
+        let lease = self.imported_lease(candidate.raw, prefix, candidate.binding(link.id), None);
+        let is_own = |old: &Lease| old.binding.duid == candidate.duid;
+
+        let is_known = self.fixed_leases_at(prefix).any(|old| {
+            is_own(old)
+                && old.prefix == prefix
+                && lease.valid_until <= old.valid_until + EXPIRY_TOLERANCE
+        });
+        if is_known {
+            return Ok(Import::Nothing(ImportChange::Known));
+        }
+
+        if !candidate.replace {
+            let has_pool_lease = self
+                .leases
+                .overlapping(prefix)
+                .any(|old| old.state != LeaseState::Free && !is_own(&old));
+            let has_fixed_lease = self
+                .fixed_leases_at(prefix)
+                .any(|old| !is_own(old) && !self.is_outdated(old, lease.valid_until));
+            if has_pool_lease || has_fixed_lease {
+                return Err(ImportRefusal::AlreadyAssigned);
+            }
+            if network.pools_at(prefix).next().is_some() && !self.knows_all_promises() {
+                return Err(ImportRefusal::PossiblyInUse);
+            }
+        }
+
+        // A line exists only on its link. If that is a guess, a real DUID is the better identifier.
+        let is_by_line = link.identify_by.is_some()
+            && (candidate.link_in(network).is_some()
+                || Line::of_pseudo_duid(candidate.duid.as_bytes()).is_some());
+        Ok(Import::WithoutHost(lease, is_by_line))
     }
 
     fn is_unexpired(&self, lease: &Lease) -> bool {
@@ -292,7 +394,10 @@ impl ImportChecker<'_> {
         if (old.prefix, old.pool) != (prefix, lease.pool) {
             return Err(ImportRefusal::OverlapsRemovedPool);
         }
-        let is_same = (&old.binding, old.state) == (&lease.binding, lease.state);
+        let adds_relay_data =
+            is_untouched_import(old) && old.extra.is_none() && lease.extra.is_some();
+        let is_same =
+            (&old.binding, old.state) == (&lease.binding, lease.state) && !adds_relay_data;
         let is_declined = raw.declined && old.state == LeaseState::Abandoned;
         if is_declined || is_same && lease.valid_until <= old.valid_until + EXPIRY_TOLERANCE {
             return Ok(Import::Nothing(ImportChange::Known));
@@ -337,6 +442,9 @@ impl ImportChecker<'_> {
             client_last_contact: old.client_last_contact.max(new.client_last_contact),
             ..old.clone()
         };
+        if is_untouched_import(old) && new.extra.is_some() {
+            merged.extra.clone_from(&new.extra);
+        }
         stamp(self.cluster, &mut merged, Epoch::NONE);
         merged
     }
@@ -425,8 +533,23 @@ impl ImportChecker<'_> {
             others_version: LogIndex(0),
             confirmation: Confirmation::Confirmed,
             created: self.cluster.applied,
-            extra: None,
+            extra: self.imported_extra(raw),
         }
+    }
+
+    /// Unusable relay data is left out, because refusing the lease would leave its address unprotected.
+    fn imported_extra(&self, raw: &v1::ImportedLease) -> Option<LeaseExtra> {
+        if self.cluster.format < FORMAT_IMPORT_SUBSCRIBERS || raw.declined {
+            return None;
+        }
+
+        let relay = RelayData {
+            relay_source: None,
+            ..RelayData::try_from(raw.relay.as_ref()?).ok()?
+        };
+        (1..=CHAIN_LEN_MAX)
+            .contains(&relay.relay_chain.len())
+            .then(|| LeaseExtra::new(Some(relay), false, None))
     }
 }
 

@@ -18,8 +18,7 @@ pub(super) fn lease(at: u16, client: u8, left_secs: u32) -> v1::ImportedLease {
         preferred_lifetime_secs: 100,
         valid_lifetime_secs: 200,
         left_secs,
-        declined: false,
-        hardware_address: Vec::new(),
+        ..Default::default()
     }
 }
 

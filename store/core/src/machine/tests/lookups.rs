@@ -26,7 +26,7 @@ fn query(duid: u8, peer: u8, relay: u8) -> v1::HostQuery {
     let relay = RelayData {
         peer_address: Ipv6Addr::from([peer; 16]),
         relay_chain: &relay_chain,
-        relay_source: None,
+        relay_source: Some((Ipv6Addr::LOCALHOST, 547)),
     };
     v1::HostQuery {
         link: network().links[0].name.clone(),

@@ -67,7 +67,7 @@ fn a_slow_lookup_does_not_make_a_second_relationship_answer() {
 }
 
 /// Sends a message that needs a lookup, to which the system responds with this prefix.
-fn look_up(pair: &mut Pair, client: &mut Client, kind: u8, prefix: Prefix) {
+pub(super) fn look_up(pair: &mut Pair, client: &mut Client, kind: u8, prefix: Prefix) {
     pair.queries.clear();
     client.send(pair, kind);
     pair.advance(secs(1) / 10);

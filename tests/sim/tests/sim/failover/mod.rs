@@ -4,6 +4,7 @@
 
 mod churn;
 mod fixed_leases;
+mod imported;
 mod journal;
 mod lifetimes;
 mod lines;

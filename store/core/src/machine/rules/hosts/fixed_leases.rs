@@ -17,7 +17,7 @@ use crate::machine::rules::deadlines::fixed::{
 use crate::machine::rules::leases::promise::is_from_earlier_router;
 use crate::machine::rules::leases::update::extra_in_format;
 use crate::machine::tables::{ANY_LINK, Cluster, ReservationRecord};
-use leasehold_model::host::{Access, Holder, Reservation};
+use leasehold_model::host::{Access, FixedBounds, Holder, Reservation};
 use leasehold_proto::lease::{
     Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate, UpdateKind,
 };
@@ -322,10 +322,17 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
         .clone()
         .filter(|old| old.state == LeaseState::Active);
     match old.as_deref() {
-        Some(old) if old.valid_until >= lease.valid_until => return,
         Some(old) => {
+            // What a frontend has recorded is more complete.
+            let relay_data = lease.extra.filter(|_| old.epoch.is_none());
+            let adds_relay_data = relay_data.is_some() && old.extra.is_none();
+            if old.valid_until >= lease.valid_until && !adds_relay_data {
+                return;
+            }
+
             lease = Lease {
-                valid_until: lease.valid_until,
+                extra: relay_data.or_else(|| old.extra.clone()),
+                valid_until: lease.valid_until.max(old.valid_until),
                 valid: lease.valid.max(old.valid),
                 ..old.clone()
             }
@@ -351,6 +358,36 @@ pub(crate) fn import_fixed(writer: &mut HostWriter<'_>, mut lease: Lease, out: &
     );
     record.shared.lease = Some(lease);
     record.shared.holder = None;
+    writer.reservations.put(record, out);
+}
+
+/// Records another server's lease as that of a removed host. Until it ends, neither a pool nor a new host can give its
+/// address to another client.
+pub(crate) fn import_without_host(
+    writer: &mut HostWriter<'_>,
+    lease: Lease,
+    is_by_line: bool,
+    out: &mut Applied,
+) {
+    let prefix = lease.prefix;
+    let applied = writer.cluster.applied;
+    if writer.reservations.get(&prefix).is_none() {
+        let record = ReservationRecord::new(prefix, lease.binding.link, applied);
+        writer.reservations.put_silently(record);
+    }
+    import_fixed(writer, lease, out);
+
+    let Some(mut record) = writer.reservations.get(&prefix).cloned() else {
+        return;
+    };
+    if let Some(former) = &mut record.stop(writer.cluster).former {
+        former.is_by_line |= is_by_line;
+    }
+
+    // A reservation waits only for a lease that is older than the entry that stopped it.
+    if let Some(lease) = record.shared.lease.as_mut().map(Arc::make_mut) {
+        lease.created = lease.created.min(LogIndex(applied.0.saturating_sub(1)));
+    }
     writer.reservations.put(record, out);
 }
 
@@ -475,10 +512,16 @@ pub(crate) fn wait_for_imported(writer: &mut HostWriter<'_>, lease: &Lease, out:
         .collect();
     for prefix in reserved {
         // A lease of another length does not replace the client's fixed lease, and may protect only a part of it.
+        // Nothing else would protect the rest of a lease that was imported without a host.
         let fixed = writer.reservations.fixed_lease(prefix);
+        let never_had_host = writer
+            .reservations
+            .shared(prefix)
+            .is_some_and(|reserved| reserved.bounds == FixedBounds::ZERO);
         let is_kept = writer.cluster.format >= FORMAT_IMPORT_KEEPS_FIXED
             && prefix != lease.prefix
-            && fixed.is_some_and(|fixed| fixed.binding.duid == lease.binding.duid);
+            && fixed
+                .is_some_and(|fixed| never_had_host || fixed.binding.duid == lease.binding.duid);
         if !is_kept {
             end_imported_fixed(writer, prefix, out);
         }

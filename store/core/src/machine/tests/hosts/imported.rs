@@ -9,7 +9,7 @@ use leasehold_model::host::Access::Only;
 use leasehold_proto::lease::UpdateKind::{Adopt, Promise};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
-use leasehold_proto::v1::ImportChange::{Fixed, PerhapsFixed, Refused, Taken};
+use leasehold_proto::v1::ImportChange::{Fixed, Known, PerhapsFixed, Refused, Taken, Withdrawn};
 
 #[test]
 fn r10_an_imported_lease_keeps_other_clients_off_a_port() {
@@ -90,4 +90,95 @@ fn r2_importing_part_of_a_fixed_lease_does_not_free_the_rest() {
     fx.advance(20);
     fx.advance(1);
     assert!(fx.machine.reservation(whole).is_none());
+}
+
+fn site_with_lookup(lookup: &str) -> Fixture {
+    let mut network = site(&["2001:db8:1::/64"], "2001:db8:100::/52");
+    network.links[0].lookup = lookup.into();
+
+    let mut fx = Fixture::new();
+    fx.configure(&network);
+    fx
+}
+
+fn delegated(prefix: Prefix, client: u8, left_secs: u32) -> v1::ImportedLease {
+    v1::ImportedLease {
+        prefix: Some(prefix.into()),
+        kind: v1::IaKind::Pd.into(),
+        ..lease(0, client, left_secs)
+    }
+}
+
+#[test]
+fn r10_a_lease_without_a_host_follows_the_other_server_until_it_expires() {
+    let prefix: Prefix = "2001:db8:aa00::/56".parse().unwrap();
+    assert_eq!(
+        import(&mut site_with_lookup(""), delegated(prefix, 1, 100), false),
+        Refused
+    );
+
+    let mut fx = site_with_lookup("aaa");
+    for (client, secs, change) in [
+        (1, 100, Taken),
+        (1, 100, Known),
+        (1, 0, Withdrawn),
+        (1, 100, Taken),
+        (2, 50, Refused),
+        (2, 200, Taken),
+        (2, 500, Taken),
+    ] {
+        assert_eq!(
+            import(&mut fx, delegated(prefix, client, secs), false),
+            change,
+            "{client} {secs}"
+        );
+    }
+
+    fx.advance(490);
+    fx.advance(1);
+    let restarted = fx.restarted();
+    let lease = restarted
+        .machine
+        .reservation(prefix)
+        .unwrap()
+        .lease
+        .as_ref();
+    assert_eq!(lease.unwrap().binding.duid, duid(2));
+
+    fx.advance(20);
+    fx.advance(1);
+    assert!(fx.machine.reservation(prefix).is_none());
+}
+
+#[test]
+fn r10_a_lease_without_a_host_outlasts_a_conflict_about_a_part_of_it() {
+    let [whole, half]: [Prefix; 2] =
+        ["2001:db8:100::/55", "2001:db8:100:100::/56"].map(|text| text.parse().unwrap());
+    let mut fx = site_with_lookup("aaa");
+    assert_eq!(import(&mut fx, delegated(whole, 1, 500), false), Taken);
+    assert_eq!(import(&mut fx, delegated(half, 2, 600), false), Taken);
+
+    fx.advance(490);
+    fx.advance(1);
+    assert!(fx.machine.reservation(whole).is_some());
+}
+
+#[test]
+fn a_repeated_import_adds_relay_data() {
+    let mut fx = Fixture::new();
+    fx.put(host("h", 1, OUTSIDE)).unwrap();
+
+    for at in [INSIDE, OUTSIDE] {
+        let mut imported = lease(at, 1, 100);
+        import(&mut fx, imported.clone(), false);
+        imported.relay = Some(v1::RelayData {
+            peer_address: vec![12; 16],
+            relay_chain: vec![12; 34],
+            ..Default::default()
+        });
+        import(&mut fx, imported, false);
+    }
+
+    assert!(fx.lease(address(INSIDE)).extra.is_some());
+    assert!(fx.reserved(OUTSIDE).lease.as_ref().unwrap().extra.is_some());
 }

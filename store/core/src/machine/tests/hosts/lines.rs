@@ -38,7 +38,7 @@ impl Router {
         let relay = RelayData {
             peer_address: peer.into(),
             relay_chain: &[header, interface_id].concat(),
-            relay_source: None,
+            relay_source: Some((std::net::Ipv6Addr::LOCALHOST, 547)),
         };
         LeaseExtra::new(Some(relay), false, None)
     }
