@@ -85,6 +85,24 @@ impl Table {
             .unwrap_or("")
     }
 
+    /// Appends the items that the array under `key` lacks.
+    pub(super) fn extend(
+        &mut self,
+        key: &'static str,
+        items: impl IntoIterator<Item = toml::Value>,
+    ) {
+        let mut all = match self.remove(key) {
+            Some(toml::Value::Array(all)) => all,
+            only => Vec::from_iter(only),
+        };
+        for item in items {
+            if !all.contains(&item) {
+                all.push(item);
+            }
+        }
+        self.set(key, all);
+    }
+
     pub(super) fn remove(&mut self, key: &str) -> Option<toml::Value> {
         let (_, value, comments) = self
             .keys

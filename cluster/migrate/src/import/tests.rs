@@ -824,3 +824,134 @@ fn radius_becomes_a_lookup_and_a_hook_without_secrets() {
         Some("0x00ff")
     );
 }
+
+#[test]
+fn tagged_options_become_classes_in_keas_order_of_precedence() {
+    let (file, _) = import_completely(
+        r#""option-data": [{ "code": 59, "data": "a:global", "client-classes": ["b"] }],
+        "client-classes": [
+            { "name": "a", "test": "option[15].exists", "option-data": [{ "code": 59, "data": "a:class" }] },
+            { "name": "b", "test": "option[16].exists" }],
+        "subnet6": [{ "id": 1, "subnet": "3fff::/64",
+            "option-data": [{ "code": 59, "data": "a:subnet", "client-classes": ["a", "b"] }],
+            "pools": [{ "pool": "3fff::/80", "option-data": [{ "code": 59, "data": "a:pool" }] }],
+            "reservations": [{ "duid": "00030001", "option-data": [
+                { "code": 59, "data": "a:default" }, { "code": 59, "data": "a:host", "client-classes": ["b"] }] }] }]"#,
+    );
+
+    let options = column(&file, "class", "options");
+    assert_eq!(options[..4], [""; 4]);
+    for (at, value) in (4..).zip(["a:host", "a:default", "a:subnet", "a:class", "a:global"]) {
+        assert!(options[at].contains(value), "{options:?}");
+    }
+    assert_eq!(
+        column(&file, "class", "test")[4..],
+        [
+            "member('b') and member('hosts-with-option')",
+            "member('hosts-with-option-2')",
+            "(member('a') or member('b')) and link('subnet-1') and not pool('subnet-1-addresses')",
+            "member('a') and not pool('subnet-1-addresses')",
+            "member('b') and not pool('subnet-1-addresses')",
+        ]
+    );
+    assert_eq!(column(&file, "host", "options"), [""]);
+}
+
+#[test]
+fn the_last_tagged_option_of_a_list_wins() {
+    let (file, _) = import_completely(
+        r#""subnet6": [{ "subnet": "3fff::/64", "option-data": [
+            { "code": 59, "data": "a:a", "client-classes": ["a"] }, { "code": 59, "data": "a:b", "client-classes": ["b"] }] }]"#,
+    );
+    assert_eq!(
+        column(&file, "class", "name"),
+        ["b", "a", "option-59-b", "option-59-a"]
+    );
+}
+
+#[test]
+fn many_tagged_options_share_a_class_or_are_reported() {
+    for values in [2, 1100] {
+        let subnets = (1..=1100).map(|id| {
+            let option = format!(
+                r#"{{ "code": 59, "data": "a:{}", "client-classes": ["a"] }}"#,
+                id % values
+            );
+            format!(r#"{{ "id": {id}, "subnet": "3fff:{id}::/64", "option-data": [{option}] }}"#)
+        });
+        let imported = import(&format!(
+            r#"{{ "Dhcp6": {{ "subnet6": [{}] }} }}"#,
+            Vec::from_iter(subnets).join(",")
+        ));
+
+        assert_eq!(network(&imported).classes.len(), (1 + values).min(900));
+        assert_eq!(imported.report.affects_clients(), values > 900);
+    }
+}
+
+#[test]
+fn option_148_enables_registration_where_kea_sends_it() {
+    let (file, _) = import_completely(
+        r#""subnet6": [{ "id": 1, "subnet": "3fff:1::/64" },
+            { "id": 2, "subnet": "3fff:2::/64", "option-data": [{ "name": "addr-reg-enable", "data": "" }] }]"#,
+    );
+    assert_eq!(column(&file, "link", "register_addresses"), ["", "true"]);
+
+    let (file, _) = import_completely(
+        r#""option-data": [{ "code": 148 }], "subnet6": [{ "id": 1, "subnet": "3fff:1::/64" },
+            { "id": 2, "subnet": "3fff:2::/64", "option-data": [{ "code": 148, "never-send": true }] }]"#,
+    );
+    assert_eq!(column(&file, "link", "register_addresses"), ["true", ""]);
+}
+
+#[test]
+fn the_reject_class_gets_no_leases_unless_a_subnet_serves_it() {
+    let class = r#""client-classes": [{ "name": "REJECT", "test": "unknown" }]"#;
+    let host = r#""reservations-global": true, "reservations": [{ "duid": "00030001", "client-classes": ["REJECT"] }]"#;
+    for members in [class, host] {
+        let (file, report) = import_completely(&format!("{members}, {SUBNET}"));
+        assert_eq!(column(&file, "class", "drop"), ["", "true"]);
+        assert!(report.contains("NoAddrsAvail"), "{report}");
+    }
+
+    let (file, _) = import_completely(&format!(
+        r#"{class}, "subnet6": [{{ "subnet": "3fff::/64", "client-class": "REJECT" }}]"#
+    ));
+    assert_eq!(column(&file, "class", "drop"), [""]);
+}
+
+#[test]
+fn a_reservation_that_is_repeated_in_several_subnets_becomes_one_host() {
+    let (file, _) = import_completely(
+        r#""subnet6": [{ "id": 3, "subnet": "3fff:3::/64", "reservations": [
+            { "duid": "00:03:00:02", "prefixes": ["3fff:A::/56"] }, { "duid": "00030001", "ip-addresses": ["3fff:3::1"] }] }],
+        "shared-networks": [{ "name": "both", "subnet6": [
+            { "id": 1, "subnet": "3fff:1::/64", "reservations": [
+                { "duid": "00030001", "ip-addresses": ["3fff:1::1"] }, { "duid": "00030002", "prefixes": ["3fff:a::/56"] }] },
+            { "id": 2, "subnet": "3fff:2::/64", "reservations": [
+                { "duid": "00030001", "ip-addresses": ["3fff:2::1"] }, { "duid": "00030002", "prefixes": ["3fff:a::/56"] }] }] }]"#,
+    );
+
+    assert_eq!(column(&file, "host", "link"), ["both", "", "subnet-3"]);
+    assert_eq!(
+        column(&file, "host", "addresses"),
+        ["[3fff:1::1, 3fff:2::1]", "", "[3fff:3::1]"]
+    );
+    assert_eq!(column(&file, "host", "prefixes"), ["", "[3fff:a::/56]", ""]);
+}
+
+#[test]
+fn a_global_reservation_that_a_pool_ties_to_its_link_is_reported() {
+    for (prefix, is_tied) in [("3fff:a:0:100::/56", true), ("3fff:b::/56", false)] {
+        let (_, report) = import_completely(&format!(
+            r#""reservations-global": true, "reservations": [{{ "duid": "00030001", "prefixes": ["{prefix}"] }}],
+            "subnet6": [{{ "subnet": "3fff:1::/64" }},
+                {{ "subnet": "3fff:2::/64", "pd-pools": [{{ "prefix": "3fff:a::", "prefix-len": 48, "delegated-len": 56 }}] }}]"#
+        ));
+        assert_eq!(
+            report.contains("applies only on the link"),
+            is_tied,
+            "{report}"
+        );
+    }
+}

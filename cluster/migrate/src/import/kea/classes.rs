@@ -11,6 +11,7 @@ use super::flex_option::{self, Action};
 use super::membership::{Membership, Memberships, Stage, is_implicit, members};
 use super::node::{Node, Scopes};
 use super::options::{OptionKey, Setting, overriding};
+use super::tagged::{Level, TaggedOptions, Uses};
 use crate::import::draft::{NameAllocator, Table, lifetime};
 use crate::import::report::HasVerdict;
 
@@ -18,6 +19,16 @@ const ADDITIONAL: [&str; 2] = ["require-client-classes", "evaluate-additional-cl
 
 /// Stands for a class that Kea has not evaluated yet at the point where it is used.
 const UNEVALUATED: &str = "not evaluated yet";
+
+/// Members get no leases since Kea 3.1.7.
+const REJECT: &str = "REJECT";
+const REJECT_NOTE: &str = "members of REJECT get no response when they ask for leases, whereas Kea sends NoAddrsAvail or \
+     NoPrefixAvail; before Kea 3.1.7 the name had no meaning, so for such a server remove the class `reject-leases`";
+/// Solicit, Request, Renew and Rebind.
+const LEASE_MESSAGES: [u8; 4] = [1, 3, 5, 6];
+
+/// Tagged options add classes up to this number, which leaves room for other generated ones.
+const CLASSES_MAX: usize = 900;
 
 /// Collects the class references of links, pools and hosts, then emits the class tables.
 #[derive(Default)]
@@ -43,6 +54,9 @@ pub(super) struct Classes<'k> {
     option_scopes: BTreeMap<OptionKey, Vec<String>>,
     /// Names of the classes that match such lists of links and pools, keyed by test.
     scope_classes: BTreeMap<String, String>,
+    tagged: TaggedOptions<'k>,
+    /// A subnet or pool serves the class `REJECT`, so it is an ordinary class of an older Kea.
+    is_reject_served: bool,
 }
 
 /// Whether any of these scopes is restricted to certain classes.
@@ -121,6 +135,13 @@ impl<'k> Classes<'k> {
     pub(super) fn of_host(&mut self, host: &'k Node, is_in_shared_network: bool) -> Vec<String> {
         let listed = host.strings(&["client-classes"]);
         let names = listed.iter().map(|name| self.name(name)).collect();
+        if listed.contains(&REJECT)
+            && self.memberships[REJECT].definition.is_none()
+            && !self.is_reject_served
+        {
+            host.mark_key_changed("client-classes", REJECT_NOTE);
+        }
+
         let defined = || {
             listed
                 .iter()
@@ -206,6 +227,8 @@ impl<'k> Classes<'k> {
     }
 
     fn guard_class(&mut self, kea_name: &'k str, scope: &Node) -> String {
+        self.is_reject_served |= kea_name == REJECT;
+
         let name = self.name(kea_name);
         let class = &self.memberships[kea_name];
         if class.stage == Stage::Additional {
@@ -274,7 +297,75 @@ impl<'k> Classes<'k> {
         self.host_options.extend(value_keys(options));
     }
 
+    /// Records the tagged options of the scope that `scope_test` matches.
+    pub(super) fn record_tagged(
+        &mut self,
+        level: Level,
+        scope_test: Option<&str>,
+        tagged: Vec<Setting<'k>>,
+    ) {
+        self.declare_tags(&tagged);
+        self.tagged.add(level, tagged, self.room(), |uses| {
+            uses.scopes.extend(scope_test.map(str::to_owned));
+        });
+    }
+
+    /// Returns the classes that give a host its tagged options. Takes the other values of those options from `options`,
+    /// where they would override every class.
+    pub(super) fn for_tagged_options(
+        &mut self,
+        tagged: Vec<Setting<'k>>,
+        options: &mut Vec<Setting<'k>>,
+    ) -> Vec<String> {
+        self.declare_tags(&tagged);
+        let room = self.room();
+
+        let mut classes = Vec::new();
+        let mut keys = BTreeSet::new();
+        let mut join = |uses: &mut Uses<'k>| {
+            let marker = uses.marker.get_or_insert_with(|| {
+                let name = self.names.allocate("hosts-with-option");
+                uses.scopes.push(format!("member('{name}')"));
+                self.markers.push(name.clone());
+                name
+            });
+            classes.push(marker.clone());
+        };
+        self.tagged.add(Level::Host, tagged, room, |uses| {
+            keys.extend(uses.settings.iter().map(|setting| setting.key));
+            join(uses);
+        });
+
+        let defaults = Vec::from_iter(options.extract_if(.., |option| keys.contains(&option.key)));
+        self.tagged.add(Level::HostDefault, defaults, room, join);
+        classes
+    }
+
+    /// How many classes tagged options may use.
+    fn room(&self) -> usize {
+        CLASSES_MAX.saturating_sub(self.by_kea_name.len() + self.markers.len())
+    }
+
+    fn declare_tags(&mut self, tagged: &[Setting<'k>]) {
+        for setting in tagged {
+            self.tagged.keys.insert(setting.key);
+            for tag in &setting.tags {
+                self.name(tag);
+            }
+        }
+    }
+
     pub(super) fn tables(mut self, server: &'k Node, definitions: &Definitions<'k>) -> Vec<Table> {
+        self.record_tagged(
+            Level::Global,
+            None,
+            definitions.tagged_options(&[server], 1),
+        );
+        for class in server.list("client-classes") {
+            self.declare_tags(&definitions.tagged_options(&[class, server], 1));
+        }
+        let reject = self.reject_test();
+
         if self.by_kea_name.contains_key("SKIP_DDNS")
             && let Some(hook) = server.hook("ddns_tuning")
         {
@@ -320,6 +411,12 @@ impl<'k> Classes<'k> {
         for (test, name) in &self.combined_guards {
             out.add(name, Some(test.clone()), Vec::new());
         }
+        if reject.is_some() {
+            out.add(&self.names.allocate("reject-leases"), reject, Vec::new());
+            out.last().set("drop", true);
+        }
+        self.write_tagged(definitions, &mut out);
+
         let global = BTreeSet::from_iter(value_keys(&definitions.options(&[server], 1)));
         for action in flex_option::read(server, definitions) {
             if action.is_add && global.contains(&action.key) {
@@ -341,6 +438,78 @@ impl<'k> Classes<'k> {
             );
         }
         out.tables
+    }
+
+    /// Matches the messages for which the class `REJECT` makes Kea refuse leases.
+    fn reject_test(&self) -> Option<String> {
+        let class = self
+            .memberships
+            .get(REJECT)
+            .filter(|class| class.stage != Stage::Additional)?;
+        if self.is_reject_served {
+            class.definition?.mark_changed(
+                "converted to an ordinary class because a subnet or pool serves it, whereas since Kea 3.1.7 its \
+                 members get no leases",
+            );
+            return None;
+        }
+
+        if let Some(node) = class.definition {
+            node.mark_changed(REJECT_NOTE);
+        }
+        let messages = LEASE_MESSAGES.map(|kind| format!("pkt6.msgtype == {kind}"));
+        Some(format!(
+            "member('{}') and {}",
+            self.by_kea_name[REJECT],
+            any_of(&messages)
+        ))
+    }
+
+    /// Adds a class for each value of the options that have tags.
+    fn write_tagged(&mut self, definitions: &Definitions<'k>, out: &mut ClassTables) {
+        for (value, uses) in std::mem::take(&mut self.tagged.values) {
+            let members = value.tags.iter().map(|tag| {
+                let name = if tag.starts_with("HA_") {
+                    "ALL"
+                } else {
+                    &self.by_kea_name[tag]
+                };
+                format!("member('{name}')")
+            });
+            let mut tests = Vec::new();
+            for alternatives in [members.collect(), uses.scopes] {
+                if !alternatives.is_empty() {
+                    tests.push(any_of(&alternatives));
+                }
+            }
+
+            let mut stronger = self.scopes_with(value.key);
+            match value.level {
+                Level::Host | Level::HostDefault | Level::Pool => stronger.clear(),
+                Level::Link => stronger.retain(|test| test.starts_with("pool(")),
+                Level::Class(_) | Level::Global => {}
+            }
+            if !stronger.is_empty() {
+                tests.push(format!("not {}", self.shared_test(any_of(&stronger), out)));
+            }
+
+            let name =
+                self.names
+                    .allocate(&format!("option-{}-{}", value.key.0, value.tags.join("-")));
+            out.add(&name, Some(tests.join(" and ")), Vec::new());
+            out.options.extend(value_keys(&uses.settings));
+            definitions.write(uses.settings, &[], out.last());
+        }
+    }
+
+    /// Tests for the links and pools that set or suppress an option for all clients.
+    fn scopes_with(&self, key: OptionKey) -> Vec<String> {
+        overriding(key)
+            .iter()
+            .filter_map(|key| self.option_scopes.get(key))
+            .flatten()
+            .cloned()
+            .collect()
     }
 
     fn test(
@@ -405,19 +574,24 @@ impl<'k> Classes<'k> {
         definitions: &Definitions<'k>,
         out: &mut ClassTables,
     ) {
-        let options = definitions.options(&[class, server], 1);
+        let mut options = definitions.options(&[class, server], 1);
+
+        let mut moved = definitions.tagged_options(&[class, server], 1);
+        moved.extend(options.extract_if(.., |option| {
+            option.data.is_some() && self.tagged.keys.contains(&option.key)
+        }));
+        self.record_tagged(
+            Level::Class(out.names.len()),
+            Some(&format!("member('{name}')")),
+            moved,
+        );
+
         out.options.extend(value_keys(&options));
         let mut by_scopes: BTreeMap<Vec<String>, Vec<Setting<'k>>> = BTreeMap::new();
         for option in options {
             let mut scopes = Vec::new();
             if option.data.is_some() {
-                scopes.extend(
-                    overriding(option.key)
-                        .iter()
-                        .filter_map(|key| self.option_scopes.get(key))
-                        .flatten()
-                        .cloned(),
-                );
+                scopes = self.scopes_with(option.key);
             } else {
                 self.cancelled.push((option.key, option.node));
                 if out.options.contains(&option.key) {

@@ -12,9 +12,11 @@ use super::identifiers::{Identifier, Identifiers};
 use super::lifetimes::Lifetimes;
 use super::names;
 use super::node::{Node, Scopes, inherited};
-use super::subnet::Subnet;
+use super::subnet::{Delegations, Subnet};
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
+
+const TIED_BY_ADDRESS: &str = "the reservation applies only on the link that contains its address";
 
 /// Returns whether subnet reservations and global reservations are enabled.
 pub(super) fn reservation_modes(scopes: &Scopes<'_>) -> (bool, bool) {
@@ -120,9 +122,7 @@ impl<'k> Conversion<'k> {
         for at in indexes {
             self.add_host(&global[at], Some(context), true);
             if !context.is_only_subnet {
-                global[at].mark_changed(
-                    "the reservation applies only on the link that contains its address",
-                );
+                global[at].mark_changed(TIED_BY_ADDRESS);
             }
             if context.inherited_len > 0 {
                 let scopes = context.subnet.scopes[..context.inherited_len].iter();
@@ -137,7 +137,7 @@ impl<'k> Conversion<'k> {
     }
 
     /// Converts the global reservations that were not attached to a subnet.
-    pub(super) fn other_global_hosts(&mut self) {
+    pub(super) fn other_global_hosts(&mut self, link_count: usize, delegations: &Delegations) {
         for node in self
             .server
             .list("reservations")
@@ -146,6 +146,9 @@ impl<'k> Conversion<'k> {
         {
             let is_used = self.global_hosts.contains(&true);
             self.add_host(node, None, is_used);
+            if is_used && link_count > 1 {
+                report_if_tied(node, delegations);
+            }
             if is_used && self.global_hosts.contains(&false) {
                 let what = "the reservation also applies in subnets that have global reservations disabled";
                 mark_effect(node, what, &self.classes.effects.of_host(node));
@@ -180,13 +183,8 @@ impl<'k> Conversion<'k> {
         if context.is_none() && self.identifiers.is_line(identifier.0) {
             table.set("identify_by", identifier.0);
         }
-        let is_global = self
-            .server
-            .list("reservations")
-            .as_ptr_range()
-            .contains(&std::ptr::from_ref(node));
-        let is_in_shared_network =
-            !is_global && context.is_some_and(|context| context.subnet.local_scopes().len() > 1);
+        let is_in_shared_network = !self.is_global(node)
+            && context.is_some_and(|context| context.subnet.local_scopes().len() > 1);
         let mut classes = BTreeSet::from_iter(self.classes.of_host(node, is_in_shared_network));
         if let Some(global) = self.early_hosts.get(&identifier) {
             classes.extend(self.classes.of_host(global, false));
@@ -199,7 +197,7 @@ impl<'k> Conversion<'k> {
             );
         }
         if is_used {
-            self.write_host(node, context, &mut table);
+            classes.extend(self.write_host(node, context, &mut table));
         } else {
             for key in ["ip-addresses", "prefixes", "hostname", "option-data"] {
                 node.mark_key_unneeded(
@@ -214,12 +212,13 @@ impl<'k> Conversion<'k> {
         self.tables.push(table);
     }
 
+    /// Returns the classes that the host needs for its options.
     fn write_host(
         &mut self,
         node: &'k Node,
         context: Option<SubnetContext<'_, 'k>>,
         table: &mut Table,
-    ) {
+    ) -> Vec<String> {
         let scopes = context.map_or_else(
             || vec![self.server],
             |context| context.subnet.scopes.clone(),
@@ -268,9 +267,13 @@ impl<'k> Conversion<'k> {
             let what = "the reservation applies even if the client is not in the subnet's classes";
             mark_effect(node, what, &self.classes.effects.of_host(node));
         }
-        let options = self
+
+        let option_scopes = [&[node], &scopes[..]].concat();
+        let mut options = self.definitions.options(&option_scopes, 1 + inherited_len);
+        let tagged = self
             .definitions
-            .options(&[&[node], &scopes[..]].concat(), 1 + inherited_len);
+            .tagged_options(&option_scopes, 1 + inherited_len);
+        let classes = self.classes.for_tagged_options(tagged, &mut options);
         self.classes.record_host(&options);
         self.definitions.write(options, &[node], table);
         table.comments = [
@@ -281,6 +284,26 @@ impl<'k> Conversion<'k> {
             node.take_comments(),
         ]
         .concat();
+        classes
+    }
+
+    pub(super) fn is_global(&self, reservation: &Node) -> bool {
+        let global = self.server.list("reservations");
+        global
+            .as_ptr_range()
+            .contains(&std::ptr::from_ref(reservation))
+    }
+}
+
+/// A host without `link` belongs to the link of its address, or of the pool around its prefix.
+fn report_if_tied(global: &Node, delegations: &Delegations) {
+    if first_address(global).is_some() {
+        global.mark_changed(TIED_BY_ADDRESS);
+    } else if let Some(pool) = delegations.pool_of(global) {
+        global.mark_changed(format!(
+            "the reservation applies only on the link of the pool {pool}, which overlaps its prefix, whereas Kea \
+             applies it in every subnet; take the prefix out of the pool if the client is on another link"
+        ));
     }
 }
 

@@ -11,9 +11,11 @@ use super::names;
 use super::node::{Node, inherited};
 use super::options::Setting;
 use super::radius;
+use super::registration;
 use super::selection::LinkSelection;
 use super::subnet::{Selector, Subnet};
 use super::subnet_ids;
+use super::tagged::Level;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 
@@ -238,7 +240,7 @@ impl<'k> Conversion<'k> {
         if radius::has_lookup(self.server) {
             table.set("lookup", radius::NAME);
         }
-        if self.server.flag("allow-address-registration") == Some(true) {
+        if registration::is_enabled(&self.definitions, self.server, subnets) {
             table.set("register_addresses", true);
         }
         let classes = self.classes.guard(common);
@@ -257,8 +259,13 @@ impl<'k> Conversion<'k> {
         let defaults = self.options_in_all(subnets, pool_scope_count);
         options.retain(|option| defaults.iter().all(|default| default.key != option.key));
         options.extend(defaults);
-        self.classes
-            .record_scope(&format!("link('{name}')"), common, &options);
+
+        let test = format!("link('{name}')");
+        let tagged = self
+            .definitions
+            .tagged_options(&[common, &[self.server]].concat(), common.len());
+        self.classes.record_tagged(Level::Link, Some(&test), tagged);
+        self.classes.record_scope(&test, common, &options);
         self.definitions.write(options, common, &mut table);
         let table_index = self.tables.len();
         self.tables.push(table);

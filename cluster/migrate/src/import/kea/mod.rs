@@ -23,11 +23,14 @@ mod node;
 mod options;
 mod pools;
 mod radius;
+mod registration;
 mod relay_info;
+mod repeated_hosts;
 mod selection;
 mod stored_hosts;
 mod subnet;
 pub(crate) mod subnet_ids;
+mod tagged;
 mod verdicts;
 
 use std::collections::BTreeSet;
@@ -96,7 +99,9 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let (zones, keys) = ddns::convert(settings, &root, &mut report)?;
     head.extend(zones);
     conversion.links(&links);
-    conversion.other_global_hosts();
+    let delegations = subnet::Delegations::new(&links);
+    conversion.merge_repeated_hosts(links.len(), &delegations);
+    conversion.other_global_hosts(links.len(), &delegations);
     report.notes.extend(conversion.notes(&links));
     let relationship = conversion.relationship(settings, preference, &mut report);
     let Conversion {

@@ -8,6 +8,7 @@ use leasehold_proto::v1::{DhcpOption, DhcpOptions, OptionPath};
 
 use super::definitions::{DHCP6_SPACE, Definition, Definitions, enterprise, space};
 use super::node::{Node, Scopes};
+use super::registration;
 use crate::import::draft::Table;
 use crate::import::report::HasVerdict;
 use crate::import::values;
@@ -34,6 +35,8 @@ pub(super) struct Setting<'k> {
     /// `None` for `never-send`.
     pub(super) data: Option<Vec<u8>>,
     pub(super) is_forced: bool,
+    /// If there are any, the setting applies only to members of one of these classes.
+    pub(super) tags: Vec<&'k str>,
 }
 
 /// A valid entry of `option-data`.
@@ -44,12 +47,33 @@ struct Entry<'k> {
     data: Vec<u8>,
     is_forced: bool,
     is_cancelled: bool,
+    tags: Vec<&'k str>,
 }
 
 impl<'k> Definitions<'k> {
-    /// Returns the options of the first `own` scopes. In Kea, `always-send` and `never-send` in any scope apply to the
-    /// option, whichever scope supplies its value.
+    /// Returns the options that the first `own` scopes set for all clients.
     pub(super) fn options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<Setting<'k>> {
+        let mut settings = self.settings(scopes, own);
+        settings.retain(|setting| setting.tags.is_empty());
+        settings
+    }
+
+    /// Returns those that they set for certain classes, in order of precedence.
+    pub(super) fn tagged_options(&self, scopes: &Scopes<'k>, own: usize) -> Vec<Setting<'k>> {
+        let mut nodes = scopes[..own]
+            .iter()
+            .flat_map(|scope| scope.list("option-data"));
+        if nodes.all(|node| node.get("client-classes").is_none()) {
+            return Vec::new();
+        }
+
+        let mut settings = self.settings(scopes, own);
+        settings.retain(|setting| !setting.tags.is_empty());
+        settings
+    }
+
+    /// In Kea, `always-send` and `never-send` in any scope apply to the option, whichever scope supplies its value.
+    fn settings(&self, scopes: &Scopes<'k>, own: usize) -> Vec<Setting<'k>> {
         if scopes[..own]
             .iter()
             .all(|scope| scope.list("option-data").is_empty())
@@ -71,9 +95,20 @@ impl<'k> Definitions<'k> {
         );
         let mut settings: Vec<Setting<'k>> = Vec::new();
         for entries in &entries[..own] {
-            let inner: BTreeSet<OptionKey> = settings.iter().map(|setting| setting.key).collect();
-            settings.extend(self.scope_settings(entries).into_iter().filter(|setting| {
-                !inner.contains(&setting.key)
+            let inner: BTreeSet<_> = settings
+                .iter()
+                .map(|setting| (setting.key, setting.tags.clone()))
+                .collect();
+
+            // Among the tagged entries of one list, Kea uses the last that matches.
+            let mut of_scope = self.scope_settings(entries);
+            of_scope.sort_by_cached_key(|setting| {
+                let is_own = |entry: &Entry<'k>| std::ptr::eq(entry.node, setting.node);
+                (!setting.tags.is_empty()).then(|| entries.iter().rev().position(is_own))
+            });
+            settings.extend(of_scope.into_iter().filter(|setting| {
+                !inner.contains(&(setting.key, Vec::new()))
+                    && !inner.contains(&(setting.key, setting.tags.clone()))
                     && (setting.data.is_none() || overriding(setting.key).is_disjoint(&cancelled))
             }));
         }
@@ -135,6 +170,7 @@ impl<'k> Definitions<'k> {
     pub(super) fn preference(&self, scope: &'k Node) -> Option<u8> {
         let is_preference = |node: &&'k Node| {
             space(node) == DHCP6_SPACE
+                && node.peek_strings(&["client-classes"]).is_empty()
                 && self
                     .resolve(node)
                     .is_ok_and(|known| known.code == PREFERENCE)
@@ -154,17 +190,13 @@ impl<'k> Definitions<'k> {
         nodes
             .iter()
             .take(ENTRIES_MAX)
+            .filter(|node| !registration::is_announcement(self, scope, node))
             .filter_map(|node| self.entry(node))
             .collect()
     }
 
     fn entry(&self, node: &'k Node) -> Option<Entry<'k>> {
-        if !node.strings(&["client-classes"]).is_empty() {
-            return node.refuse(
-                "`client-classes` on an option is not supported; set the option in a class whose test \
-                 combines member() with link() or pool()",
-            );
-        }
+        let tags = node.strings(&["client-classes"]);
         let definition = self
             .resolve(node)
             .map_or_else(|reason| node.refuse(reason), Some)?;
@@ -192,8 +224,14 @@ impl<'k> Definitions<'k> {
                 data: Vec::new(),
                 is_forced: false,
                 is_cancelled: true,
+                // Kea ignores the tags of such an entry.
+                tags: Vec::new(),
             });
         }
+        if !tags.is_empty() && space != DHCP6_SPACE && enterprise(space).is_none() {
+            return node.refuse("`client-classes` on a suboption is not supported; tag the enclosing option instead");
+        }
+
         let bytes = node.bytes("data").unwrap_or_default();
         let is_binary = node.flag("csv-format") == Some(false) || definition.types == ["binary"];
         let data = match str::from_utf8(bytes) {
@@ -224,6 +262,7 @@ impl<'k> Definitions<'k> {
             data,
             is_forced: node.flag("always-send") == Some(true),
             is_cancelled: false,
+            tags,
         })
     }
 
@@ -259,6 +298,7 @@ impl<'k> Definitions<'k> {
                     node,
                     key,
                     data: None,
+                    tags: Vec::new(),
                     is_forced,
                 });
                 continue;
@@ -293,7 +333,10 @@ impl<'k> Definitions<'k> {
                     .concat(),
                 ],
             };
-            if settings.iter().any(|other| other.key == key) {
+            if settings
+                .iter()
+                .any(|other| other.key == key && other.tags == entry.tags)
+            {
                 if key.1.is_some() || !self.dictionary.is_repeatable(code) {
                     node.mark_skipped("duplicate option in this list");
                     continue;
@@ -311,6 +354,7 @@ impl<'k> Definitions<'k> {
                         node,
                         key,
                         data: Some(data),
+                        tags: entry.tags.clone(),
                         is_forced,
                     });
                 }

@@ -6,6 +6,7 @@ use super::layout::PoolRange;
 use super::lifetimes::Lifetimes;
 use super::node::{Node, inherited};
 use super::subnet::read_prefix;
+use super::tagged::Level;
 use crate::import::draft::{Table, lifetime};
 use crate::import::report::HasVerdict;
 
@@ -90,8 +91,10 @@ impl<'k> Conversion<'k> {
             self.pools.push(name.clone());
             table.set("classes", self.classes.guard(own));
             let options = self.definitions.options(&scopes, own.len());
-            self.classes
-                .record_scope(&format!("pool('{name}')"), own, &options);
+            let test = format!("pool('{name}')");
+            let tagged = self.definitions.tagged_options(&scopes, own.len());
+            self.classes.record_tagged(Level::Pool, Some(&test), tagged);
+            self.classes.record_scope(&test, own, &options);
             self.definitions.write(options, own, &mut table);
             table.comments.extend(pool.take_comments());
             if pool.list("option-data").is_empty() {

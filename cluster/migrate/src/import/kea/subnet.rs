@@ -1,5 +1,6 @@
 //! One of Kea's subnets, with the scopes that it inherits from.
 
+use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 use leasehold_proto::types::Prefix;
@@ -118,4 +119,35 @@ pub(super) fn delegated_in(subnet: &Node) -> impl Iterator<Item = Prefix> {
 pub(super) fn read_prefix(pool: &Node, address: &str, length: &str) -> Option<Prefix> {
     let (address, length) = (pool.text(address), pool.number(length));
     Prefix::containing(address?.trim().parse::<Ipv6Addr>().ok()?.to_bits(), length?).ok()
+}
+
+/// The prefix pools of all subnets.
+pub(super) struct Delegations(BTreeSet<Prefix>);
+
+impl Delegations {
+    pub(super) fn new(links: &[Vec<Subnet<'_>>]) -> Self {
+        let pools = links
+            .iter()
+            .flatten()
+            .flat_map(|subnet| subnet.scopes[0].list("pd-pools"));
+        Self(
+            pools
+                .filter_map(|pool| read_prefix(pool, "prefix", "prefix-len"))
+                .collect(),
+        )
+    }
+
+    /// A pool that overlaps one of a reservation's prefixes.
+    pub(super) fn pool_of(&self, reservation: &Node) -> Option<Prefix> {
+        let prefixes = reservation.peek_strings(&["prefixes"]);
+        prefixes
+            .into_iter()
+            .filter_map(values::prefix)
+            .find_map(|prefix| {
+                let mut inside = self.0.range(prefix..=Prefix::address(prefix.last_bits()));
+                enclosing(prefix)
+                    .find(|outer| self.0.contains(outer))
+                    .or_else(|| inside.next().copied())
+            })
+    }
 }
