@@ -41,6 +41,10 @@ impl Budget {
         false
     }
 
+    pub(super) fn has_room_for_classes(&self, count: usize) -> bool {
+        self.classes + count <= CLASSES_MAX
+    }
+
     pub(super) fn spend_class(
         &mut self,
         statement: &Statement,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_proto::types::Prefix;
 
 use super::budget::Budget;
+use super::host_conditions::HostConditions;
 use super::layout::Layout;
 use super::names::Updates;
 use super::options::Definitions;
@@ -19,11 +20,12 @@ pub(super) struct Conversion<'s> {
     pub(super) budget: Budget,
     pub(super) layout: Layout,
     pub(super) updates: Updates<'s>,
-    /// Classes that abbreviate long conditions. They precede the classes that refer to them.
+    /// Classes that abbreviate long conditions or mark hosts. They precede the classes that refer to them.
     pub(super) abbreviations: Vec<Table>,
     pub(super) classes: Vec<Table>,
     /// Classes generated from conditionals. Later ones override earlier ones.
     pub(super) condition_classes: Vec<Table>,
+    pub(super) host_conditions: HostConditions<'s>,
     /// Converted class names, keyed by dhcpd's name here and by pool access test in `guards`.
     pub(super) class_by_name: BTreeMap<String, String>,
     pub(super) guards: BTreeMap<String, String>,

@@ -144,6 +144,11 @@ impl<'s> Conversion<'s> {
         }
         scope.write_options(&self.definitions, &mut table);
         table.comments = block.take_comments();
+
+        scope.valid = scope.valid.or(parent.valid);
+        scope.preferred = scope.preferred.or(parent.preferred);
+        self.add_host_conditions(block, &scope, &mut table);
+
         if key == "link_layer" && has_fixed {
             self.add_interface(block, table, value);
         } else {
@@ -160,6 +165,7 @@ impl<'s> Conversion<'s> {
             "hostname",
             "preferred_lifetime",
             "valid_lifetime",
+            "classes",
             "options",
         ];
         let at = *self

@@ -7,6 +7,7 @@ mod budget;
 mod classes;
 mod conversion;
 mod expression;
+mod host_conditions;
 mod hosts;
 mod layout;
 pub(super) mod leases;
@@ -67,6 +68,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
     let Conversion {
         classes,
         condition_classes,
+        host_conditions,
         guards,
         class_lifetimes,
         subnet_classes,
@@ -94,6 +96,7 @@ pub(super) fn import(settings: &Settings) -> Result<Imported, String> {
             .into_iter()
             .chain(zones)
             .chain(abbreviations)
+            .chain(host_conditions.into_classes())
             .chain(classes)
             .chain(condition_classes.into_iter().rev()),
     );

@@ -476,3 +476,66 @@ fn output_is_linear_or_the_file_is_refused() {
     let inherited = format!("group {{ {options} {} }}", "host h { }".repeat(1000));
     assert!(convert(&inherited, None).is_err_and(|error| error.contains("too large")));
 }
+
+/// Converts hosts whose bodies depend on their number.
+fn convert_hosts(count: u32, body: impl Fn(u32) -> String) -> Imported {
+    let hosts = (0..count).map(|n| {
+        format!(
+            "host h{n} {{ hardware ethernet 2:0:0:0:{:x}:{:x}; {} }}\n",
+            n / 256,
+            n % 256,
+            body(n)
+        )
+    });
+    convert(
+        &format!("subnet6 3fff::/64 {{ }}\n{}", String::from_iter(hosts)),
+        None,
+    )
+    .unwrap()
+}
+
+#[test]
+fn a_conditional_in_a_host_overrides_only_the_statements_before_it() {
+    let imported = convert_hosts(2, |_| {
+        r#"option dhcp6.bootfile-url "a:before";
+        if option dhcp6.client-arch-type = 00:07 { option dhcp6.bootfile-url "a:if"; option dhcp6.name-servers 3fff::1; }
+        option dhcp6.name-servers 3fff::2;"#.to_owned()
+    });
+    assert!(
+        !imported.report.affects_clients(),
+        "{}",
+        imported.report.text(false)
+    );
+
+    let network = network(&imported);
+    let values = |options: &Option<v1::DhcpOptions>| {
+        Vec::from_iter(
+            options
+                .iter()
+                .flat_map(|all| &all.options)
+                .map(|option| option.data.clone()),
+        )
+    };
+    assert_eq!(network.classes.len(), 3);
+    assert_eq!(values(&network.classes[1].options), [b"a:if"]);
+    assert_eq!(values(&network.classes[2].options), [b"a:before"]);
+    assert!(imported.text.contains("member('hosts-like-h0') and ("));
+
+    for host in &network.hosts {
+        assert_eq!(host.classes.len(), 2);
+        assert_eq!(
+            values(&host.options),
+            [(0x3fff_u128 << 112 | 2).to_be_bytes()]
+        );
+    }
+}
+
+#[test]
+fn conditionals_in_more_hosts_than_there_are_classes_are_reported() {
+    let imported = convert_hosts(600, |n| {
+        format!(r#"if exists dhcp6.client-arch-type {{ option dhcp6.bootfile-url "a:{n}"; }}"#)
+    });
+
+    assert_eq!(network(&imported).hosts.len(), 600);
+    assert!(imported.report.text(false).contains("too many classes"));
+}

@@ -95,7 +95,7 @@ const SKIPPED: &[(&str, &str)] = &[
     ("switch", "not supported; define a class for each case"),
     (
         "if elsif else",
-        "conditionals are converted only at the top level, in classes, and in blocks that cover a whole link",
+        "conditionals are converted only at the top level, in classes, in hosts, and in blocks that cover a whole link",
     ),
     ("ldap-*", "LDAP is not supported"),
     (
