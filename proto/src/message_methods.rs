@@ -16,6 +16,19 @@ impl v1::ListHostsRequest {
 }
 
 impl v1::HostResult {
+    /// The results of an atomic change of `count` hosts that failed because of `refused`, which are keyed by position.
+    #[must_use]
+    pub fn aborted(
+        count: usize,
+        mut refused: std::collections::BTreeMap<usize, Self>,
+    ) -> Vec<Self> {
+        let why = "another host of the same change was refused";
+        let other = || Self::refused(v1::HostRefusal::Aborted, why.to_owned());
+        (0..count)
+            .map(|at| refused.remove(&at).unwrap_or_else(other))
+            .collect()
+    }
+
     #[must_use]
     pub fn refused(cause: v1::HostRefusal, refusal: String) -> Self {
         Self {

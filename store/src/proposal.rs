@@ -83,6 +83,12 @@ pub(crate) fn size(command: &Command) -> (usize, usize) {
             prost::Message::encoded_len(change),
         );
     }
+    if let Command::ReplaceHosts(change) = command {
+        return (
+            change.put.len() + change.remove.len(),
+            command.encoded_len(),
+        );
+    }
     if let Command::ImportLeases(import) = command {
         return (import.leases.len(), prost::Message::encoded_len(import));
     }

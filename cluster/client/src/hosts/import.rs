@@ -296,8 +296,8 @@ impl Import<'_> {
                 hosts: Row::hosts(&chunk),
                 replace: true,
                 refuse_lease_loss,
-                expected: None,
                 keep_inventory: self.options.sync.is_none(),
+                ..Default::default()
             };
             let previewed = self.preview.as_mut().map(|preview| preview.put(&chunk));
             let send = async {

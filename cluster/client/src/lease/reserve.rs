@@ -86,7 +86,7 @@ pub async fn reserve(
         replace: false,
         refuse_lease_loss: true,
         expected,
-        keep_inventory: false,
+        ..Default::default()
     };
     Ok((
         host.name,

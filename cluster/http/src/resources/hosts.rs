@@ -336,7 +336,7 @@ impl HostOutcome {
                 HostRefusal::Invalid => Problem::invalid(detail),
                 HostRefusal::LeaseLoss => Problem::new(StatusCode::CONFLICT, "lease_loss", detail),
                 HostRefusal::Modified => Problem::precondition_failed(detail),
-                HostRefusal::Unspecified => Problem::refused(detail),
+                HostRefusal::Unspecified | HostRefusal::Aborted => Problem::refused(detail),
             });
         }
         let waits = after_change(access, answer.waiting).await;
@@ -374,8 +374,8 @@ async fn put(call: Call) -> Result<impl IntoResponse, Problem> {
         hosts: vec![host.clone()],
         replace: !is_conditional(&call),
         expected: expected(&call).await?,
-        keep_inventory: false,
         refuse_lease_loss: !allow_lease_loss,
+        ..Default::default()
     };
     let answer = call
         .access

@@ -1,6 +1,7 @@
 //! Host reservations: individually configured clients and their reserved addresses and prefixes
 //! (docs/design/safety.md).
 
+mod claims;
 mod direct;
 mod holder;
 mod index;
@@ -9,6 +10,7 @@ mod overlap;
 mod record;
 mod reservation;
 
+pub use claims::HostClaims;
 pub use holder::Holder;
 pub use index::HostIndex;
 pub use key::{HostKey, KeyField, KeyFields};

@@ -110,6 +110,8 @@ pub enum Command {
     RemoveHosts(Vec<String>),
     /// Replaces or removes a host, unless it has changed since it was read.
     SwapHost(Box<v1::SwapHost>),
+    /// Adds, replaces and removes hosts: all of them or none.
+    ReplaceHosts(v1::ReplaceHosts),
     /// Imports leases assigned by another server.
     ImportLeases(v1::ImportLeases),
     /// Records the results of DNS updates.
@@ -398,6 +400,7 @@ impl Command {
             Body::RecordSample(sample) => Self::RecordSample(sample),
             Body::NoteCalls(v1::NoteCalls { records }) => Self::RecordCalls(records),
             Body::Quarantine(request) => Self::Quarantine(QuarantineRequest::from_wire(&request)?),
+            Body::ReplaceHosts(change) => Self::ReplaceHosts(change),
             Body::SwapHost(swap) => Self::SwapHost(swap),
             Body::ChangeAnswers(change) => Self::ChangeAnswers(change),
             Body::PutHook(settings) => Self::PutHook(settings),
@@ -530,6 +533,7 @@ impl Command {
                 records: records.clone(),
             }),
             Self::Quarantine(request) => Body::Quarantine(request.to_wire()),
+            Self::ReplaceHosts(change) => Body::ReplaceHosts(change.clone()),
             Self::SwapHost(swap) => Body::SwapHost(swap.clone()),
             Self::ChangeAnswers(change) => Body::ChangeAnswers(change.clone()),
             Self::PutHook(settings) => Body::PutHook(settings.clone()),

@@ -123,6 +123,9 @@ pub(crate) const FORMAT_IMPORT_KEEPS_FIXED: u32 = 6;
 /// Since this format, an import keeps relay data, and leases outside the pools on links with a lookup.
 pub(crate) const FORMAT_IMPORT_SUBSCRIBERS: u32 = 6;
 
+/// Since this format, several hosts can be changed atomically.
+pub const FORMAT_ATOMIC_HOSTS: u32 = 6;
+
 /// Maximum due leases handled per apply, and maximum leases freed per relationship. While work remains, the leader
 /// proposes another entry immediately.
 pub const STEP_MAX: usize = 2048;

@@ -412,7 +412,11 @@ impl Admin for AdminService {
     }
 
     async fn put_hosts(&self, request: Request<PutHostsRequest>) -> RpcResult<ChangeHostsAnswer> {
-        let names = summarize(&request.get_ref().hosts, |host| host.name.clone());
+        let PutHostsRequest { hosts, remove, .. } = request.get_ref();
+        let mut names = summarize(hosts, |host| host.name.clone());
+        if !remove.is_empty() {
+            names = format!("{names}, removing {}", summarize(remove, String::clone));
+        }
         let call = self.audited(&request, &Role::OPERATORS, &names)?;
         call.end_hosts(self.handle_put_hosts(request.into_inner(), &call.by).await)
     }

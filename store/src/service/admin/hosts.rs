@@ -10,7 +10,9 @@ use leasehold_model::host::{Host, HostSettings};
 use leasehold_model::network::names::check_hostname;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, HostChange, HostRefusal};
-use leasehold_store_core::machine::{Command, FORMAT_LINES, HOSTS_PER_COMMAND, Machine, Outcome};
+use leasehold_store_core::machine::{
+    Command, FORMAT_ATOMIC_HOSTS, FORMAT_LINES, HOSTS_PER_COMMAND, Machine, Outcome,
+};
 use tonic::Status;
 
 use super::limits::{check_size, prefix};
@@ -143,6 +145,10 @@ pub(super) fn info(machine: &Machine, host: &Host) -> v1::HostInfo {
 
 /// The reason for rejecting each host that would take a lease from a client, by position in the request.
 fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
+    if request.atomic {
+        return joint_lease_losses(machine, request);
+    }
+
     let replaces = request.replace || request.expected.is_some();
     let old = |name: &str| {
         if replaces {
@@ -173,6 +179,32 @@ fn lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<us
         .zip(checked)
         .filter_map(|(at, host)| Some((at, refusal(&host.ok()?)?)))
         .collect()
+}
+
+/// Like [`lease_losses`], but a client may keep its lease through another host of the request.
+fn joint_lease_losses(machine: &Machine, request: &v1::PutHostsRequest) -> BTreeMap<usize, String> {
+    let Some(network) = machine.network() else {
+        return BTreeMap::new();
+    };
+    let names = request
+        .hosts
+        .iter()
+        .map(|host| &host.name)
+        .chain(&request.remove);
+    let positions: BTreeMap<&str, usize> = names.map(String::as_str).zip(0..).collect();
+    let old = positions.keys().filter_map(|name| machine.host_named(name));
+    let new = network.check_hosts(&request.hosts);
+
+    let mut losses = BTreeMap::new();
+    for (host, loss) in lease_loss::displaced(machine, old.map(Arc::as_ref), new.iter().flatten()) {
+        if let Some(at) = positions.get(host.name.as_str()) {
+            losses.insert(
+                *at,
+                format!("{loss}; use --allow-lease-loss if this is intended"),
+            );
+        }
+    }
+    losses
 }
 
 /// The reason for rejecting each host whose line has several active clients, by position in the request.
@@ -211,13 +243,27 @@ fn check_expected<'a>(
     Ok(())
 }
 
+fn check_atomic(request: &v1::PutHostsRequest) -> Result<(), Status> {
+    if request.atomic && (!request.replace || request.expected.is_some()) {
+        return Err(Status::invalid_argument(
+            "`atomic` requires `replace`, and excludes `expected`",
+        ));
+    }
+    if !request.atomic && !request.remove.is_empty() {
+        return Err(Status::invalid_argument("`remove` requires `atomic`"));
+    }
+    Ok(())
+}
+
 impl AdminService {
     pub(super) async fn handle_put_hosts(
         &self,
         mut request: v1::PutHostsRequest,
         by: &str,
     ) -> Result<v1::ChangeHostsAnswer, Status> {
-        check_size(request.hosts.len(), &request)?;
+        let count = request.hosts.len() + request.remove.len();
+        check_size(count, &request)?;
+        check_atomic(&request)?;
         check_expected(
             request.expected.as_ref(),
             request.hosts.iter().map(|host| &host.name),
@@ -262,6 +308,26 @@ impl AdminService {
                 _ => hosts.push(host),
             }
         }
+
+        if request.atomic {
+            // The remaining losses are those of the removals.
+            refused.extend(
+                losses
+                    .into_iter()
+                    .map(|(at, loss)| (at, HostRefusal::LeaseLoss, loss)),
+            );
+            if refused.is_empty() {
+                return self.replace_hosts(hosts, request.remove, by).await;
+            }
+            let refused = refused
+                .into_iter()
+                .map(|(at, cause, why)| (at, v1::HostResult::refused(cause, why)));
+            return Ok(v1::ChangeHostsAnswer {
+                results: v1::HostResult::aborted(count, refused.collect()),
+                waiting: Vec::new(),
+            });
+        }
+
         let names: Vec<String> = hosts.iter().map(|host| host.name.clone()).collect();
         let command = if request.expected.is_some() && !hosts.is_empty() {
             Command::SwapHost(Box::new(v1::SwapHost {
@@ -281,6 +347,27 @@ impl AdminService {
                 .insert(at, v1::HostResult::refused(cause, refusal));
         }
         Ok(answer)
+    }
+
+    async fn replace_hosts(
+        &self,
+        put: Vec<v1::Host>,
+        remove: Vec<String>,
+        by: &str,
+    ) -> Result<v1::ChangeHostsAnswer, Status> {
+        let names = Vec::from_iter(put.iter().map(|host| &host.name).chain(&remove).cloned());
+        self.require_leader(errors::no_quorum).await?;
+        if lock(&self.replica).machine.format() < FORMAT_ATOMIC_HOSTS {
+            let why = "older store nodes cannot change several hosts at once: upgrade them first";
+            let refusal = v1::HostResult::refused(HostRefusal::Unspecified, why.to_owned());
+            return Ok(v1::ChangeHostsAnswer {
+                results: vec![refusal; names.len()],
+                waiting: Vec::new(),
+            });
+        }
+
+        let command = Command::ReplaceHosts(v1::ReplaceHosts { put, remove });
+        self.change_hosts(&names, command, by).await
     }
 
     pub(super) async fn handle_remove_hosts(
@@ -344,6 +431,7 @@ impl AdminService {
             }
             let hosts = match &command {
                 Command::PutHosts { hosts, .. } => hosts.as_slice(),
+                Command::ReplaceHosts(change) => change.put.as_slice(),
                 Command::SwapHost(swap) => swap.host.as_slice(),
                 _ => &[],
             };

@@ -9,7 +9,7 @@ use crate::machine::format::{
     FORMAT_REQUEST_EVENTS, FORMAT_SUBSCRIBERS,
 };
 use crate::machine::outcome::{Applied, Audience, Change, Outcome};
-use crate::machine::rules::hosts::{edit, fixed_leases};
+use crate::machine::rules::hosts::{edit, fixed_leases, replace};
 use crate::machine::rules::import::{self, Import, import_result};
 use crate::machine::rules::leases::{conflicts, quarantine, update};
 use crate::machine::rules::network::{cleanup, margins, reshape, successors, versions};
@@ -216,6 +216,9 @@ impl Machine {
             Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
             Command::ChangeAnswers(change) => {
                 edit::change_answers(&mut self.host_writer(), change, out)
+            }
+            Command::ReplaceHosts(change) => {
+                replace::replace_hosts(&mut self.host_writer(), change, out)
             }
             Command::SwapHost(swap) => edit::swap_host(&mut self.host_writer(), swap, out),
             Command::ImportLeases(import) => self.import_leases(import, out),

@@ -43,9 +43,11 @@ pub(crate) enum EditRefusal {
     Clash(String),
     #[error("there is no host `{0}`")]
     UnknownHost(String),
+    #[error("the change names host `{0}` twice: keep only one of the two")]
+    Repeated(String),
 }
 
-fn result(outcome: Result<HostChange, EditRefusal>) -> HostResult {
+pub(super) fn result(outcome: Result<HostChange, EditRefusal>) -> HostResult {
     match outcome {
         Ok(change) => HostResult {
             change: change.into(),
@@ -63,6 +65,25 @@ pub(super) fn join_errors(errors: &[NetworkError]) -> String {
         .join("; ")
 }
 
+/// Adds the store's own limits to the network's check of a host.
+pub(super) fn storable(
+    raw: &v1::Host,
+    checked: Result<Host, Vec<NetworkError>>,
+    format: u32,
+) -> Result<Host, String> {
+    match checked {
+        Err(errors) => Err(join_errors(&errors)),
+        Ok(_) if raw.encoded_len() > BYTES_MAX => Err(format!(
+            "a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"
+        )),
+        Ok(host) if host.is_roaming() && format < FORMAT_LINES => Err(
+            "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes"
+                .to_owned(),
+        ),
+        Ok(host) => Ok(host),
+    }
+}
+
 /// Adds hosts to the store, accepting or refusing each independently. With `replace`, a host replaces one of the
 /// same name.
 pub(crate) fn put_hosts(
@@ -75,21 +96,8 @@ pub(crate) fn put_hosts(
         let refusal = result(Err(EditRefusal::NoNetwork));
         return Outcome::Hosts(vec![refusal; hosts.len()]);
     };
-    let put = |(raw, checked): (&v1::Host, Result<Host, Vec<NetworkError>>)| match checked {
-        Err(errors) => HostResult::refused(HostRefusal::Invalid, join_errors(&errors)),
-        Ok(_) if raw.encoded_len() > BYTES_MAX => HostResult::refused(
-            HostRefusal::Invalid,
-            format!(
-                "a host reservation is limited to {BYTES_MAX} bytes: move its options to a class"
-            ),
-        ),
-        Ok(host) if host.is_roaming() && writer.cluster.format < FORMAT_LINES => {
-            HostResult::refused(
-                HostRefusal::Invalid,
-                "the prefix is not in any pool: set the host's `link`, or upgrade all store nodes"
-                    .to_owned(),
-            )
-        }
+    let put = |(raw, checked)| match storable(raw, checked, writer.cluster.format) {
+        Err(why) => HostResult::refused(HostRefusal::Invalid, why),
         Ok(host) => result(put_host(writer, &network, Arc::new(host), replace, out)),
     };
     Outcome::Hosts(
@@ -226,7 +234,7 @@ pub(crate) fn put_host(
     })
 }
 
-fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
+pub(super) fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {
     evict_answers(writer, &host, out);
     evict_same_router(writer, &host, out);
     writer.hosts.add(Arc::clone(&host));
@@ -256,7 +264,12 @@ pub(crate) fn remove_hosts(
 }
 
 /// Removes a host of the store and ends its reservations, except those that `new` keeps under the same key.
-fn withdraw(writer: &mut HostWriter<'_>, old: &Host, new: Option<&Host>, out: &mut Applied) {
+pub(super) fn withdraw(
+    writer: &mut HostWriter<'_>,
+    old: &Host,
+    new: Option<&Host>,
+    out: &mut Applied,
+) {
     let new = new.filter(|new| new.key == old.key);
     if new.is_none() {
         out.emit(

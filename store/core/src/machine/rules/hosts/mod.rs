@@ -9,4 +9,5 @@ mod lines;
 pub(crate) mod lookup;
 pub(crate) mod obstacles;
 pub(crate) mod renumber;
+pub(crate) mod replace;
 pub(crate) mod transfer;

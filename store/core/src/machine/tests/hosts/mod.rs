@@ -8,6 +8,7 @@ mod lifecycle;
 mod lines;
 mod ports;
 mod renumber;
+mod replace;
 mod rows;
 mod unconfirmed;
 
