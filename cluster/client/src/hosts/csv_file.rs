@@ -15,6 +15,7 @@ use leasehold_model::network::names::{check_hostname, correct_hostname};
 use leasehold_proto::v1;
 
 use super::columns::{COLUMNS, Header};
+use super::mentions::Leftovers;
 use super::merge::Merger;
 use super::records::{Records, trimmed};
 use super::row::{Omission, Row, RowReader};
@@ -70,6 +71,13 @@ pub(super) struct HostReader<'t> {
     names: HashMap<String, usize>,
     /// The number of rows that are not reservations.
     pub(super) skipped: u64,
+    pub(super) leftovers: Leftovers,
+    /// The line of a last row that has no line break, so that the file may have been cut in it.
+    pub(super) open_line: Option<usize>,
+    /// The line of the first row that was skipped and has fewer cells than the header.
+    pub(super) short_line: Option<usize>,
+    /// See [`Row::open_columns`].
+    open_columns: Vec<Option<&'static str>>,
 }
 
 impl<'t> HostReader<'t> {
@@ -96,7 +104,16 @@ impl<'t> HostReader<'t> {
             rows.warnings.about_file(header.ignored());
             (at, separator, Layout::Table(header))
         };
+
+        let mut leftovers = Leftovers::default();
+        if objects.is_none() {
+            leftovers.add_unread(&text[..at]);
+        }
         Ok(Self {
+            leftovers,
+            open_line: None,
+            short_line: None,
+            open_columns: Vec::new(),
             objects,
             object_header: None,
             records: Records::new(text, at, separator),
@@ -118,6 +135,11 @@ impl<'t> HostReader<'t> {
         self.objects
             .clone()
             .is_some_and(|mut objects| objects.nth(count).is_some())
+    }
+
+    /// Whether the file is one page of a longer listing.
+    pub(super) fn is_page(&self) -> bool {
+        self.objects.as_ref().is_some_and(|objects| objects.is_page)
     }
 
     /// Without a network, all rows of a client in another tool's export are assumed to be on one link.
@@ -156,7 +178,7 @@ impl<'t> HostReader<'t> {
                     }
                 }
                 (Err(Omission::Invalid(why)), _) => return Some((row, Some(why))),
-                (Err(Omission::Skipped(why)), _) => {
+                (Err(Omission::Skipped(why) | Omission::Excluded(why)), _) => {
                     self.skipped += 1;
                     self.rows
                         .warnings
@@ -175,8 +197,10 @@ impl<'t> HostReader<'t> {
 
     fn read_row(&mut self, notation: &mut HostNotation) -> Option<(Row, Result<bool, Omission>)> {
         let mut host = Box::<v1::Host>::default();
+        let text;
         let read = if let Some(objects) = &mut self.objects {
             let (line, object) = objects.next()?;
+            text = object;
             self.rows.warnings.line = line;
             json::row(object).and_then(|(titles, cells)| {
                 // Most objects have the keys of the previous one.
@@ -203,13 +227,30 @@ impl<'t> HostReader<'t> {
         } else {
             let raw = self.records.read(&mut self.record)?;
             self.rows.warnings.line = self.records.line;
+            text = raw.clone().unwrap_or_default();
+            if !text.ends_with(['\r', '\n']) && !trimmed(text).is_empty() {
+                self.open_line = Some(self.records.line);
+            }
             raw.map_err(Omission::Invalid)
                 .and_then(|raw| self.fill(&mut host, raw, notation))
         };
+
+        // Stray quotation marks can hide rows in a cell.
+        let has_line_breaks = self.objects.is_none() && text.trim_end().contains('\n');
+        match read {
+            Ok(true) if !has_line_breaks => {}
+            Err(Omission::Excluded(_)) if !has_line_breaks => self.leftovers.add_excluded(text),
+            Err(Omission::Invalid(_)) => {}
+            _ => {
+                self.leftovers.add_unread(text);
+                self.leftovers.add_unread(&host.name);
+            }
+        }
         Some((
             Row {
                 line: Some(self.rows.warnings.line),
                 host,
+                open_columns: std::mem::take(&mut self.open_columns),
             },
             read,
         ))
@@ -261,6 +302,10 @@ impl<'t> HostReader<'t> {
                 }
             },
         };
+        if self.open_line.is_some() {
+            self.open_columns
+                .extend(header.keys.iter().skip(record.len() - 1));
+        }
         let is_whole_row =
             |line: &str| line.split(char::from(self.separator)).count() >= header.keys.len();
         if lines > 1 && raw.lines().all(is_whole_row) {
@@ -272,9 +317,16 @@ impl<'t> HostReader<'t> {
                 ),
             );
         }
-        self.rows
-            .fill(host, header, record, notation)
-            .map(|()| true)
+
+        let read = self.rows.fill(host, header, record, notation);
+        // A single cell is a title.
+        if matches!(read, Err(Omission::Skipped(_)))
+            && filled > 1
+            && record.len() < header.keys.len()
+        {
+            self.short_line.get_or_insert(self.records.line);
+        }
+        read.map(|()| true)
     }
 
     /// Derives or corrects names if necessary.

@@ -10,6 +10,7 @@ use serde::de::IgnoredAny;
 use serde_json::value::RawValue;
 use serde_json::{Deserializer, Value};
 
+use super::columns::normalize;
 use super::row::Omission;
 use crate::model::HostState;
 
@@ -25,11 +26,29 @@ struct Listing<'t> {
     hosts: &'t RawValue,
 }
 
+/// Whether a listing of `len` hosts says that there are more.
+fn is_page(listing: &str, len: usize) -> bool {
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_str(listing).unwrap_or_default();
+    fields
+        .iter()
+        .any(|(key, value)| match normalize(key).as_str() {
+            "nextcursor" | "next" | "nextpagetoken" | "previous" | "hasmore" | "truncated" => {
+                !["null", "false", "\"\""].contains(&value.get())
+            }
+            "count" | "total" | "totalcount" => {
+                value.get().parse().is_ok_and(|total: usize| total > len)
+            }
+            _ => false,
+        })
+}
+
 /// Iterates over the line number and text of each host.
 #[derive(Clone)]
 pub(super) struct Objects<'t> {
     rest: &'t str,
     line: usize,
+    /// Whether the file is one page of a longer listing.
+    pub(super) is_page: bool,
 }
 
 impl<'t> Objects<'t> {
@@ -56,10 +75,13 @@ impl<'t> Objects<'t> {
             .filter(|hosts| hosts.starts_with('['))
             .unwrap_or(start);
         let before = &text[..rest.as_ptr().addr() - text.as_ptr().addr()];
-        Ok(Some(Self {
+        let mut objects = Self {
             rest,
             line: 1 + before.matches('\n').count(),
-        }))
+            is_page: false,
+        };
+        objects.is_page = listing.is_some() && is_page(start, objects.clone().count());
+        Ok(Some(objects))
     }
 
     fn advance(&mut self, len: usize) -> &'t str {
@@ -133,8 +155,8 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
             && !value.as_array().is_some_and(Vec::is_empty)
     });
     match fields.remove("source").as_ref().and_then(Value::as_str) {
-        Some("file") => return Err(Omission::Skipped("is defined in the network file")),
-        Some("lookup") => return Err(Omission::Skipped("is the answer to a lookup")),
+        Some("file") => return Err(Omission::Excluded("is defined in the network file")),
+        Some("lookup") => return Err(Omission::Excluded("is the answer to a lookup")),
         _ => {}
     }
     // A listing repeats the first of `link_layers` as `link_layer`.

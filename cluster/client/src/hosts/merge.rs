@@ -25,10 +25,16 @@ impl Merger {
             .by_client
             .entry(client(&row.host, network))
             .or_insert(self.rows.len());
-        let Some(Row { line, host }) = self.rows.get_mut(at) else {
+        let Some(Row {
+            line,
+            host,
+            open_columns,
+        }) = self.rows.get_mut(at)
+        else {
             self.rows.push_back(row);
             return None;
         };
+        open_columns.extend(row.open_columns);
         let later = *row.host;
         for fixed in later.fixed {
             if !host

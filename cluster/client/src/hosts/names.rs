@@ -18,10 +18,18 @@ pub(crate) fn derived(host: &v1::Host) -> Option<String> {
     let given = [&host.name, &host.hostname]
         .into_iter()
         .find(|name| name.contains(char::is_alphanumeric));
-    let Some(given) = given.map(|name| without_accents(&name.to_lowercase())) else {
-        let iaid = host.iaid.map(|iaid| format!("-{iaid}")).unwrap_or_default();
-        return Some(from_identifiers(host) + &iaid);
-    };
+    Some(given.map_or_else(|| anonymous(host), |given| normalized(given)))
+}
+
+/// The name of a host whose row has neither a name nor a hostname.
+pub(super) fn anonymous(host: &v1::Host) -> String {
+    let iaid = host.iaid.map(|iaid| format!("-{iaid}")).unwrap_or_default();
+    from_identifiers(host) + &iaid
+}
+
+/// Turns free text into a name.
+pub(super) fn normalized(given: &str) -> String {
+    let given = without_accents(&given.to_lowercase());
     let words = given
         .split(|c: char| !c.is_ascii_alphanumeric() && c != '.')
         .filter(|word| !word.is_empty());
@@ -30,9 +38,9 @@ pub(crate) fn derived(host: &v1::Host) -> Option<String> {
     // Append a hash to keep names distinct when characters are dropped.
     if name.len() > LEN_MAX || given.contains(|c: char| c.is_alphanumeric() && !c.is_ascii()) {
         let stem = if name.is_empty() { "host" } else { name };
-        return Some(format!("{stem:.STEM_MAX$}-{:016x}", hash(&given)));
+        return format!("{stem:.STEM_MAX$}-{:016x}", hash(&given));
     }
-    Some(name.to_owned())
+    name.to_owned()
 }
 
 /// Distinguishes another interface of a machine whose name is already used.

@@ -132,26 +132,37 @@ impl Preview {
         let Some(Outcome::Hosts(results)) = self.apply(Command::RemoveHosts(names.to_vec())) else {
             return v1::ChangeHostsAnswer::default();
         };
-        let difference = |name: &String| Difference {
-            line: None,
-            name: name.clone(),
-            change: "remove",
-            fields: Vec::new(),
-        };
-        self.differences.extend(names.iter().map(difference));
+        self.record_removals(names, &results);
         v1::ChangeHostsAnswer {
             results,
             waiting: Vec::new(),
         }
     }
 
+    fn record_removals(&mut self, names: &[String], results: &[v1::HostResult]) {
+        for (name, result) in names.iter().zip(results) {
+            if result.change() == HostChange::Removed {
+                self.differences.push(Difference {
+                    line: None,
+                    name: name.clone(),
+                    change: "remove",
+                    fields: Vec::new(),
+                });
+            }
+        }
+    }
+
     /// Returns the response that the store would send, and records the differences.
-    pub(super) fn put(&mut self, rows: &[Row]) -> v1::ChangeHostsAnswer {
+    pub(super) fn put(
+        &mut self,
+        rows: &[&Row],
+        request: &v1::PutHostsRequest,
+    ) -> v1::ChangeHostsAnswer {
         let before: Vec<_> = rows
             .iter()
             .map(|row| self.machine.host_named(&row.host.name).cloned())
             .collect();
-        let mut hosts = Row::hosts(rows);
+        let mut hosts = request.hosts.clone();
         for (host, old) in hosts.iter_mut().zip(&before) {
             if let Some(old) = old
                 && host.inventory.is_empty()
@@ -159,12 +170,22 @@ impl Preview {
                 host.inventory.clone_from(&old.settings().inventory);
             }
         }
-        let Some(Outcome::Hosts(results)) = self.apply(Command::PutHosts {
-            hosts,
-            replace: true,
-        }) else {
+        let command = if request.atomic {
+            Command::ReplaceHosts(v1::ReplaceHosts {
+                put: hosts,
+                remove: request.remove.clone(),
+            })
+        } else {
+            Command::PutHosts {
+                hosts,
+                replace: true,
+            }
+        };
+        let Some(Outcome::Hosts(results)) = self.apply(command) else {
             return v1::ChangeHostsAnswer::default();
         };
+
+        self.record_removals(&request.remove, &results[rows.len()..]);
         for ((row, old), result) in rows.iter().zip(before).zip(&results) {
             let change = match result.change() {
                 HostChange::Added => "add",

@@ -30,18 +30,19 @@ const RETIRED: [&str; 4] = ["disabled", "deprecated", "retired", "slaac"];
 pub(super) struct Row {
     pub(super) line: Option<usize>,
     pub(super) host: Box<v1::Host>,
+    /// If the file ends in this row without a line break, the keys of the columns from its last cell on.
+    pub(super) open_columns: Vec<Option<&'static str>>,
 }
 
-impl Row {
-    pub(super) fn hosts(rows: &[Self]) -> Vec<v1::Host> {
-        rows.iter().map(|row| (*row.host).clone()).collect()
-    }
-}
+/// A valid row that has not been stored yet, and why.
+pub(super) type PendingRow = (Row, String);
 
 /// Why a row does not become a host.
 pub(super) enum Omission {
     Invalid(String),
-    /// The row is valid, but is not a DHCPv6 reservation. Completes the phrase "skipping a row that".
+    /// The row says that it is not to be reserved. Completes the phrase "skipping a row that".
+    Excluded(&'static str),
+    /// Like `Excluded`, but the row only does not look like a DHCPv6 reservation, which may be due to damage.
     Skipped(&'static str),
 }
 
@@ -160,15 +161,15 @@ impl RowReader<'_> {
                 .get("parent")
                 .is_some_and(|name| self.disabled_hosts.contains(&name.to_lowercase()))
         {
-            return Err(Omission::Skipped("is disabled"));
+            return Err(Omission::Excluded("is disabled"));
         }
         if RETIRED.iter().any(|state| cells.is("status", state)) {
-            return Err(Omission::Skipped(
+            return Err(Omission::Excluded(
                 "has the status disabled, deprecated, retired or SLAAC",
             ));
         }
         if cells.is("kind", "lease") {
-            return Err(Omission::Skipped("is a dynamic lease"));
+            return Err(Omission::Excluded("is a dynamic lease"));
         }
         match header.tool {
             Some(Tool::Infoblox) => self.adapt_infoblox(&mut cells)?,
@@ -183,6 +184,11 @@ impl RowReader<'_> {
         if header.tool.is_some() && cells.is("link_layer", "00:00:00:00:00:00") {
             cells.remove("link_layer");
         }
+        // A sync needs the name even if the row is skipped.
+        cells
+            .get("name")
+            .unwrap_or_default()
+            .clone_into(&mut host.name);
         if header.tool.is_some() && !cells.has_any(&IDENTIFIER_KEYS) {
             return Err(Omission::Skipped("has no DUID or hardware address"));
         }

@@ -1,45 +1,144 @@
-//! `hosts import --sync`: tracks which of the store's hosts belong to the import's source, and which the file lacks.
+//! `hosts import --sync`: tracks which of the source's hosts the file lacks, and decides whether they may be removed.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use leasehold_common::exit::Failure;
+use leasehold_common::output::LISTED_MAX;
+use leasehold_config::HostNotation;
+use leasehold_model::host::Host;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1;
+use schemars::JsonSchema;
+use serde::Serialize;
 
+use super::csv_file::{HostReader, cells, titles};
 use super::list::for_each;
+use super::mentions::{self, Mark};
+use super::plan::Plan;
+use super::row::Row;
 use crate::StoreAccess;
 use crate::model::source_of;
+
+/// How many of a source's hosts one import may remove without confirmation.
+fn removals_max(total: usize) -> usize {
+    (total / 10).clamp(5, 1000)
+}
 
 pub struct SyncOptions {
     pub source: String,
     /// Whether a row may replace a host that does not belong to the source.
     pub adopt: bool,
+    /// Releases held removals if there are exactly this many, so that it cannot be left in a script as a blanket consent.
+    pub confirm_removals: Option<usize>,
+}
+
+/// Why removals are held back.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Doubt {
+    #[error("some rows were refused")]
+    RowsRefused,
+    #[error("the file is one page of a longer listing")]
+    Page,
+    #[error("line {0} ends without a line break, so the file may have been cut")]
+    Cut(usize),
+    #[error("line {0} was skipped and has fewer cells than the header")]
+    ShortRow(usize),
+    #[error("host `{name}` still appears in text that was not read as its reservation{place}")]
+    StillNamed { name: String, place: String },
+    #[error("one import may remove at most {max} of the source's {total} hosts")]
+    TooMany { max: usize, total: usize },
+}
+
+/// Removals that were not made, because there are too many or the file may be damaged.
+#[derive(Serialize, JsonSchema)]
+pub struct HeldRemovals {
+    /// The number with which to confirm them.
+    count: usize,
+    /// `rows_refused`, `incomplete`, `still_named` or `too_many`.
+    code: &'static str,
+    /// The reason, and what to do.
+    pub message: String,
+    /// Up to 10,000 of the hosts.
+    pub(super) names: Vec<String>,
+}
+
+impl HeldRemovals {
+    /// `None` if there is nothing to hold.
+    pub(super) fn new<'n>(doubt: &Doubt, names: impl Iterator<Item = &'n String>) -> Option<Self> {
+        let names = BTreeSet::from_iter(names);
+        let count = names.len();
+        let subject = match count {
+            0 => return None,
+            1 => "1 removal was".to_owned(),
+            _ => format!("{count} removals were"),
+        };
+        let remedy = match doubt {
+            Doubt::RowsRefused => "correct them and import again".to_owned(),
+            _ => format!("check the export, and if it is right, use --confirm-removals {count}"),
+        };
+        let code = match doubt {
+            Doubt::RowsRefused => "rows_refused",
+            Doubt::Page | Doubt::Cut(_) | Doubt::ShortRow(_) => "incomplete",
+            Doubt::StillNamed { .. } => "still_named",
+            Doubt::TooMany { .. } => "too_many",
+        };
+        Some(Self {
+            count,
+            code,
+            message: format!("{subject} held back, because {doubt}; {remedy}"),
+            names: names.into_iter().take(LISTED_MAX).cloned().collect(),
+        })
+    }
+}
+
+/// What storing a row would do to the source's host of the same name.
+pub(super) enum Effect {
+    Update,
+    /// It would have fewer addresses, which counts as a removal.
+    Reduce,
 }
 
 pub(super) struct Inventory<'a> {
     options: &'a SyncOptions,
+    notation: HostNotation,
+    /// The number of the source's hosts before the import.
+    total: usize,
     /// The source's hosts that no row has named yet.
-    pub(super) absent: BTreeSet<String>,
+    pub(super) absent: BTreeMap<String, Host>,
+    /// The source's hosts whose rows have fewer addresses.
+    pub(super) reduced: BTreeMap<String, Host>,
     /// The store's other hosts, each with its source, which may be empty.
     others: HashMap<String, String>,
+    /// The clients and addresses of the rows.
+    listed: HashSet<Mark>,
+    /// The last row has no line break, but ends like its stored host. Many programs write such files.
+    is_last_row_whole: bool,
 }
 
 impl<'a> Inventory<'a> {
     pub(super) async fn load(
         access: &StoreAccess,
         options: &'a SyncOptions,
+        notation: HostNotation,
     ) -> Result<Self, Failure> {
         FrontendId::new(&options.source)
             .map_err(|error| Failure::usage(format!("--sync: {error}")))?;
         let mut inventory = Self {
             options,
-            absent: BTreeSet::new(),
+            notation,
+            total: 0,
+            absent: BTreeMap::new(),
+            reduced: BTreeMap::new(),
+            listed: HashSet::new(),
+            is_last_row_whole: false,
             others: HashMap::new(),
         };
         let visit = |info: v1::HostInfo| {
             match (source_of(&info), info.host) {
                 ("store", Some(host)) if host.inventory == options.source => {
-                    inventory.absent.insert(host.name);
+                    if let Ok(stored) = Host::try_from(&host) {
+                        inventory.absent.insert(host.name, stored);
+                    }
                 }
                 ("store", Some(host)) => {
                     inventory.others.insert(host.name, host.inventory);
@@ -49,12 +148,13 @@ impl<'a> Inventory<'a> {
             true
         };
         for_each(access, v1::ListHostsRequest::default(), visit).await?;
+        inventory.total = inventory.absent.len();
         Ok(inventory)
     }
 
-    /// Marks a row's host as the source's. Fails if it would replace another host.
-    pub(super) fn claim(&mut self, host: &mut v1::Host) -> Result<(), String> {
-        if let Some(other) = self.others.get(&host.name)
+    /// Marks a row's host as the source's. Fails if it would replace another host, or was cut short.
+    pub(super) fn claim(&mut self, row: &mut Row, checked: &Host) -> Result<Effect, String> {
+        if let Some(other) = self.others.get(&row.host.name)
             && !self.options.adopt
         {
             let owner = if other.is_empty() {
@@ -66,8 +166,86 @@ impl<'a> Inventory<'a> {
                 "a host with this name exists and {owner}; rename the row, or use --adopt"
             ));
         }
-        self.absent.remove(&host.name);
-        host.inventory.clone_from(&self.options.source);
+
+        row.host.inventory.clone_from(&self.options.source);
+        self.listed.extend(mentions::clients(checked));
+        self.listed.extend(mentions::addresses(checked));
+
+        let Some(old) = self.absent.remove(&row.host.name) else {
+            return Ok(Effect::Update);
+        };
+        if !row.open_columns.is_empty() {
+            self.check_end(&old, checked, &row.open_columns)?;
+        }
+        if checked.fixed.len() < old.fixed.len() {
+            self.reduced.insert(row.host.name.clone(), old);
+            return Ok(Effect::Reduce);
+        }
+        Ok(Effect::Update)
+    }
+
+    /// Compares the end of the file with the stored host, since half an address is often a valid address.
+    fn check_end(
+        &mut self,
+        old: &Host,
+        new: &Host,
+        columns: &[Option<&str>],
+    ) -> Result<(), String> {
+        let old = cells(&self.notation, old.into());
+        let new = cells(&self.notation, new.into());
+        for (at, key) in titles().into_iter().enumerate() {
+            if old[at] == new[at] {
+                self.is_last_row_whole |= columns == [Some(key)];
+            } else if columns.contains(&Some(key)) && old[at].starts_with(&new[at]) {
+                return Err(format!(
+                    "the file ends before `{key}` is complete; export it again, or add a line break if the row is right"
+                ));
+            }
+        }
         Ok(())
+    }
+
+    /// The removals of a plan, if they need a confirmation that was not given. `reader` has read all of `text`.
+    pub(super) fn review(
+        &self,
+        plan: &Plan,
+        reader: &HostReader<'_>,
+        text: &str,
+    ) -> Option<HeldRemovals> {
+        let total = self.total;
+        let max = removals_max(total);
+        let doubt = match self.find_damage(plan, reader, text) {
+            Some(doubt) => doubt,
+            None if plan.lost().count() > max => Doubt::TooMany { max, total },
+            None => return None,
+        };
+        HeldRemovals::new(&doubt, plan.lost_or_renamed())
+            .filter(|held| Some(held.count) != self.options.confirm_removals)
+    }
+
+    fn find_damage(&self, plan: &Plan, reader: &HostReader<'_>, text: &str) -> Option<Doubt> {
+        if reader.is_page() {
+            return Some(Doubt::Page);
+        }
+        if let Some(line) = reader.short_line {
+            return Some(Doubt::ShortRow(line));
+        }
+        if let Some(line) = reader.open_line
+            && !self.is_last_row_whole
+        {
+            return Some(Doubt::Cut(line));
+        }
+
+        let lost = Vec::from_iter(
+            plan.lost()
+                .filter_map(|name| self.absent.get(name).or(self.reduced.get(name))),
+        );
+        let (host, line) = mentions::find(&lost, text, &reader.leftovers, &self.listed)?;
+        Some(Doubt::StillNamed {
+            name: host.name.to_string(),
+            place: line
+                .map(|line| format!(" (see line {line})"))
+                .unwrap_or_default(),
+        })
     }
 }

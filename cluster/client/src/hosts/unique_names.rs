@@ -21,7 +21,7 @@ pub(super) struct UniqueNames<'n> {
     /// The names of existing hosts, and those chosen so far.
     taken: HashSet<String>,
     by_client: HashMap<Key, String>,
-    /// The hosts that this import manages, by client. They keep their names when a machine is renamed.
+    /// The hosts that this import manages, by client. They keep their names if their rows have none.
     managed: HashMap<Vec<u8>, String>,
     /// The name and client of the existing host that has an address.
     by_address: HashMap<Key, (String, Vec<u8>)>,
@@ -93,10 +93,11 @@ impl<'n> UniqueNames<'n> {
         for at in order {
             let (host, client) = (&rows[at].host, &clients[at]);
             let key = |bytes| (names::stem(&host.name).to_owned(), bytes);
-            let mut existing = self
-                .by_client
-                .get(&key(client.clone()))
-                .or(self.managed.get(client));
+            let managed = self
+                .managed
+                .get(client)
+                .filter(|_| host.name == names::anonymous(host));
+            let mut existing = self.by_client.get(&key(client.clone())).or(managed);
             for address in addresses(host) {
                 // The same name and address with another client is a machine with a new network card.
                 if existing.is_none()

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use futures::{TryStreamExt, stream};
 use leasehold_client::hosts::{
-    self, Difference, ImportOptions, ImportReport, Refusal, SyncOptions, Warning,
+    self, Difference, HeldRemovals, ImportOptions, ImportReport, Refusal, SyncOptions, Warning,
 };
 use leasehold_client::model::{HostReservation, source_of};
 use leasehold_common::output::LISTED_MAX;
@@ -64,6 +64,8 @@ struct ImportQuery {
     sync: Option<String>,
     /// With `sync`, take over existing reservations that have the name of a row.
     adopt: bool,
+    /// With `sync`, make the removals that were held back, if there are exactly this many.
+    confirm_removals: Option<usize>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -83,6 +85,8 @@ struct HostImport {
     warnings: Vec<String>,
     /// The first 10,000 changes of a dry run.
     changes: Vec<Difference>,
+    /// The removals that `sync` did not make.
+    held_removals: Option<HeldRemovals>,
 }
 
 impl From<ImportReport> for HostImport {
@@ -91,17 +95,22 @@ impl From<ImportReport> for HostImport {
             mut totals,
             changes,
             warnings,
+            mut held_removals,
             ..
         }: ImportReport,
     ) -> Self {
         let warning = |Warning { line, message }| match line {
             Some(line) => format!("line {line}: {message}"),
-            None => message,
+            None => reword_confirmation(&message),
         };
         for row in &mut totals.refused {
             row.reason = reword(&row.reason);
         }
+        if let Some(held) = &mut held_removals {
+            held.message = reword_confirmation(&held.message);
+        }
         Self {
+            held_removals,
             changed: totals.added + totals.changed + totals.removed > 0,
             dry_run: changes.is_some(),
             added: totals.added,
@@ -115,6 +124,10 @@ impl From<ImportReport> for HostImport {
             changes: changes.into_iter().flatten().take(LISTED_MAX).collect(),
         }
     }
+}
+
+fn reword_confirmation(message: &str) -> String {
+    message.replace("--confirm-removals ", "confirm_removals=")
 }
 
 fn check_lines(text: &str) -> Result<(), Problem> {
@@ -143,12 +156,20 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
         allow_lease_loss,
         sync,
         adopt,
+        confirm_removals,
     } = call.query()?;
     let Call { access, body, .. } = call;
     if adopt && sync.is_none() {
         return Err(Problem::invalid("adopt: requires `sync`"));
     }
-    let sync = sync.map(|source| SyncOptions { source, adopt });
+    if confirm_removals.is_some() && sync.is_none() {
+        return Err(Problem::invalid("confirm_removals: requires `sync`"));
+    }
+    let sync = sync.map(|source| SyncOptions {
+        source,
+        adopt,
+        confirm_removals,
+    });
     let options = ImportOptions {
         file: None,
         dry_run,
@@ -176,6 +197,14 @@ async fn import(call: Call) -> Result<impl IntoResponse, Problem> {
             Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "rows_refused", detail)
                 .with("report", report),
         );
+    }
+    if !dry_run && let Some(held) = &report.held_removals {
+        let problem = Problem::new(
+            StatusCode::UNPROCESSABLE_ENTITY,
+            "removals_held",
+            held.message.clone(),
+        );
+        return Err(problem.with("report", report));
     }
     Ok(Json(report))
 }

@@ -44,12 +44,11 @@ pub(super) async fn run(
         global.render(&report, ImportReport::text)?,
         report.totals.refused_count,
     );
-    if refused == 0 {
-        return Ok(text);
-    }
+    let message = match report.held_removals {
+        _ if refused > 0 => output::rejected_rows(refused, PRINTED_MAX),
+        Some(held) => held.message,
+        None => return Ok(text),
+    };
     output::print(text)?;
-    Err(Failure::new(
-        ExitKind::Configuration,
-        output::rejected_rows(refused, PRINTED_MAX),
-    ))
+    Err(Failure::new(ExitKind::Configuration, message))
 }

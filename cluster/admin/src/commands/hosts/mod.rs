@@ -71,12 +71,16 @@ enum HostsAction {
         /// Also remove the reservations that earlier imports from this source added and that the file lacks.
         ///
         /// SOURCE is a name of your choice, such as `netbox`. Nothing is removed if the file has no reservations or
-        /// some rows are invalid.
+        /// some rows are refused. Removals are held back, with exit code 3, if the file looks damaged or they exceed a
+        /// tenth of the source's reservations (at least 5, at most 1,000).
         #[arg(long, value_name = "SOURCE")]
         sync: Option<String>,
         /// With --sync, take over existing reservations that have the name of a row.
         #[arg(long, requires = "sync")]
         adopt: bool,
+        /// With --sync, make the removals that were held back, if there are exactly N.
+        #[arg(long, requires = "sync", value_name = "N")]
+        confirm_removals: Option<usize>,
         #[command(flatten)]
         lease_loss: LeaseLoss,
     },
@@ -211,11 +215,13 @@ pub(super) async fn run(
             dry_run,
             sync,
             adopt,
+            confirm_removals,
             lease_loss,
         }) => {
             let sync = sync.clone().map(|source| SyncOptions {
                 source,
                 adopt: *adopt,
+                confirm_removals: *confirm_removals,
             });
             import::run(
                 global,

@@ -1,5 +1,7 @@
 //! Sends a file's rows to the store in chunks. For a command, also prints errors as they are found.
 
+mod finish;
+
 use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -16,8 +18,8 @@ use super::change::{Changes, Refusal};
 use super::csv_file::HostReader;
 use super::list;
 use super::preview::{Difference, Preview};
-use super::row::Row;
-use super::sync::{Inventory, SyncOptions};
+use super::row::{PendingRow, Row};
+use super::sync::{Effect, HeldRemovals, Inventory, SyncOptions};
 use super::warnings::Warning;
 use crate::{AdminError, StoreAccess};
 
@@ -45,18 +47,29 @@ pub struct ImportReport {
     dry_run: bool,
     /// `None` except in a dry run.
     pub changes: Option<Vec<Difference>>,
+    pub held_removals: Option<HeldRemovals>,
     #[serde(skip)]
     pub warnings: Vec<Warning>,
 }
 
 impl ImportReport {
     pub fn text(&self) -> String {
-        let changes: String = self
+        let mut changes: String = self
             .changes
             .iter()
             .flatten()
             .map(|change| change.text() + "\n")
             .collect();
+        if self.dry_run
+            && let Some(held) = &self.held_removals
+        {
+            changes.extend(
+                held.names
+                    .iter()
+                    .map(|name| format!("keep {name}: its removal is held back\n")),
+            );
+        }
+
         let note = if self.dry_run {
             " Nothing was changed (--dry-run)."
         } else {
@@ -76,7 +89,10 @@ struct Import<'a> {
     bar: ProgressBar,
     totals: Changes,
     /// Valid rows that conflict with another host, each with the reason.
-    conflicts: Vec<(Row, String)>,
+    conflicts: Vec<PendingRow>,
+    /// Rows of a sync that would take addresses from their hosts.
+    reducing: Vec<PendingRow>,
+    held_removals: Option<HeldRemovals>,
 }
 
 /// A failure that concerns the whole file.
@@ -119,14 +135,16 @@ pub async fn import(
     })?;
     reader.set_network(&network);
     let mut notation = HostNotation::new(&wire.definitions);
+    let inventory = match &options.sync {
+        Some(sync) => {
+            Some(Inventory::load(access, sync, HostNotation::new(&wire.definitions)).await?)
+        }
+        None => None,
+    };
     let preview = if dry_run {
         Some(Preview::load(access, wire, copied_max).await?)
     } else {
         None
-    };
-    let inventory = match &options.sync {
-        Some(sync) => Some(Inventory::load(access, sync).await?),
-        None => None,
     };
     let lines = text.bytes().filter(|byte| *byte == b'\n').count();
     let bar = file.map_or_else(ProgressBar::hidden, |_| ProgressBar::new(lines as u64));
@@ -145,12 +163,14 @@ pub async fn import(
         bar,
         totals: Changes::default(),
         conflicts: Vec::new(),
+        reducing: Vec::new(),
+        held_removals: None,
     };
-    let sent = import.put_all(&mut reader, &mut notation).await;
+    let sent = import.put_all(&mut reader, &mut notation, text).await;
     let Import {
         mut totals,
         preview,
-        inventory,
+        held_removals,
         bar,
         ..
     } = import;
@@ -164,18 +184,16 @@ pub async fn import(
         }
         return Err(failure);
     }
+    if options.sync.is_some() && totals.accepted() == 0 && totals.refused_count == 0 {
+        let why = "the file has no host reservations, so --sync would remove all of the source's; check the export";
+        return Err(file_error(file, why));
+    }
     let mut warnings = reader.warnings();
-    if let Some(Inventory { absent, .. }) = inventory {
-        if totals.accepted() == 0 && totals.refused_count == 0 {
-            let why = "the file has no host reservations, so --sync would remove all of the source's; check the export";
-            return Err(file_error(file, why));
-        }
-        if !absent.is_empty() {
-            warnings.push(Warning::new(
-                None,
-                "no host was removed, because some rows were refused",
-            ));
-        }
+    // Otherwise the held removals are the import's error.
+    if totals.refused_count > 0
+        && let Some(held) = &held_removals
+    {
+        warnings.push(Warning::new(None, &held.message));
     }
     totals.skipped = reader.skipped;
     totals.refused.sort_by_key(|refusal| refusal.line);
@@ -187,6 +205,7 @@ pub async fn import(
         totals,
         dry_run,
         changes,
+        held_removals,
         warnings,
     })
 }
@@ -216,6 +235,7 @@ impl Import<'_> {
         &mut self,
         reader: &mut HostReader<'_>,
         notation: &mut HostNotation,
+        text: &str,
     ) -> Result<(), AdminError> {
         self.put(std::iter::from_fn(|| reader.next_row(notation)))
             .await?;
@@ -235,52 +255,27 @@ impl Import<'_> {
             list::for_each(self.access, v1::ListHostsRequest::default(), visit).await?;
             self.put(reader.remaining_rows(names)).await?;
         }
-        self.remove_absent().await?;
+
         let mut changed = 0;
-        while changed < self.totals.changed + self.totals.removed {
-            changed = self.totals.changed + self.totals.removed;
+        while changed < self.totals.changed {
+            changed = self.totals.changed;
             let conflicts = std::mem::take(&mut self.conflicts);
             self.bar.inc_length(conflicts.len() as u64);
             // In reverse order: if each host moves to the address of the next one, one pass is enough.
             self.put(conflicts.into_iter().rev().map(|(row, _)| (row, None)))
                 .await?;
         }
-        self.conflicts.sort_by_key(|(row, _)| row.line);
-        for (row, reason) in std::mem::take(&mut self.conflicts) {
-            self.refuse(row.line, &row.host.name, &reason);
-        }
-        Ok(())
+        self.finish(reader, text).await
     }
 
-    /// Removes the source's hosts that the file lacks. An invalid row may stand for any of them, so it keeps them all.
-    async fn remove_absent(&mut self) -> Result<(), AdminError> {
-        let has_rows = self.totals.accepted() > 0 || !self.conflicts.is_empty();
-        let absent = match &mut self.inventory {
-            Some(inventory) if has_rows && self.totals.refused_count == 0 => {
-                std::mem::take(&mut inventory.absent)
-            }
-            _ => return Ok(()),
-        };
-        let refuse_lease_loss = self.options.refuse_lease_loss;
-        for names in Vec::from_iter(absent).chunks(HOSTS_PER_COMMAND) {
-            let request = || v1::RemoveHostsRequest {
-                names: names.to_vec(),
-                expected: None,
-                refuse_lease_loss,
-            };
-            let response = match &mut self.preview {
-                Some(preview) => preview.remove(names),
-                None => {
-                    self.access
-                        .call(async |mut store| store.remove_hosts(request()).await)
-                        .await?
-                }
-            };
-            for (name, reason) in self.totals.count(names, response) {
-                self.refuse(None, name, &format!("not removed: {reason}"));
-            }
+    fn request(&self, rows: &[&Row]) -> v1::PutHostsRequest {
+        v1::PutHostsRequest {
+            hosts: rows.iter().map(|row| (*row.host).clone()).collect(),
+            replace: true,
+            refuse_lease_loss: self.options.refuse_lease_loss,
+            keep_inventory: self.options.sync.is_none(),
+            ..Default::default()
         }
-        Ok(())
     }
 
     /// Reads each chunk while the store applies the previous one. Only one is in flight, because their order matters.
@@ -288,25 +283,23 @@ impl Import<'_> {
         &mut self,
         rows: impl Iterator<Item = (Row, Option<String>)>,
     ) -> Result<(), AdminError> {
-        let (access, refuse_lease_loss, mut rows) =
-            (self.access, self.options.refuse_lease_loss, rows.fuse());
+        let access = self.access;
+        let mut rows = rows.fuse();
         let mut next = self.read_chunk(&mut rows).await;
         while let Some(chunk) = next {
-            let request = || v1::PutHostsRequest {
-                hosts: Row::hosts(&chunk),
-                replace: true,
-                refuse_lease_loss,
-                keep_inventory: self.options.sync.is_none(),
-                ..Default::default()
-            };
-            let previewed = self.preview.as_mut().map(|preview| preview.put(&chunk));
+            let sent = Vec::from_iter(&chunk);
+            let request = self.request(&sent);
+            let previewed = self
+                .preview
+                .as_mut()
+                .map(|preview| preview.put(&sent, &request));
             let send = async {
                 match previewed {
                     Some(response) => Ok(response),
                     None if chunk.is_empty() => Ok(v1::ChangeHostsAnswer::default()),
                     None => {
                         access
-                            .call(async |mut store| store.put_hosts(request()).await)
+                            .call(async |mut store| store.put_hosts(request.clone()).await)
                             .await
                     }
                 }
@@ -324,13 +317,11 @@ impl Import<'_> {
         rows: impl Iterator<Item = (Row, Option<String>)>,
     ) -> Option<Vec<Row>> {
         let (mut chunk, mut bytes) = (Vec::new(), 0);
-        for (at, (mut row, error)) in rows.enumerate() {
+        for (at, (row, error)) in rows.enumerate() {
             if at.is_multiple_of(ROWS_PER_YIELD) {
                 tokio::task::yield_now().await;
             }
-            if let Some(reason) =
-                error.or_else(|| self.inventory.as_mut()?.claim(&mut row.host).err())
-            {
+            if let Some(reason) = error {
                 self.refuse(row.line, &row.host.name, &reason);
                 continue;
             }
@@ -344,14 +335,20 @@ impl Import<'_> {
         self.bar.inc(chunk.len() as u64);
         let mut valid = Vec::with_capacity(chunk.len());
         let checked = self.network.check_hosts(chunk.iter().map(|row| &*row.host));
-        for (checked, row) in checked.into_iter().zip(chunk) {
-            match checked {
-                Ok(_) => valid.push(row),
-                Err(errors) => self.refuse(
-                    row.line,
-                    &row.host.name,
-                    &Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "),
-                ),
+        for (checked, mut row) in checked.into_iter().zip(chunk) {
+            let effect = match (checked, &mut self.inventory) {
+                (Ok(host), Some(inventory)) => inventory.claim(&mut row, &host),
+                (Ok(_), None) => Ok(Effect::Update),
+                (Err(errors), _) => {
+                    Err(Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
+                }
+            };
+            match effect {
+                Ok(Effect::Update) => valid.push(row),
+                Ok(Effect::Reduce) => self
+                    .reducing
+                    .push((row, "the host would have fewer addresses".to_owned())),
+                Err(reason) => self.refuse(row.line, &row.host.name, &reason),
             }
         }
         Some(valid)

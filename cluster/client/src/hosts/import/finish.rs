@@ -1,0 +1,239 @@
+//! Applies an import's [`Plan`], once the whole file has been read. Removals come last.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use leasehold_model::host::Host;
+use leasehold_proto::v1::{self, HostChange, HostRefusal};
+use leasehold_store_core::machine::HOSTS_PER_COMMAND;
+
+use super::{CHUNK_BYTES, Import};
+use crate::AdminError;
+use crate::hosts::csv_file::HostReader;
+use crate::hosts::list;
+use crate::hosts::plan::{Group, Plan};
+use crate::hosts::sync::{Doubt, HeldRemovals};
+
+impl Import<'_> {
+    pub(super) async fn finish(
+        &mut self,
+        reader: &HostReader<'_>,
+        text: &str,
+    ) -> Result<(), AdminError> {
+        let mut plan = self.plan().await?;
+        // Not even a confirmation lets a file without rows remove anything.
+        if self.totals.accepted() == 0 && plan.groups.is_empty() {
+            return Ok(());
+        }
+
+        // The store has refused these rows, and no other change would help them.
+        for group in plan
+            .groups
+            .extract_if(.., |group| group.len() == 1 && group.lost.is_empty())
+        {
+            for (row, reason) in group.rows {
+                self.refuse(row.line, &row.host.name, &reason);
+            }
+        }
+
+        let exchanges = plan.groups.extract_if(.., |group| {
+            group.removed.is_empty() && group.lost.is_empty()
+        });
+        self.apply_groups(exchanges.collect()).await?;
+
+        if let Some(inventory) = &self.inventory
+            && self.totals.refused_count == 0
+        {
+            self.held_removals = inventory.review(&plan, reader, text);
+        }
+        if self.may_remove() {
+            let renames = plan.groups.extract_if(.., |group| group.lost.is_empty());
+            self.apply_groups(renames.collect()).await?;
+        }
+        if self.may_remove() {
+            self.apply_groups(std::mem::take(&mut plan.groups).into())
+                .await?;
+        }
+        if self.may_remove() {
+            return self.remove(&plan.removed).await;
+        }
+
+        if self.held_removals.is_none() {
+            self.held_removals = HeldRemovals::new(&Doubt::RowsRefused, plan.lost_or_renamed());
+        }
+        for (row, reason) in plan.groups.into_iter().flat_map(|group| group.rows) {
+            self.refuse(
+                row.line,
+                &row.host.name,
+                &format!("needs a removal that was held back: {reason}"),
+            );
+        }
+        Ok(())
+    }
+
+    /// A refused row may stand for any host that the file seems to lack.
+    fn may_remove(&self) -> bool {
+        self.held_removals.is_none() && self.totals.refused_count == 0
+    }
+
+    async fn plan(&mut self) -> Result<Plan, AdminError> {
+        let mut rows = std::mem::take(&mut self.conflicts);
+        rows.append(&mut self.reducing);
+        rows.sort_by_key(|(row, _)| row.line);
+
+        let mut replaced = Vec::new();
+        for chunk in rows.chunks(HOSTS_PER_COMMAND) {
+            let request = v1::ListHostsRequest {
+                names: chunk.iter().map(|(row, _)| row.host.name.clone()).collect(),
+                ..Default::default()
+            };
+            let visit = |info: v1::HostInfo| {
+                replaced.extend(info.host.iter().flat_map(Host::try_from));
+                true
+            };
+            list::for_each(self.access, request, visit).await?;
+        }
+
+        let none = BTreeMap::new();
+        let (absent, reduced) = match &self.inventory {
+            Some(inventory) => (&inventory.absent, &inventory.reduced),
+            None => (&none, &none),
+        };
+        Ok(Plan::new(
+            rows,
+            &replaced,
+            &Vec::from_iter(absent.values()),
+            reduced,
+            self.network,
+        ))
+    }
+
+    /// Sends many groups in each atomic request. If it fails, those that are not at fault are sent again.
+    async fn apply_groups(&mut self, mut groups: VecDeque<Group>) -> Result<(), AdminError> {
+        while !groups.is_empty() {
+            let batch = take_batch(&mut groups);
+            if batch.is_empty()
+                && let Some(group) = groups.pop_front()
+            {
+                let reason = format!(
+                    "{} hosts depend on each other, which is too many for one change; move them in smaller groups",
+                    group.len()
+                );
+                for (row, _) in group.rows {
+                    self.refuse(row.line, &row.host.name, &reason);
+                }
+                continue;
+            }
+
+            let response = self.send_batch(&batch).await?;
+            if !response.results.iter().any(is_at_fault) {
+                self.totals.count(std::iter::repeat(()), response);
+                continue;
+            }
+
+            let row_count = batch.iter().map(|group| group.rows.len()).sum();
+            let mut of_rows = response.results.iter();
+            let mut of_removals = response.results.iter().skip(row_count);
+            for group in batch {
+                let mut results = Vec::from_iter(of_rows.by_ref().take(group.rows.len()));
+                results.extend(of_removals.by_ref().take(group.removed.len()));
+                if !self.refuse_group(&group, &results) {
+                    groups.push_back(group);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send_batch(&mut self, batch: &[Group]) -> Result<v1::ChangeHostsAnswer, AdminError> {
+        let rows = Vec::from_iter(
+            batch
+                .iter()
+                .flat_map(|group| &group.rows)
+                .map(|(row, _)| row),
+        );
+        let request = v1::PutHostsRequest {
+            atomic: true,
+            remove: batch
+                .iter()
+                .flat_map(|group| group.removed.clone())
+                .collect(),
+            ..self.request(&rows)
+        };
+        if let Some(preview) = &mut self.preview {
+            // A dry run can be cancelled only when it yields.
+            tokio::task::yield_now().await;
+            return Ok(preview.put(&rows, &request));
+        }
+        self.access
+            .call(async |mut store| store.put_hosts(request.clone()).await)
+            .await
+    }
+
+    /// Refuses the rows of a group if one of its hosts is at fault, and returns whether it did.
+    fn refuse_group(&mut self, group: &Group, results: &[&v1::HostResult]) -> bool {
+        let names = group
+            .rows
+            .iter()
+            .map(|(row, _)| &row.host.name)
+            .chain(&group.removed);
+        let Some((name, fault)) = names.zip(results).find(|(_, result)| is_at_fault(result)) else {
+            return false;
+        };
+
+        let indirect = format!(
+            "depends on a change to host `{name}` that was refused: {}",
+            fault.refusal
+        );
+        for ((row, _), result) in group.rows.iter().zip(results) {
+            let reason = if is_at_fault(result) {
+                &result.refusal
+            } else {
+                &indirect
+            };
+            self.refuse(row.line, &row.host.name, reason);
+        }
+        true
+    }
+
+    async fn remove(&mut self, names: &[String]) -> Result<(), AdminError> {
+        for names in names.chunks(HOSTS_PER_COMMAND) {
+            let request = v1::RemoveHostsRequest {
+                names: names.to_vec(),
+                expected: None,
+                refuse_lease_loss: self.options.refuse_lease_loss,
+            };
+            let response = match &mut self.preview {
+                Some(preview) => preview.remove(names),
+                None => {
+                    self.access
+                        .call(async |mut store| store.remove_hosts(request.clone()).await)
+                        .await?
+                }
+            };
+            for (name, reason) in self.totals.count(names, response) {
+                self.refuse(None, name, &format!("not removed: {reason}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_at_fault(result: &v1::HostResult) -> bool {
+    result.change() == HostChange::Refused && result.cause() != HostRefusal::Aborted
+}
+
+/// Takes as many groups as fit in one request.
+fn take_batch(groups: &mut VecDeque<Group>) -> Vec<Group> {
+    let mut batch = Vec::new();
+    let mut hosts = 0;
+    let mut bytes = 0;
+    while let Some(group) = groups.front() {
+        hosts += group.len();
+        bytes += group.bytes();
+        if hosts > HOSTS_PER_COMMAND || bytes > CHUNK_BYTES {
+            break;
+        }
+        batch.extend(groups.pop_front());
+    }
+    batch
+}
