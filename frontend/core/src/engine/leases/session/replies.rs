@@ -17,9 +17,11 @@ impl Session {
         now: LocalTime,
         pool: PoolId,
     ) -> bool {
-        network
-            .pool(pool)
-            .is_some_and(|pool| self.time.lead_time(now, pool) > Lifetime::ZERO)
+        // The store stops waiting when it applies the closing batch, whose acknowledgement may never arrive.
+        !self.has_closed()
+            && network
+                .pool(pool)
+                .is_some_and(|pool| self.time.lead_time(now, pool) > Lifetime::ZERO)
     }
 
     /// R3 with the MCLT that R4 allows now; `None` if no time may be promised.

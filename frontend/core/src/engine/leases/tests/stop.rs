@@ -46,3 +46,14 @@ fn closing_batch_applied_before_disconnect_completes_shutdown() {
     fx.welcome(ME, false, closing.sequence.0);
     assert!(fx.leases.is_stopped());
 }
+
+#[test]
+fn a_session_that_has_sent_its_closing_batch_no_longer_trusts_its_records() {
+    let mut fx = Fixture::ready();
+    fx.leases.start_shutdown(fx.now());
+    assert!(fx.leases.is_autonomous(fx.now(), POOL));
+
+    assert!(fx.drain().remove(0).closing);
+    fx.disconnect();
+    assert!(!fx.leases.is_autonomous(fx.now(), POOL));
+}
