@@ -1,9 +1,10 @@
 //! PD-14: clients keep their leases across pool changes as long as the address is still offered.
 
 use super::fixture::{AUTONOMY_SECS, Fixture, address, ending_at, network, network_command};
-use crate::machine::Audience;
+use super::restore::restore_with;
 use crate::machine::format::STEP_MAX;
-use leasehold_model::session::{StoreEvent, UpdateRefusal};
+use crate::machine::{Audience, RestoreOptions};
+use leasehold_model::session::{Handover, StoreEvent, UpdateRefusal};
 use leasehold_proto::lease::{LeaseExtra, LeaseState, LeaseUpdate, UpdateKind};
 use leasehold_proto::types::{Epoch, Iaid, PoolId, Prefix};
 use leasehold_proto::v1;
@@ -455,6 +456,37 @@ fn a_late_update_does_not_give_a_moved_lease_the_key_of_its_former_server() {
 
         let lease = fx.machine.lease(address(0x10)).unwrap();
         assert_eq!(lease.version, fx.machine.applied());
+        assert_eq!(
+            lease.extra.as_ref().is_some_and(LeaseExtra::reconfigure),
+            !has_moved
+        );
+    }
+}
+
+#[test]
+fn a_handover_does_not_give_a_moved_lease_the_key_of_its_former_server() {
+    for has_moved in [false, true] {
+        let old = Fixture::new();
+        let mut fx = restore_with(&old, RestoreOptions::default());
+        if has_moved {
+            fx.configure(&moved());
+        }
+
+        let session = fx.open("a");
+        let mut batch = fx.batch(session);
+        batch.handover = Some(Box::new(Handover {
+            cluster: old.machine.cluster_id(),
+            index: old.index(),
+            time: fx.now(),
+            leases: vec![LeaseUpdate {
+                extra: Some(LeaseExtra::new(None, true, None)),
+                ..old.update(UpdateKind::Promise, address(0x10), 1)
+            }],
+            ..Handover::default()
+        }));
+        fx.send(batch);
+
+        let lease = fx.machine.lease(address(0x10)).unwrap();
         assert_eq!(
             lease.extra.as_ref().is_some_and(LeaseExtra::reconfigure),
             !has_moved

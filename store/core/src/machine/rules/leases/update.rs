@@ -111,7 +111,7 @@ fn apply_update(
 }
 
 /// Drops the Reconfigure key from a late update whose lease has since moved to another logical server.
-fn without_foreign_key(
+pub(crate) fn without_foreign_key(
     writer: &LeaseWriter<'_>,
     update: &LeaseUpdate,
     home: LeasePool,

@@ -9,6 +9,7 @@ use crate::machine::rules::leases::conflicts::record_two_clients;
 use crate::machine::rules::leases::promise::{
     LeasePool, fresh_lease, is_same_assignment, pool_of_update,
 };
+use crate::machine::rules::leases::update::without_foreign_key;
 use crate::machine::rules::leases::writer::LeaseWriter;
 use crate::machine::rules::ranges::selection::held_by_others;
 use crate::machine::rules::time_shift::TimeShift;
@@ -95,6 +96,7 @@ pub(crate) fn record_all(
                     pool: pool.id,
                     relationship: pool.relationship,
                 };
+                let update = without_foreign_key(writer, &update, home).unwrap_or(update);
                 let lease = Lease {
                     state,
                     confirmation,
