@@ -217,6 +217,12 @@ impl RaftStateMachine<Types> for ReplicatedStateMachine {
         let (replica, disk, new) = (Arc::clone(&self.replica), self.disk.clone(), mark.clone());
         blocking(move || Self::install(&*replica, &disk, &new, snapshot)).await?;
         (self.mark, self.is_unloaded) = (mark, false);
+
+        // Log reference: The leader's log no longer had the entries that this node lacked, so it has sent its whole state.
+        tracing::info!(
+            event = "snapshot_installed",
+            "installed a snapshot from the leader"
+        );
         Ok(())
     }
 

@@ -11,6 +11,8 @@ use leasehold_tests::netns::{Lab, Node, Side, Wan, WanSettings, in_lab, wait_unt
 
 const FRONTEND: Node = Node::Frontend(Side::A);
 const TIMEOUT: Duration = Duration::from_secs(90);
+const REMOTE_STORE: Node = Node::Store(3);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
 const CLIENTS: usize = 6000;
 
 /// Hosts in the network file are all sent in the Welcome.
@@ -88,16 +90,13 @@ fn a_frontend_reports_and_loads_leases_at_one_megabit_per_second() {
 }
 
 /// The remote site has a store node and the primary frontend, whose traffic shares the link.
-fn transfers_between_sites(lab: &Lab) -> Result<()> {
-    const REMOTE_STORE: Node = Node::Store(3);
-    const TRANSFER_TIMEOUT: Duration = Duration::from_secs(300);
-
+fn two_sites(lab: &Lab) -> Result<(Wan, Deployment<'_>)> {
     let settings = WanSettings {
         delay: Duration::from_millis(100),
         loss: 0.01,
         bits_per_second: 1_000_000,
     };
-    let _wan = Wan::connect(lab, &[REMOTE_STORE, FRONTEND], settings)?;
+    let wan = Wan::connect(lab, &[REMOTE_STORE, FRONTEND], settings)?;
     let setup = Setup {
         preferred_secs: 3600,
         valid_secs: 7200,
@@ -109,8 +108,13 @@ fn transfers_between_sites(lab: &Lab) -> Result<()> {
         },
         ..Setup::default()
     };
-    let mut cluster = Deployment::start_with(lab, setup)?;
+    let cluster = Deployment::start_with(lab, setup)?;
     cluster.admin(&["nodes", "lead", "store-1"])?;
+    Ok((wan, cluster))
+}
+
+fn transfers_between_sites(lab: &Lab) -> Result<()> {
+    let (_wan, mut cluster) = two_sites(lab)?;
 
     let mut started = Instant::now();
     let mut report = |step: &str| {
@@ -190,6 +194,49 @@ fn transfers_complete_between_two_distant_sites() {
     in_lab(
         "transfers_complete_between_two_distant_sites",
         transfers_between_sites,
+    )
+    .unwrap_or_else(|error| panic!("{error:?}"));
+}
+
+/// The state has 9 MB, so it takes over a minute to send.
+fn snapshot_between_sites(lab: &Lab) -> Result<()> {
+    let (_wan, mut cluster) = two_sites(lab)?;
+    for node in [REMOTE_STORE, FRONTEND, Node::Frontend(Side::B)] {
+        cluster.kill_node(node)?;
+    }
+
+    // The log is purged when it reaches 128 MiB.
+    let file = cluster_dir(lab).join("hosts.csv");
+    for version in 0..15 {
+        let mut hosts = "name,duid,description\n".to_owned();
+        for number in 0..3000 {
+            writeln!(hosts, "host-{number},0004{number:032x},{version:03000}")?;
+        }
+        std::fs::write(&file, hosts)?;
+        cluster.admin(&["hosts", "import", &file.to_string_lossy()])?;
+    }
+
+    let started = Instant::now();
+    cluster.run(REMOTE_STORE)?;
+    cluster
+        .process(REMOTE_STORE)?
+        .wait_output("snapshot_installed", TRANSFER_TIMEOUT)?;
+    println!("snapshot: {:.0?}", started.elapsed());
+
+    // The entries after the snapshot have megabytes each.
+    wait_until("the remote node to catch up", TRANSFER_TIMEOUT, || {
+        Ok(cluster.wait_caught_up(REMOTE_STORE).ok())
+    })?;
+    println!("snapshot and log: {:.0?}", started.elapsed());
+    Ok(())
+}
+
+#[test]
+#[ignore = "suite: timing"]
+fn a_distant_node_catches_up_from_a_snapshot() {
+    in_lab(
+        "a_distant_node_catches_up_from_a_snapshot",
+        snapshot_between_sites,
     )
     .unwrap_or_else(|error| panic!("{error:?}"));
 }
