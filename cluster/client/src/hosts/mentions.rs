@@ -77,6 +77,7 @@ pub(super) fn addresses(host: &Host) -> Vec<Mark> {
 /// The first line of `text` on which each of the wanted marks occurs.
 fn search<'m>(text: &str, wanted: &'m HashSet<Mark>) -> HashMap<&'m Mark, usize> {
     let mut lengths = BTreeSet::new();
+    #[expect(clippy::iter_over_hash_type, reason = "the lengths are sorted")]
     for mark in wanted {
         if let Mark::Client(digits) = mark {
             lengths.insert(digits.len());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use leasehold_proto::types::{IaKind, Prefix};
 use leasehold_proto::v1;
-use leasehold_store_core::machine::Command;
+use leasehold_store_core::machine::{Command, FORMAT_ATOMIC_HOSTS};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -309,6 +309,16 @@ impl World {
             } else {
                 removed.push(stored.name);
             }
+        }
+
+        let is_atomic = self.plan.seed.is_multiple_of(3)
+            && self.store.reference.format() >= FORMAT_ATOMIC_HOSTS;
+        if is_atomic && !removed.is_empty() {
+            removed.retain(|name| hosts.iter().all(|host| host.name != *name));
+            return self.submit(Command::ReplaceHosts(v1::ReplaceHosts {
+                put: hosts,
+                remove: removed,
+            }));
         }
 
         if !removed.is_empty() {

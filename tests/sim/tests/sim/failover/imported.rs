@@ -20,8 +20,8 @@ fn migrated(identify_by: &str, lookup: &str, duid: &[u8], prefix: Prefix) -> Pai
     wire.links[0].lookup = lookup.into();
     let mut pair = Pair::serving(wire, &BOTH);
 
-    let [link, peer] =
-        ["2001:db8:1::1", "fe80::dead"].map(|text| text.parse::<Ipv6Addr>().unwrap().octets());
+    let [link, peer] = ["2001:db8:1::1", "fe80::dead"]
+        .map(|text| text.parse::<Ipv6Addr>().expect("an address").octets());
     let lease = v1::ImportedLease {
         prefix: Some(prefix.into()),
         kind: v1::IaKind::Pd.into(),
@@ -45,11 +45,11 @@ fn migrated(identify_by: &str, lookup: &str, duid: &[u8], prefix: Prefix) -> Pai
 }
 
 fn pooled() -> Prefix {
-    "2001:db8:8000:9990::/60".parse().unwrap()
+    "2001:db8:8000:9990::/60".parse().expect("a prefix")
 }
 
 fn outside() -> Prefix {
-    "2001:db8:e00::/56".parse().unwrap()
+    "2001:db8:e00::/56".parse().expect("a prefix")
 }
 
 /// Each `identify_by` with the DUID under which Kea may have recorded the first router.
@@ -65,7 +65,9 @@ fn identities() -> [(&'static str, Vec<u8>); 4] {
 
 fn assert_rebinds(pair: &mut Pair, client: &mut Client, prefix: Prefix) {
     client.leases = vec![(prefix.kind(), prefix)];
-    let reply = client.exchange(pair, msg::REBIND, TIMEOUT).unwrap();
+    let reply = client
+        .exchange(pair, msg::REBIND, TIMEOUT)
+        .expect("a Reply");
     assert_eq!(reply.lease(), Some(prefix));
 
     pair.advance(secs(2));

@@ -126,7 +126,7 @@ impl Side {
             interface_id: name.clone().into(),
             name,
             link: "lan".into(),
-            fixed: vec![prefix.parse::<Prefix>().unwrap().into()],
+            fixed: vec![prefix.parse::<Prefix>().expect("a prefix").into()],
             ..Default::default()
         };
         self.pair.command(Command::PutHosts {
@@ -164,12 +164,16 @@ impl Side {
 
     fn source(&self) -> Source {
         let header = v1::ExportHeader::default();
-        Source::new(String::new(), false, header, None, self.pair.backup().0).unwrap()
+        Source::new(String::new(), false, header, None, self.pair.backup().0)
+            .expect("a machine wrote these rows")
     }
 
     /// Restores the cluster as `recover` does. Returns the prefixes that its plan lists.
     fn meet(&mut self, mut other: Self) -> BTreeSet<Prefix> {
-        let merged = self.source().merge_fork(other.source()).unwrap();
+        let merged = self
+            .source()
+            .merge_fork(other.source())
+            .expect("a machine wrote these rows");
         self.lines.append(&mut other.lines);
         self.pair.take_frontends_of(other.pair);
 
