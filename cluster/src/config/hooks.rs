@@ -109,11 +109,12 @@ fn read_hook(table: &mut Table<'_>, source: &Source) -> Option<HookConfig> {
         links,
         pools,
         timeout: timeout.unwrap_or(TIMEOUT),
-        // Few scripts are safe to run in parallel.
-        concurrency: concurrency.unwrap_or(if matches!(target, Target::Program(_)) {
-            1
-        } else {
-            16
+        concurrency: concurrency.unwrap_or(match target {
+            // Few scripts are safe to run in parallel.
+            Target::Program(_) => 1,
+            Target::Webhook(_) => 16,
+            // Each record that the server cannot store takes a whole timeout.
+            Target::Radius(_) => 64,
         }),
         queue_bytes,
         target,

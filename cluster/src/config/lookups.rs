@@ -20,6 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Enough for 6,000 clients a second if the system takes 20 ms.
 const CONCURRENCY: u64 = 128;
 const REFRESH: Duration = Duration::from_secs(3600);
+const NO_REFRESH: &str = "off";
 const ANSWERS_MAX: u64 = 1_000_000;
 
 pub(super) fn read(root: &mut Table<'_>, source: &Source) -> Option<LookupsConfig> {
@@ -64,29 +65,25 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
     let answers_max = table
         .number("answers_limit", 1, 4_000_000)
         .map_or(ANSWERS_MAX, |it| it.value);
-    table.declare("refresh", Shape::Duration(None), false);
-    let refresh = table.parsed("refresh", |text| {
-        Some(parse_duration(text)?)
-            .filter(|it| it.as_secs() >= 1)
-            .ok_or_else(|| "must be at least 1s".to_owned())
-    });
+    table.declare("refresh", Shape::Duration(Some(NO_REFRESH)), false);
+    let refresh = table.parsed("refresh", parse_refresh);
     let radius_keys = [
         "radius",
         "secret_file",
         "user_name",
         "attributes",
         "require_message_authenticator",
+        "select_by",
+        "session_limit_message",
     ];
     check_kind(table, &[&["url", "secret_file", "ca"], &radius_keys]);
     let secret_file = read_path(table, "secret_file", source);
     let http = read_http(table, source, secret_file.clone()).map(LookupTarget::Http);
-    let require_message_authenticator = table
-        .bool("require_message_authenticator")
-        .is_none_or(|it| it.value);
+    let responses = radius::read_responses(table);
     let radius = radius::read(table, RADIUS_PORT, secret_file);
     let radius = radius.map(|config| {
         LookupTarget::Radius(RadiusConfig {
-            require_message_authenticator,
+            responses,
             ..config
         })
     });
@@ -94,10 +91,21 @@ fn read_lookup(table: &mut Table<'_>, source: &Source) -> Option<LookupConfig> {
         name: name?.value,
         timeout,
         concurrency: concurrency.try_into().ok()?,
-        refresh: refresh.map_or(REFRESH, |it| it.value),
+        refresh: refresh.map_or(Some(REFRESH), |it| it.value),
         answers_max: answers_max.try_into().ok()?,
         target: http.or(radius)?,
     })
+}
+
+fn parse_refresh(text: &str) -> Result<Option<Duration>, String> {
+    if text == NO_REFRESH {
+        return Ok(None);
+    }
+    match parse_duration(text) {
+        Ok(interval) if interval.as_secs() >= 1 => Ok(Some(interval)),
+        Ok(_) => Err(format!("must be at least 1s, or \"{NO_REFRESH}\"")),
+        Err(why) => Err(format!("{why}; \"{NO_REFRESH}\" turns it off")),
+    }
 }
 
 /// The serialized form. TOML omits `None` fields.
@@ -107,6 +115,8 @@ pub(super) struct LookupText<'c> {
     #[serde(flatten)]
     target: TargetText<'c>,
     require_message_authenticator: Option<bool>,
+    select_by: Option<Vec<&'c str>>,
+    session_limit_message: Option<&'c str>,
     timeout: String,
     concurrency: usize,
     refresh: String,
@@ -126,7 +136,7 @@ enum TargetText<'c> {
 
 impl<'c> LookupText<'c> {
     pub(super) fn new(lookup: &'c LookupConfig) -> Self {
-        let (target, require_message_authenticator) = match &lookup.target {
+        let (target, responses) = match &lookup.target {
             LookupTarget::Http(WebhookConfig {
                 url,
                 secret_file,
@@ -141,16 +151,25 @@ impl<'c> LookupText<'c> {
             ),
             LookupTarget::Radius(config) => (
                 TargetText::Radius(RadiusText::new(config)),
-                Some(config.require_message_authenticator),
+                Some(&config.responses),
             ),
         };
         Self {
             name: &lookup.name,
             target,
-            require_message_authenticator,
+            require_message_authenticator: responses.map(|it| it.require_message_authenticator),
+            select_by: responses.map(|it| {
+                it.select_by
+                    .iter()
+                    .map(|selector| &*selector.name)
+                    .collect()
+            }),
+            session_limit_message: responses.map(|it| &*it.session_limit_message),
             timeout: format_duration(lookup.timeout),
             concurrency: lookup.concurrency,
-            refresh: format_duration(lookup.refresh),
+            refresh: lookup
+                .refresh
+                .map_or(NO_REFRESH.to_owned(), format_duration),
             answers_limit: lookup.answers_max,
         }
     }

@@ -5,7 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use leasehold_config::parser::Table;
-use leasehold_store_hooks::radius::{Attribute, AttributeValue, RadiusConfig, UserName};
+use leasehold_store_hooks::radius::{
+    Attribute, AttributeType, AttributeValue, RadiusConfig, ResponseConfig, UserName,
+};
 use serde::Serialize;
 use toml::de::DeValue;
 
@@ -56,8 +58,25 @@ pub(super) fn read(
         secret_file: secret_file?,
         user_name: user_name.or_else(|| UserName::parse("duid").ok())?,
         attributes,
-        require_message_authenticator: true,
+        responses: ResponseConfig::default(),
     })
+}
+
+/// Reads the keys that only a lookup has.
+pub(super) fn read_responses(table: &mut Table<'_>) -> ResponseConfig {
+    let mut config = ResponseConfig::default();
+    if let Some(is_required) = table.bool("require_message_authenticator") {
+        config.require_message_authenticator = is_required.value;
+    }
+    if let Some(message) = table.parsed("session_limit_message", |text| {
+        Ok::<_, String>(text.to_owned())
+    }) {
+        config.session_limit_message = message.value;
+    }
+    for selector in table.list("select_by", AttributeType::parse) {
+        config.select_by.push(selector.value);
+    }
+    config
 }
 
 fn attribute_value(value: &DeValue<'_>) -> Result<AttributeValue, String> {

@@ -322,6 +322,12 @@ fn lookups(out: &mut MetricSet, lookups: &[LookupInfo]) {
         ["lookup"],
         rows(|info| u64::from(!info.problem.is_empty())),
     );
+    out.gauges(
+        "lookup_removals_held",
+        "Answers that are kept although the system has withdrawn them; always 0 on followers",
+        ["lookup"],
+        rows(|info| info.removals_held),
+    );
     let requests = lookups.iter().flat_map(
         |LookupInfo {
              name,

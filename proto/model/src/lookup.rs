@@ -6,8 +6,8 @@ use siphasher::sip128::SipHasher13;
 use std::net::Ipv6Addr;
 
 use crate::expression::{Evaluator, Facts, ValueExpression};
-use crate::host::{HostKey, KeyField, KeyFields};
-use crate::line::{Line, PSEUDO_DUID_TYPE, levels_of, port_of};
+use crate::host::{Host, HostKey, KeyField, KeyFields};
+use crate::line::{Line, PSEUDO_DUID_TYPE, has_pseudo_duid, levels_of, port_of};
 use crate::network::Link;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::types::Duid;
@@ -127,6 +127,40 @@ impl AnswerKeys {
             && v1::HostQuery::decode(&answer.query[..])
                 .is_ok_and(|query| port_of_query(&query) == port)
     }
+}
+
+/// The query for which an answer was given.
+#[must_use]
+pub fn stored_query(host: &Host) -> Option<v1::HostQuery> {
+    v1::HostQuery::decode(&host.answer()?.query[..]).ok()
+}
+
+/// Whether two queries are about one device, whatever its DUID. The same MAC address elsewhere may be a clone's.
+#[must_use]
+pub fn is_same_device(one: &v1::HostQuery, other: &v1::HostQuery) -> bool {
+    let relay_of = |query: &v1::HostQuery| Some(query.relay_data()?.relay_source?.0);
+    !one.mac.is_empty()
+        && one.mac == other.mac
+        && one.link == other.link
+        && relay_of(one) == relay_of(other)
+        && port_of_query(one) == port_of_query(other)
+}
+
+/// Whether two answers are for different DUIDs of one device.
+#[must_use]
+pub fn is_for_same_device(one: &Host, other: &Host) -> bool {
+    if one.key == other.key || has_pseudo_duid(&one.key) || has_pseudo_duid(&other.key) {
+        return false;
+    }
+    let queries = stored_query(one).zip(stored_query(other));
+    queries.is_some_and(|(one, other)| is_same_device(&one, &other))
+}
+
+/// The User-Name for which a RADIUS server gave this answer.
+#[must_use]
+pub fn login_of(host: &Host) -> Option<&[u8]> {
+    let user = host.answer()?.radius.as_ref()?;
+    Some(user.login.as_ref().map_or(&user.name, |login| &login.name))
 }
 
 #[must_use]

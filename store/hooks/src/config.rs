@@ -57,8 +57,8 @@ pub struct LookupConfig {
     pub timeout: Duration,
     /// The maximum number of simultaneous requests.
     pub concurrency: usize,
-    /// The interval at which each stored answer is requested again.
-    pub refresh: Duration,
+    /// The interval at which each stored answer is requested again, if at all.
+    pub refresh: Option<Duration>,
     pub answers_max: usize,
     pub target: LookupTarget,
 }

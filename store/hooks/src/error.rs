@@ -27,6 +27,8 @@ pub enum FailureKind {
     Rejected,
     /// The event itself may be the cause.
     Failed,
+    /// A RADIUS server is silent both when it is down and when it cannot store this one record (RFC 2866 §4.1).
+    Unanswered,
     /// Other events would probably fail too.
     Unavailable,
     /// The receiver asked for everything to be sent later, and at the earliest after this time.
@@ -45,7 +47,10 @@ impl Failure {
     /// Whether other requests would probably fail too.
     #[must_use]
     pub fn is_unavailable(&self) -> bool {
-        matches!(self.kind, FailureKind::Unavailable | FailureKind::Busy(_))
+        matches!(
+            self.kind,
+            FailureKind::Unanswered | FailureKind::Unavailable | FailureKind::Busy(_)
+        )
     }
 }
 

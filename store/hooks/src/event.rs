@@ -57,10 +57,11 @@ pub struct Event {
     pub accounting: Option<Box<Accounting>>,
 }
 
-/// What an accounting record needs besides the event.
+/// The contents of an accounting record.
 #[derive(Clone, Debug)]
 pub struct Accounting {
     pub session: v1::AccountingSession,
+    pub change: v1::ChangeKind,
     /// The event starts the session.
     pub is_start: bool,
     pub unix_ms: u64,

@@ -62,7 +62,7 @@ async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Fail
     let id = getrandom::u64()
         .map_err(|error| Failure::unavailable("cannot get random numbers", error))?;
     let response = webhook
-        .post(&format!("lookup-{id:016x}"), payload(query).to_string())
+        .query(&format!("lookup-{id:016x}"), payload(query).to_string())
         .await?;
     let status = response.status();
     let body = Limited::new(response.into_body(), BODY_LEN_MAX)
@@ -74,6 +74,7 @@ async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Fail
             format!("the body exceeds {} KiB", BODY_LEN_MAX >> 10),
         )),
         (StatusCode::OK, Err(error)) => Err(Failure::unavailable("the response broke off", error)),
+        (StatusCode::NO_CONTENT, _) => Ok(Response::Host(Box::default())),
         (StatusCode::FORBIDDEN, _) => Ok(Response::Refused),
         (StatusCode::NOT_FOUND, _) => Ok(Response::Unknown),
         _ => Err(failure(status, Duration::ZERO)),

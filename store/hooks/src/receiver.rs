@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::config::{HookConfig, ProgramConfig, Target};
 use crate::error::{Failure, OpenError, within};
-use crate::event::Event;
+use crate::event::{Accounting, Event};
 use crate::webhook::Webhook;
 use crate::{program, radius};
 
@@ -55,9 +55,22 @@ impl Receiver {
                 Kind::Program(config) => {
                     within(self.timeout, program::deliver(config, event)).await?
                 }
-                Kind::Radius(client) => radius::account(client, event).await?,
+                Kind::Radius(_) => {
+                    // An event lacks this if it was queued while the hook had another kind of target.
+                    if let Some(accounting) = &event.accounting {
+                        self.account(accounting).await?;
+                    }
+                }
             }
         }
         Ok(())
+    }
+
+    /// Sends one record, if this is an accounting hook.
+    pub async fn account(&self, accounting: &Accounting) -> Result<(), Failure> {
+        match &self.kind {
+            Kind::Radius(client) => radius::account(client, accounting).await,
+            Kind::Webhook(_) | Kind::Program(_) => Ok(()),
+        }
     }
 }

@@ -9,6 +9,8 @@ pub enum Response {
     /// A host without a name or identifiers.
     Host(Box<v1::Host>),
     Refused,
+    /// The RADIUS user with this name has reached its limit of sessions.
+    LoggedIn(Vec<u8>),
     Unknown,
     Invalid(String),
 }

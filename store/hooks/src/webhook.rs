@@ -33,6 +33,8 @@ pub(crate) struct Webhook {
     url: Url,
     secrets: Vec<Hmac<Sha256>>,
     client: Client<HttpsConnector<HttpConnector>, String>,
+    /// Opens a new connection for each request.
+    unpooled: Client<HttpsConnector<HttpConnector>, String>,
 }
 
 impl Webhook {
@@ -47,17 +49,37 @@ impl Webhook {
             .wrap_connector(tcp);
         let client = Client::builder(TokioExecutor::new())
             .pool_timer(TokioTimer::new())
+            .build(connector.clone());
+        let unpooled = Client::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(0)
             .build(connector);
         Ok(Self {
             url: config.url.clone(),
             secrets: read_secrets(&config.secret_file)?,
             client,
+            unpooled,
         })
     }
 
-    pub(crate) async fn post(&self, id: &str, body: String) -> Result<Response<Incoming>, Failure> {
+    /// Posts a request that is safe to repeat.
+    pub(crate) async fn query(
+        &self,
+        id: &str,
+        body: String,
+    ) -> Result<Response<Incoming>, Failure> {
+        let response = match self.client.request(self.request(id, body.clone())?).await {
+            // The server may have closed an idle connection just as it was reused, and the other idle ones too.
+            Err(error) if !error.is_connect() => {
+                self.unpooled.request(self.request(id, body)?).await
+            }
+            response => response,
+        };
+        response.map_err(|error| explain(&error))
+    }
+
+    fn request(&self, id: &str, body: String) -> Result<Request<String>, Failure> {
         let now = jiff::Timestamp::now().as_second();
-        let request = Request::post(&self.url.0)
+        Request::post(&self.url.0)
             .header(header::CONTENT_TYPE, "application/json")
             .header(
                 header::USER_AGENT,
@@ -67,15 +89,16 @@ impl Webhook {
             .header("webhook-timestamp", now)
             .header("webhook-signature", self.sign(id, now, &body))
             .body(body)
-            .map_err(|error| Failure::unavailable("cannot build the request", error))?;
-        self.client
-            .request(request)
-            .await
-            .map_err(|error| explain(&error))
+            .map_err(|error| Failure::unavailable("cannot build the request", error))
     }
 
     pub(crate) async fn deliver(&self, event: &Event) -> Result<(), Failure> {
-        let response = self.post(&event.id, event.payload().to_string()).await?;
+        let request = self.request(&event.id, event.payload().to_string())?;
+        let response = self
+            .client
+            .request(request)
+            .await
+            .map_err(|error| explain(&error))?;
         let status = response.status();
         let header = response
             .headers()

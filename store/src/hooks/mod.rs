@@ -3,6 +3,7 @@
 //! Each hook in the node's file has a `worker`, whose `schedule` chooses the next event. The leader never removes a
 //! hook that its file lacks, since the file may be out of date.
 
+mod accounting;
 mod schedule;
 mod worker;
 

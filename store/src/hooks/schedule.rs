@@ -34,9 +34,19 @@ pub(super) struct Schedule {
     untried: BTreeSet<u64>,
     retries: BTreeSet<(LocalTime, u64)>,
     retries_resume_at: LocalTime,
+    /// The retries that have been taken.
+    retrying: BTreeSet<u64>,
+    retrying_max: usize,
 }
 
 impl Schedule {
+    pub(super) fn new(retrying_max: usize) -> Self {
+        Self {
+            retrying_max,
+            ..Self::default()
+        }
+    }
+
     /// Events must be added in order. `together` is a delivery that the event should join, which must not have been
     /// taken yet. Returns the event's delivery.
     pub(super) fn add(&mut self, number: u64, prefix: Prefix, together: Option<u64>) -> u64 {
@@ -94,8 +104,11 @@ impl Schedule {
             .retries
             .first()
             .is_some_and(|(at, _)| self.retries_resume_at.max(*at) <= now);
-        let number = if is_due && (!is_probe || self.untried.is_empty()) {
-            self.retries.pop_first()?.1
+        let has_room = self.retrying.len() < self.retrying_max;
+        let number = if is_due && has_room && (!is_probe || self.untried.is_empty()) {
+            let (_, id) = self.retries.pop_first()?;
+            self.retrying.insert(id);
+            id
         } else {
             self.untried.pop_first()?
         };
@@ -114,6 +127,7 @@ impl Schedule {
         if entry.backoff.is_failing() {
             self.retries_resume_at = now + RETRY_PAUSE;
         }
+        self.retrying.remove(&id);
         entry.is_taken = false;
         entry.has_failed |= !is_busy;
         entry.backoff.record_failure(now);
@@ -129,6 +143,7 @@ impl Schedule {
             return;
         };
         self.untried.remove(&id);
+        self.retrying.remove(&id);
         self.retries.remove(&(backoff.retry_at, id));
         for (_, prefix) in events {
             self.by_prefix.remove(&(prefix, id));
@@ -164,7 +179,7 @@ mod tests {
     use super::*;
 
     fn schedule(addresses: &[u128]) -> Schedule {
-        let mut schedule = Schedule::default();
+        let mut schedule = Schedule::new(2);
         for (number, at) in (1..).zip(addresses) {
             schedule.add(number, Prefix::address(*at), None);
         }
@@ -191,6 +206,19 @@ mod tests {
         assert_eq!(take_all(&mut schedule, 1), [1]);
         schedule.remove(1);
         assert_eq!(take_all(&mut schedule, 1), [2]);
+    }
+
+    #[test]
+    fn retries_leave_room_for_new_events() {
+        let mut schedule = schedule(&[1, 2, 3]);
+        for id in take_all(&mut schedule, 0) {
+            schedule.retry_later(id, false, LocalTime::ZERO);
+        }
+        schedule.add(4, Prefix::address(4), None);
+        assert_eq!(take_all(&mut schedule, 1), [1, 2, 4]);
+
+        schedule.remove(1);
+        assert_eq!(take_all(&mut schedule, 1), [3]);
     }
 
     #[test]

@@ -14,13 +14,13 @@ use leasehold_store_core::machine::{
     Change, ChangedRecord, Command, FORMAT_HOOKS, FORMAT_LOOKUPS, HookEvent, HookTable,
     hook_event_type,
 };
-use leasehold_store_formats::search::Identifiers;
 use leasehold_store_hooks::{
     Accounting, Event, EventType, Failure, FailureKind, HookConfig, Receiver, Target,
 };
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::accounting::{InterimUpdates, client_of, is_superseded};
 use super::schedule::Schedule;
 use crate::clock;
 use crate::history::{self, Clocks};
@@ -38,6 +38,7 @@ const BATCH_MAX: usize = 1024;
 const GROUP_MAX: usize = 128;
 /// The age at which an event that keeps failing is dropped, so that its address's later events can follow.
 const RETRY_FOR: Duration = Duration::from_secs(24 * 3600);
+const UP_FOR: Duration = Duration::from_secs(60);
 
 fn wire_type(kind: EventType) -> HookEventType {
     match kind {
@@ -93,20 +94,8 @@ fn payload(replica: &Replica, HookEvent { lease, row, .. }: HookEvent) -> Option
         session,
         unix_ms: row.unix_ms,
         prefix: lease.prefix,
-        client: v1::HostQuery {
-            link: row.link.clone(),
-            duid: lease.binding.duid.as_bytes().to_vec(),
-            mac: Identifiers::of_lease(&lease)
-                .mac()
-                .unwrap_or_default()
-                .to_vec(),
-            relay: lease
-                .extra
-                .as_ref()
-                .and_then(|extra| extra.relay())
-                .map(Into::into),
-            ..Default::default()
-        },
+        change: kind,
+        client: client_of(&lease, &row.link),
     });
     let mut info = match hook_event_type(kind) {
         HookEventType::Released => {
@@ -187,6 +176,8 @@ struct Worker {
     backoff: Backoff,
     /// From the receiver's `Retry-After`.
     paused_until: LocalTime,
+    /// Until then, a recent delivery shows that a silent server is up.
+    up_until: LocalTime,
     results: v1::HookResults,
     reports: EventLimit,
     drops_reported: u64,
@@ -202,6 +193,8 @@ pub(super) async fn run(
     let settings = settings(config);
     let worker = Worker {
         groups_events: config.groups_events(),
+        // Records that a RADIUS server cannot store take a whole timeout each, so they leave room for others.
+        schedule: Schedule::new(config.concurrency.div_ceil(2)),
         ..register(outbox, &settings).await
     };
     let format = || lock(outbox.node.replica()).machine.format();
@@ -211,7 +204,15 @@ pub(super) async fn run(
         }
         register(outbox, &settings).await;
     };
+    let interim_updates = InterimUpdates {
+        replica: outbox.node.replica(),
+        receiver,
+        hook: worker.id,
+        concurrency: config.concurrency,
+        leader_until: leader_until.clone(),
+    };
     tokio::join!(
+        interim_updates.run(),
         deliver(outbox, worker, config, receiver, leader_until),
         complete_settings
     );
@@ -391,6 +392,7 @@ impl Worker {
         }) = result
         else {
             self.backoff = Backoff::default();
+            self.up_until = now + UP_FOR;
             self.results.delivered.extend(self.numbers(job));
             if !self.schedule.has_failures() && replica.hook_problems.remove(&self.name).is_some() {
                 self.report(
@@ -403,9 +405,21 @@ impl Worker {
             }
             return;
         };
+        // An Interim-Update that the server ignores must not hold up the Stop, which says more.
+        let mut records = job
+            .events
+            .iter()
+            .filter_map(|event| event.accounting.as_deref());
+        if kind == FailureKind::Unanswered
+            && records.any(|record| is_superseded(&replica.machine, self.id, record))
+        {
+            return self.results.delivered.extend(self.numbers(job));
+        }
+
         let is_busy = matches!(kind, FailureKind::Busy(_));
         let is_hopeless = !is_busy
             && !self.backoff.is_failing()
+            && (kind != FailureKind::Unanswered || now < self.up_until)
             && self.schedule.has_failed(job.id)
             && job.queued_at + RETRY_FOR <= replica.machine.time();
         match kind {
@@ -414,7 +428,9 @@ impl Worker {
                 self.backoff.record_failure(now);
             }
             FailureKind::Unavailable => self.backoff.record_failure(now),
-            FailureKind::Rejected | FailureKind::Failed => self.backoff = Backoff::default(),
+            FailureKind::Rejected | FailureKind::Failed | FailureKind::Unanswered => {
+                self.backoff = Backoff::default()
+            }
         }
         let (hook, dropped) = (&self.name, kind == FailureKind::Rejected || is_hopeless);
         let id = job.events.first().map_or("", |event| &event.id);

@@ -31,21 +31,27 @@ pub(super) struct Requester<'a> {
 }
 
 impl Requester<'_> {
-    /// Releases `permit` as soon as the system has answered for this client.
+    /// Releases `permit` before it waits for the commit.
     pub(super) async fn look_up(
         &self,
         query: &v1::HostQuery,
         permit: SemaphorePermit<'_>,
     ) -> LookupResult {
-        let mut permit = Some(permit);
         let mut resolution = Resolution::new(&self.config.name, query.clone());
         while let Some(query) = resolution.next_query() {
             let verdict = self.ask(query).await;
-            drop(permit.take());
 
-            let replica = lock(self.replica);
-            resolution.receive(&replica.machine, replica.time(), verdict);
+            let replica = &mut *lock(self.replica);
+            let now = replica.time();
+            let Some(queue) = replica.lookups.get_mut(&self.config.name) else {
+                return LookupResult::new(
+                    LookupOutcome::Failed,
+                    "it is missing from the leader's file",
+                );
+            };
+            resolution.receive(&replica.machine, &mut queue.removals, now, verdict);
         }
+        drop(permit);
 
         let committed = match resolution.change() {
             Some(change) => self.committer.commit(change).await,
@@ -71,7 +77,7 @@ impl Requester<'_> {
             return Verdict::Failed("there is no network configuration".to_owned());
         };
         let response = self.system.ask(&network, query).await;
-        self.record_health(response.as_ref().err());
+        self.record_health(query, response.as_ref().err());
 
         match response {
             Ok(Response::Json(body)) => {
@@ -83,20 +89,19 @@ impl Requester<'_> {
             Ok(Response::Host(host)) => Verdict::Accepted(host),
             Ok(Response::Invalid(why)) => Verdict::Invalid(why),
             Ok(Response::Refused) => Verdict::Refused,
+            Ok(Response::LoggedIn(user)) => Verdict::LoggedIn(user),
             Ok(Response::Unknown) => Verdict::Unknown,
             Err(failure) => Verdict::Failed(failure.reason),
         }
     }
 
-    fn record_health(&self, failure: Option<&Failure>) {
+    fn record_health(&self, query: &v1::HostQuery, failure: Option<&Failure>) {
         let (lookup, replica) = (&self.config.name, &mut *lock(self.replica));
         let Some(queue) = replica.lookups.get_mut(lookup) else {
             return;
         };
         let was_down = queue.outage().is_some();
-        let before = queue.failure.take().map_or(0, |(.., count)| count);
-        queue.failure =
-            failure.map(|failure| (failure.clone(), clock::now(), before.saturating_add(1)));
+        queue.record_response(query, failure, clock::now());
         let is_down = queue.outage().is_some();
         if !was_down && let Some(Failure { reason, detail, .. }) = failure {
             // Log reference: An outside system did not answer a lookup. `detail` has the connection error. Stored

@@ -1,4 +1,4 @@
-//! Removes the answers whose client is gone, and those that a new network has made invalid.
+//! Removes the answers whose client is gone, and adapts the others to a new network.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
 async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: bool) -> bool {
     let (mut after, mut is_complete) = (HostName::from(NAME_PREFIX), true);
     loop {
-        let (network, mut removed, kept) = {
+        let (network, gone, kept) = {
             let replica = lock(replica);
             let Some(network) = replica.machine.network().cloned() else {
                 return true;
@@ -58,15 +58,17 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
                 answers.partition(|host| is_gone(&replica, &network, host));
             (network, gone, kept)
         };
-        if is_new_network {
-            removed.extend(answer::invalid_in(&network, kept));
-        }
 
-        if !removed.is_empty() {
-            let change = v1::ChangeAnswers {
-                remove: removed.iter().map(|host| host.name.to_string()).collect(),
-                put: Vec::new(),
-            };
+        let mut change = v1::ChangeAnswers::default();
+        if is_new_network {
+            let invalid = answer::invalid_in(&network, kept);
+            change = answer::replace_invalid(&lock(replica).machine, &invalid);
+        }
+        change
+            .remove
+            .extend(gone.iter().map(|host| host.name.to_string()));
+
+        if !change.remove.is_empty() {
             is_complete &= committer.commit(change).await.is_some();
         }
         sleep(BATCH_PAUSE).await;

@@ -29,7 +29,7 @@ const UNFINISHED_MAX: usize = 4096;
 
 struct Worker<'a> {
     requester: Requester<'a>,
-    schedule: Schedule,
+    schedule: Option<Schedule>,
     due: Vec<Arc<Host>>,
     /// The number of stored answers, and when to count them again.
     stored: (u64, LocalTime),
@@ -54,7 +54,9 @@ pub(super) async fn run(requester: Requester<'_>) {
     let permits = Semaphore::new(config.concurrency);
     let mut worker = Worker {
         requester,
-        schedule: Schedule::new(config.refresh, clock::unix_ms()),
+        schedule: config
+            .refresh
+            .map(|interval| Schedule::new(interval, clock::unix_ms())),
         due: Vec::new(),
         stored: (0, LocalTime::ZERO),
         probe: None,
@@ -196,26 +198,40 @@ impl Worker<'_> {
 
     fn next_refresh(&mut self, replica: &mut Replica) -> Step {
         let config = self.requester.config;
-        if self.due.is_empty() && !replica.machine.is_rolled_back() {
-            self.due = self.schedule.take_due(&replica.machine, clock::unix_ms());
-        }
-        let Some(host) = self.due.pop() else {
+        let now = replica.time();
+        let machine = &replica.machine;
+        let Some(queue) = replica.lookups.get_mut(&config.name) else {
             return Step::Idle;
         };
+
+        if let Some(schedule) = &mut self.schedule
+            && self.due.is_empty()
+            && !machine.is_rolled_back()
+        {
+            self.due = schedule.take_due(machine, clock::unix_ms());
+        }
+
         let is_old = |host: &&Arc<Host>| {
             let since = host
                 .answer()
                 .map(|answer| ClusterTime::from_millis(answer.since_ms));
-            since.is_some_and(|since| since + config.refresh / 2 <= replica.time())
+            since
+                .zip(config.refresh)
+                .is_some_and(|(since, interval)| since + interval / 2 <= now)
         };
-        if let Some(host) = replica.machine.host_named(&host.name).filter(is_old)
-            && let Some(network) = replica.machine.network()
+        let host = if let Some(held) = queue.removals.next_retry(machine, now) {
+            Some(held)
+        } else if let Some(due) = self.due.pop() {
+            machine.host_named(&due.name).filter(is_old)
+        } else {
+            return Step::Idle;
+        };
+
+        if let Some(host) = host
+            && let Some(network) = machine.network()
             && let Some((query, keys)) = answer::query_for(&config.name, network, host)
             && keys.key == host.key
-            && replica
-                .lookups
-                .get_mut(&config.name)
-                .is_some_and(|queue| queue.begin(&keys.pending(&query.duid)))
+            && queue.begin(&keys.pending(&query.duid))
         {
             return Step::Ask(keys.pending(&query.duid), Box::new(query));
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use leasehold_model::host::HostKey;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1;
-use leasehold_store_core::lookups::{LookupResult, RecentResults};
+use leasehold_store_core::lookups::{LookupResult, RecentResults, Removals};
 use leasehold_store_core::manager::ConnectionId;
 use leasehold_store_hooks::Failure;
 use tokio::sync::{Notify, oneshot};
@@ -17,8 +17,8 @@ use tokio::sync::{Notify, oneshot};
 const PENDING_MAX: usize = 1 << 17;
 /// The clients of a link that may wait even if other links have used up [`PENDING_MAX`].
 const PENDING_PER_LINK_MIN: usize = 32;
-/// After this many failures in a row, clients no longer wait for a system that is unavailable.
-const FAILURES_UNTIL_DOWN: u32 = 3;
+/// After failures for this many different clients in a row, clients no longer wait for a system that is unavailable.
+const FAILURES_UNTIL_DOWN: usize = 3;
 
 #[derive(Default)]
 pub(crate) struct Waiters {
@@ -36,8 +36,11 @@ pub(crate) struct LookupQueue {
     pub(crate) wake: Arc<Notify>,
     /// The last invalid answer, and when it came.
     pub(crate) invalid: Option<(LocalTime, String)>,
-    /// The last failure unless an answer has followed it, when it happened, and the number of failures in a row.
-    pub(crate) failure: Option<(Failure, LocalTime, u32)>,
+    /// The last failure unless an answer has followed it, and when it happened.
+    pub(crate) failure: Option<(Failure, LocalTime)>,
+    /// The DUIDs of the first clients whose lookups have failed since the last answer.
+    failed: Vec<Vec<u8>>,
+    pub(crate) removals: Removals,
     /// Clients that are queued or being looked up.
     pending: HashMap<HostKey, Waiters>,
     by_link: BTreeMap<String, VecDeque<(HostKey, v1::HostQuery)>>,
@@ -68,8 +71,30 @@ impl LookupQueue {
 
     /// Why the system is not being asked about each client.
     pub(crate) fn outage(&self) -> Option<&str> {
-        let (failure, _, count) = self.failure.as_ref()?;
-        (failure.is_unavailable() && *count >= FAILURES_UNTIL_DOWN).then_some(&failure.reason)
+        let (failure, _) = self.failure.as_ref()?;
+        (failure.is_unavailable() && self.failed.len() >= FAILURES_UNTIL_DOWN)
+            .then_some(&failure.reason)
+    }
+
+    /// Why a client should not wait for its pending lookup.
+    pub(crate) fn outage_for(&self, query: &v1::HostQuery) -> Option<&str> {
+        let (failure, _) = self.failure.as_ref()?;
+        let has_failed = failure.is_unavailable() && self.failed.contains(&query.duid);
+        self.outage().or(has_failed.then_some(&failure.reason))
+    }
+
+    pub(crate) fn record_response(
+        &mut self,
+        query: &v1::HostQuery,
+        failure: Option<&Failure>,
+        now: LocalTime,
+    ) {
+        self.failure = failure.map(|failure| (failure.clone(), now));
+        if failure.is_none() {
+            self.failed.clear();
+        } else if self.failed.len() < FAILURES_UNTIL_DOWN && !self.failed.contains(&query.duid) {
+            self.failed.push(query.duid.clone());
+        }
     }
 
     /// Those who wait for a client, if it is queued or being looked up.
@@ -141,6 +166,26 @@ mod tests {
                 ..Default::default()
             },
         )
+    }
+
+    #[test]
+    fn failures_for_one_client_are_not_an_outage() {
+        let failure = Failure {
+            reason: "timed out".into(),
+            detail: String::new(),
+            kind: leasehold_store_hooks::FailureKind::Unavailable,
+        };
+        let mut queue = LookupQueue::default();
+        for duid in [1, 1, 1, 1, 2, 3] {
+            assert_eq!(queue.outage(), None);
+            let query = v1::HostQuery {
+                duid: vec![duid],
+                ..Default::default()
+            };
+            queue.record_response(&query, Some(&failure), LocalTime::ZERO);
+            assert!(queue.outage_for(&query).is_some());
+        }
+        assert!(queue.outage().is_some());
     }
 
     #[test]

@@ -63,7 +63,7 @@ impl Replica {
             {
                 return Some(result);
             }
-        } else if let Some(reason) = queue.outage() {
+        } else if let Some(reason) = queue.outage_for(&query) {
             return failed(reason);
         }
         let Some(waiters) = queue.push(key, query) else {

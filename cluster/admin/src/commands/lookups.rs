@@ -32,6 +32,13 @@ enum Action {
     Refresh(ClientArgs),
     /// Remove one client's stored answer, so that its next message is looked up.
     Forget(ClientArgs),
+    /// Apply the removals that a lookup is holding back because there were many at once.
+    ///
+    /// Each of these clients is looked up again. Those that the system still refuses get no more responses.
+    Confirm {
+        /// The lookup's name.
+        lookup: String,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -62,6 +69,7 @@ pub struct LookupView {
     failed: u64,
     skipped: u64,
     problem: Option<String>,
+    removals_held: u64,
 }
 
 impl LookupView {
@@ -79,6 +87,7 @@ impl LookupView {
             invalid: info.invalid,
             failed: info.failed,
             skipped: info.skipped,
+            removals_held: info.removals_held,
             problem: non_empty(&info.problem),
         }
     }
@@ -99,10 +108,12 @@ pub(super) fn format_table(views: &[LookupView]) -> String {
             view.invalid,
             view.failed,
         ];
+        let held =
+            (view.removals_held > 0).then(|| format!("removals held back: {}", view.removals_held));
         let cells = counts
             .iter()
             .map(ToString::to_string)
-            .chain([sanitize(&or_dash(view.problem.as_ref()))]);
+            .chain([sanitize(&or_dash(view.problem.as_ref().or(held.as_ref())))]);
         rows.add_row(Vec::from_iter(
             [sanitize(&view.name)].into_iter().chain(cells),
         ));
@@ -121,12 +132,44 @@ struct ClientView {
     reconfigured: bool,
 }
 
-async fn run_for_client(
+/// The JSON form of a confirmation.
+#[derive(Serialize)]
+struct ConfirmView {
+    clients: u64,
+}
+
+async fn confirm(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    lookup: &str,
+) -> Result<String, Failure> {
+    let request = || v1::ConfirmLookupRequest {
+        name: lookup.to_owned(),
+    };
+    let response = access
+        .call(async |mut store| store.confirm_lookup(request()).await)
+        .await?;
+
+    let view = ConfirmView {
+        clients: response.clients,
+    };
+    global.render(&view, |view| match view.clients {
+        0 => "No removals are being held back.".to_owned(),
+        clients => {
+            format!("Clients being looked up again: {clients}. The system's responses will apply.")
+        }
+    })
+}
+
+async fn run_action(
     global: &GlobalOptions,
     access: &StoreAccess,
     action: &Action,
 ) -> Result<String, Failure> {
-    let (Action::Refresh(arguments) | Action::Forget(arguments)) = action;
+    let arguments = match action {
+        Action::Refresh(arguments) | Action::Forget(arguments) => arguments,
+        Action::Confirm { lookup } => return confirm(global, access, lookup).await,
+    };
     let ClientArgs {
         client,
         link,
@@ -137,17 +180,14 @@ async fn run_for_client(
         link: link.clone().unwrap_or_default(),
         reconfigure: *reconfigure,
     };
-    let response = match action {
-        Action::Refresh(_) => {
-            access
-                .call(async |mut store| store.refresh_lookup(request()).await)
-                .await?
-        }
-        Action::Forget(_) => {
-            access
-                .call(async |mut store| store.forget_lookup(request()).await)
-                .await?
-        }
+    let response = if matches!(action, Action::Refresh(_)) {
+        access
+            .call(async |mut store| store.refresh_lookup(request()).await)
+            .await?
+    } else {
+        access
+            .call(async |mut store| store.forget_lookup(request()).await)
+            .await?
     };
     let outcome = response.outcome();
     let view = ClientView {
@@ -186,7 +226,7 @@ pub(super) async fn run(
     command: &LookupsCommand,
 ) -> Result<String, Failure> {
     if let Some(action) = &command.action {
-        return run_for_client(global, access, action).await;
+        return run_action(global, access, action).await;
     }
     let request = v1::ListLookupsRequest {
         stale: global.stale,

@@ -558,6 +558,13 @@ impl Admin for Node {
         Err(Status::unimplemented(""))
     }
 
+    async fn confirm_lookup(
+        &self,
+        _: Request<v1::ConfirmLookupRequest>,
+    ) -> Result<Response<v1::ConfirmLookupAnswer>, Status> {
+        Err(Status::unimplemented(""))
+    }
+
     async fn remove_hook(
         &self,
         _: Request<v1::RemoveHookRequest>,

@@ -161,6 +161,8 @@ codes! {
         "run `leasehold lookups` and look for `lookup_failed` in the leader's log. Stored answers still apply";
     LookupAnswerInvalid("lookup_answer_invalid", Action, Warnings, "lookups gave invalid answers"):
         "correct the client's record in the outside system. The leader's log has each `lookup_answer_invalid`";
+    LookupRemovalsHeld("lookup_removals_held", Action, Warnings, "lookups withdrew many answers at once"):
+        "check the outside system and its database. If the changes are intended, run `leasehold lookups confirm LOOKUP`";
     LookupMisconfigured("lookup_misconfigured", Action, Warnings, "store nodes lack a lookup"):
         "make [[lookup]] the same in every store node's file, and reload it with `systemctl reload leasehold-store`";
     HistoryFailing("history_failing", Action, Warnings, "problems with the lease history"):
@@ -210,6 +212,7 @@ impl From<WarningCode> for Code {
             WarningCode::HookLagging => Self::HookLagging,
             WarningCode::HookEventsDropped => Self::HookEventsDropped,
             WarningCode::HookMisconfigured => Self::HookMisconfigured,
+            WarningCode::LookupRemovalsHeld => Self::LookupRemovalsHeld,
             WarningCode::LookupFailing => Self::LookupFailing,
             WarningCode::LookupAnswerInvalid => Self::LookupAnswerInvalid,
             WarningCode::LookupMisconfigured => Self::LookupMisconfigured,

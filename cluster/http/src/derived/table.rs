@@ -85,6 +85,7 @@ fn actions() -> Vec<Route> {
         rpc("POST /v1/reconfigure", "Admin/Reconfigure").unary(),
         rpc("POST /v1/lookups/refresh", "Admin/RefreshLookup").unary(),
         rpc("POST /v1/lookups/forget", "Admin/ForgetLookup").unary(),
+        rpc("POST /v1/lookups/confirm", "Admin/ConfirmLookup").unary(),
         rpc("POST /v1/names/repeat", "Admin/RepeatNames").unary(),
         rpc("POST /v1/import/leases", "Admin/ImportLeases").unary(),
         rpc("POST /v1/history/merge", "Admin/MergeHistory").unary(),

@@ -64,6 +64,12 @@ pub(super) fn routes() -> Vec<Route> {
 /// Reads the answer to a lookup.
 pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1::Host, String> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+
+    // PHP encodes an empty object as an empty list.
+    if serde_json::from_slice::<[Value; 0]>(body).is_ok() {
+        return Ok(v1::Host::default());
+    }
+
     let mut fields: serde_json::Map<String, Value> =
         serde_json::from_slice(body).map_err(|error| {
             format!(
@@ -71,10 +77,11 @@ pub fn read_host(body: &[u8], definitions: &[v1::OptionDefinition]) -> Result<v1
             )
         })?;
     // Database rows have nulls, and lifetimes in seconds.
-    fields.retain(|_, value| !value.is_null());
+    fields.retain(|_, value| !value.is_null() && !value.as_array().is_some_and(Vec::is_empty));
     for (key, value) in &mut fields {
-        if key.ends_with("_lifetime") && value.is_u64() {
-            *value = format!("{value}s").into();
+        let secs = value.as_f64().or_else(|| value.as_str()?.parse().ok());
+        if let Some(secs) = secs.filter(|_| key.ends_with("_lifetime")) {
+            *value = format!("{}s", secs.floor()).into();
         }
     }
     let host: HostReservation = call::parse_json(Value::from(fields).to_string().as_bytes())?;

@@ -1,5 +1,6 @@
 //! Turns a system's answer into a host, and tells whether a stored one is still in use.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,9 +8,9 @@ use data_encoding::HEXLOWER;
 use leasehold_model::host::{Host, HostKey, KeyField};
 use leasehold_model::identity::Identity;
 use leasehold_model::line::has_pseudo_duid;
-use leasehold_model::lookup::AnswerKeys;
-use leasehold_model::network::Network;
+use leasehold_model::lookup::{AnswerKeys, is_same_device, stored_query};
 use leasehold_model::network::names::check_hostname;
+use leasehold_model::network::{Link, Network};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Duid;
@@ -74,6 +75,14 @@ pub(super) fn complete(
     if !network.to_wire().zones.is_empty() {
         check_hostname(&host.hostname).map_err(|why| format!("hostname: {why}"))?;
     }
+
+    // A database join repeats rows.
+    let mut seen = BTreeSet::new();
+    host.fixed
+        .retain(|prefix| seen.insert((prefix.address.clone(), prefix.length_bits)));
+    let mut seen = BTreeSet::new();
+    host.classes.retain(|class| seen.insert(class.clone()));
+
     let given_name = std::mem::replace(&mut host.name, name_of(&keys.key));
     if host.description.is_empty() {
         host.description = given_name;
@@ -93,18 +102,25 @@ pub(super) fn complete(
     checked.map_err(|errors| Vec::from_iter(errors.iter().map(ToString::to_string)).join("; "))
 }
 
-fn stored_query(host: &Host) -> Option<v1::HostQuery> {
-    v1::HostQuery::decode(&host.answer()?.query[..]).ok()
+/// Undoes [`complete`], so that a stored answer can be given again.
+pub(super) fn as_given(host: &Host) -> v1::Host {
+    v1::Host {
+        name: String::new(),
+        link: String::new(),
+        duid: Vec::new(),
+        ..host.into()
+    }
 }
 
-/// Whether an answer under another key is this client's own: it has moved, or is now heard through another relay.
+/// Whether an answer under another key is this client's own: it has moved, has changed its DUID, or is now heard
+/// through another relay.
 pub(super) fn is_for(machine: &Machine, host: &Host, query: &v1::HostQuery) -> bool {
     let client = Identity::of_query(query);
     let Some(asked) = stored_query(host) else {
         return false;
     };
     if !has_pseudo_duid(&host.key) {
-        return asked.duid == query.duid;
+        return asked.duid == query.duid || is_same_device(&asked, query);
     }
     if client.is_same_router(Identity::of_query(&asked)) {
         return true;
@@ -160,20 +176,28 @@ pub fn leases_of(machine: &Machine, host: &Host) -> Vec<Arc<Lease>> {
     if let Some(link) = machine
         .network()
         .and_then(|network| network.link_named(host.key.link()))
-        && let Some(Ok(duid)) = host.answer().map(|answer| Duid::new(&answer.duid))
+        && let Some(query) = stored_query(host)
     {
-        // Routers on other lines may have the same DUID.
-        let query = stored_query(host).unwrap_or_default();
-        let client = Identity::of_query(&query);
-        for lease in machine.leases_of_client(link.id, &duid) {
-            if client.is_same_subscriber(
-                Identity::of(&lease.binding, lease.extra.as_ref()),
-                link.identify_by.as_deref(),
-            ) {
-                leases.push(lease);
-            }
-        }
+        leases.extend(pool_leases_of(machine, link, &query));
     }
+    leases
+}
+
+pub(super) fn pool_leases_of(
+    machine: &Machine,
+    link: &Link,
+    query: &v1::HostQuery,
+) -> Vec<Arc<Lease>> {
+    let Ok(duid) = Duid::new(&query.duid) else {
+        return Vec::new();
+    };
+
+    // Routers on other lines may have the same DUID.
+    let mut leases = Vec::from_iter(machine.leases_of_client(link.id, &duid));
+    leases.retain(|lease| {
+        let holder = Identity::of(&lease.binding, lease.extra.as_ref());
+        holder.is_same_subscriber(Identity::of_query(query), link.identify_by.as_deref())
+    });
     leases
 }
 
@@ -225,4 +249,43 @@ pub fn invalid_in(network: &Network, answers: Vec<Arc<Host>>) -> Vec<Arc<Host>> 
         }
     }
     invalid
+}
+
+/// Removes the answers that [`invalid_in`] has found. Those whose key has changed with `identify_by` are stored again.
+#[must_use]
+pub fn replace_invalid(machine: &Machine, invalid: &[Arc<Host>]) -> v1::ChangeAnswers {
+    let is_in_use = |host: &Host| matches!(last_use(machine, host), LastUse::Now);
+
+    let mut put = BTreeMap::new();
+    for old in invalid {
+        let Some(new) = with_current_key(machine, old) else {
+            continue;
+        };
+
+        // A line's former routers may have answers too.
+        let rival = put
+            .get(&new.name)
+            .or(machine.host_named(&new.name).map(AsRef::as_ref));
+        if rival.is_none_or(|rival| is_in_use(old) && !is_in_use(rival)) {
+            put.insert(new.name.clone(), new);
+        }
+    }
+
+    v1::ChangeAnswers {
+        remove: invalid.iter().map(|host| host.name.to_string()).collect(),
+        put: put.values().map(Into::into).collect(),
+    }
+}
+
+fn with_current_key(machine: &Machine, old: &Host) -> Option<Host> {
+    let network = machine.network()?;
+    let (query, keys) = query_of(network, old).filter(|(_, keys)| keys.key != old.key)?;
+    complete(
+        as_given(old),
+        network,
+        (&query, &keys),
+        Some(old),
+        machine.time(),
+    )
+    .ok()
 }

@@ -1,30 +1,51 @@
 //! Turns what an outside system says about one client into a change of the stored answers.
 //!
 //! If another answer has one of the client's addresses, the system may have moved it, so that client is looked up too.
+//!
+//! A system whose database is down may refuse everybody. The refusal of a known client therefore counts only if the
+//! system accepts another known client, and then refuses the first again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_model::host::{Access, Host};
-use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::lookup::is_for_same_device;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::{self, HostChange, LookupOutcome};
 
 use super::answer::{self, LastUse};
+use super::client::Client;
+use super::removals::Removals;
 use super::results::LookupResult;
-use crate::machine::{Machine, Obstacle};
+use crate::machine::{FORMAT_DEVICE_ANSWERS, FORMAT_RADIUS_LOGINS, Machine, Obstacle};
 
 /// An answer this new is in use although its client has no lease yet.
 const EXCHANGE_TIME: Duration = Duration::from_secs(10);
+/// How many other clients may be tried to see whether the system works. Some of them may be suspended too.
+const PROBES_MAX: usize = 3;
+/// Bounds the search for them.
+const PROBE_SCAN_MAX: usize = 1024;
 
 /// What an outside system says about a client.
 pub enum Verdict {
     Accepted(Box<v1::Host>),
     Refused,
+    /// The RADIUS user with this name is valid, but has reached its limit of sessions.
+    LoggedIn(Vec<u8>),
     Unknown,
     Invalid(String),
     Failed(String),
+}
+
+/// How far the current client's refusal has been checked.
+enum Check {
+    NotStarted,
+    /// The other clients that remain to be tried, the next one last.
+    Probing(Vec<v1::HostQuery>),
+    /// The client is asked about again, because the system may have been repaired only just now.
+    Passed,
+    Failed,
 }
 
 /// One client's lookup. Ask the system while there is a [`Self::next_query`], commit the [`Self::change`], wait briefly
@@ -35,6 +56,7 @@ pub struct Resolution {
     queries: Vec<v1::HostQuery>,
     /// One for each query that has been asked.
     results: Vec<LookupResult>,
+    check: Check,
     remove: Vec<String>,
     /// The new answers in the order in which they are stored, each with the position of its query.
     put: Vec<(usize, Host)>,
@@ -47,6 +69,7 @@ impl Resolution {
             lookup: lookup.to_owned(),
             queries: vec![query],
             results: Vec::new(),
+            check: Check::NotStarted,
             remove: Vec::new(),
             put: Vec::new(),
         }
@@ -54,55 +77,183 @@ impl Resolution {
 
     #[must_use]
     pub fn next_query(&self) -> Option<&v1::HostQuery> {
-        self.queries.get(self.results.len())
+        match &self.check {
+            Check::Probing(probes) => probes.last(),
+            _ => self.queries.get(self.results.len()),
+        }
     }
 
     /// Takes the system's response to [`Self::next_query`].
-    pub fn receive(&mut self, machine: &Machine, now: ClusterTime, verdict: Verdict) {
-        let result = self.decide(machine, now, verdict);
-        self.results.push(result.unwrap_or_else(not_committed));
-    }
-
-    /// `None` if the client's link is gone.
-    fn decide(
+    pub fn receive(
         &mut self,
         machine: &Machine,
+        removals: &mut Removals,
+        now: ClusterTime,
+        mut verdict: Verdict,
+    ) {
+        if let Check::Probing(probes) = &mut self.check {
+            if matches!(verdict, Verdict::Accepted(_) | Verdict::LoggedIn(_)) {
+                self.check = Check::Passed;
+                return;
+            }
+
+            probes.pop();
+            if !probes.is_empty() {
+                return;
+            }
+            self.check = Check::Failed;
+            verdict = Verdict::Refused;
+        }
+
+        let result = match self
+            .queries
+            .get(self.results.len())
+            .and_then(|query| Client::new(machine, query))
+        {
+            Some(client) => self.decide(&client, removals, now, verdict),
+            None => Some(not_committed()),
+        };
+        if let Some(result) = result {
+            self.check = Check::NotStarted;
+            self.results.push(result);
+        }
+    }
+
+    /// `None` if the system must be checked first.
+    fn decide(
+        &mut self,
+        client: &Client<'_>,
+        removals: &mut Removals,
         now: ClusterTime,
         verdict: Verdict,
     ) -> Option<LookupResult> {
-        let query = self.next_query()?;
-        let network = machine.network()?;
-        let link = network.link_named(&query.link)?;
-        let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data())?;
+        let Some(stored) = client.stored else {
+            return Some(self.apply(client, now, verdict));
+        };
+        let is_confirmed = removals.take_confirmation(&stored.name);
 
-        // A line keeps its answer if another router is refused on it.
-        let old = machine
-            .answer(&keys)
-            .map(AsRef::as_ref)
-            .filter(|old| duid_of(old) == Some(&query.duid));
-
-        Some(match verdict {
-            Verdict::Accepted(host) => {
-                match answer::complete(*host, network, (query, &keys), old, now) {
-                    Ok(host) => {
-                        // Before format 6, the state machine keeps the same router's answer behind a redundant relay.
-                        let other = keys
-                            .alias
-                            .as_ref()
-                            .and_then(|alias| machine.answer_with_alias(alias))
-                            .filter(|other| other.name != host.name);
-                        self.remove
-                            .extend(other.map(|other| other.name.to_string()));
-                        self.accept(machine, now, host)
-                    }
-                    Err(why) => LookupResult::new(LookupOutcome::Invalid, why),
-                }
+        let is_refusal = matches!(verdict, Verdict::Refused | Verdict::Unknown);
+        if is_refusal && !is_confirmed && matches!(self.check, Check::NotStarted) {
+            let probes = self.probes(client, stored, removals);
+            if !probes.is_empty() {
+                self.check = Check::Probing(probes);
+                return None;
             }
-            Verdict::Refused => self.reject(old, LookupOutcome::Refused),
-            Verdict::Unknown => self.reject(old, LookupOutcome::Unknown),
+        }
+
+        let is_removal = match &verdict {
+            // A system that has lost a table may still accept everybody, but without their addresses.
+            Verdict::Accepted(new) => new.fixed.is_empty() && !stored.fixed.is_empty(),
+            Verdict::Refused | Verdict::Unknown => client.own_answer().is_some(),
+            Verdict::LoggedIn(_) => false,
+            Verdict::Invalid(_) | Verdict::Failed(_) => {
+                return Some(self.apply(client, now, verdict));
+            }
+        };
+        let is_doubtful = !is_confirmed
+            && (matches!(self.check, Check::Failed)
+                || is_removal && !removals.admit(self.count_answers(client), now));
+        if !is_doubtful {
+            removals.settle(&stored.name);
+            return Some(self.apply(client, now, verdict));
+        }
+
+        // The answer passes to a line's new router, which would otherwise wait for this check with each message.
+        removals.hold(stored.name.clone());
+        let kept = self.store(client, now, answer::as_given(stored));
+        Some(LookupResult {
+            changed: kept.changed,
+            ..LookupResult::new(
+                LookupOutcome::Failed,
+                "the system has withdrawn many answers, so this one is kept",
+            )
+        })
+    }
+
+    /// The queries of the answers that follow this one, preferring those that the system is not known to refuse.
+    fn probes(
+        &self,
+        client: &Client<'_>,
+        stored: &Host,
+        removals: &Removals,
+    ) -> Vec<v1::HostQuery> {
+        let earlier = answer::after(client.machine, answer::NAME_PREFIX)
+            .take_while(|host| host.name != stored.name);
+        let mut others = Vec::from_iter(
+            answer::after(client.machine, &stored.name)
+                .chain(earlier)
+                .take(PROBE_SCAN_MAX),
+        );
+        others.sort_by_cached_key(|host| removals.is_held(&host.name));
+
+        let queries = others
+            .iter()
+            .filter_map(|host| answer::query_for(&self.lookup, client.network, host));
+        let mut probes = Vec::from_iter(queries.map(|(query, _)| query).take(PROBES_MAX));
+        probes.reverse();
+        probes
+    }
+
+    fn count_answers(&self, client: &Client<'_>) -> usize {
+        let links = client.network.links.iter();
+        links
+            .filter(|link| {
+                link.lookup
+                    .as_ref()
+                    .is_some_and(|own| own.name == self.lookup)
+            })
+            .map(|link| client.machine.answers_on(&link.name))
+            .sum()
+    }
+
+    fn apply(&mut self, client: &Client<'_>, now: ClusterTime, verdict: Verdict) -> LookupResult {
+        match verdict {
+            Verdict::Accepted(host) => self.store(client, now, *host),
+            Verdict::LoggedIn(user) => match client.answer_of_session(&user) {
+                Some(host) => self.store(client, now, host),
+                None => LookupResult::new(LookupOutcome::Refused, "its user is already logged in"),
+            },
+            Verdict::Refused => self.reject(client.own_answer(), LookupOutcome::Refused),
+            Verdict::Unknown => self.reject(client.own_answer(), LookupOutcome::Unknown),
             Verdict::Invalid(why) => LookupResult::new(LookupOutcome::Invalid, why),
             Verdict::Failed(why) => LookupResult::new(LookupOutcome::Failed, why),
-        })
+        }
+    }
+
+    fn store(&mut self, client: &Client<'_>, now: ClusterTime, mut host: v1::Host) -> LookupResult {
+        let Client {
+            machine,
+            network,
+            query,
+            keys,
+            ..
+        } = client;
+
+        // Nodes of the previous release would drop the field, and so differ from the others.
+        if machine.format() < FORMAT_RADIUS_LOGINS
+            && let Some(user) = host
+                .answer
+                .as_mut()
+                .and_then(|answer| answer.radius.as_mut())
+        {
+            user.login = None;
+        }
+
+        let host = match answer::complete(host, network, (query, keys), client.own_answer(), now) {
+            Ok(host) => host,
+            Err(why) => return LookupResult::new(LookupOutcome::Invalid, why),
+        };
+
+        // Before format 6, the state machine keeps the same router's answer behind a redundant relay.
+        if let Some(other) = keys
+            .alias
+            .as_ref()
+            .and_then(|alias| machine.answer_with_alias(alias))
+            && other.name != host.name
+        {
+            self.remove.push(other.name.to_string());
+        }
+        self.accept(machine, now, host)
     }
 
     fn reject(&mut self, old: Option<&Host>, outcome: LookupOutcome) -> LookupResult {
@@ -156,7 +307,10 @@ impl Resolution {
         };
 
         for (_, other) in rivals(machine, host) {
-            if other.answer().is_none() {
+            // The state machine passes a device's reservations to its new DUID.
+            let is_inherited =
+                machine.format() >= FORMAT_DEVICE_ANSWERS && is_for_same_device(other, host);
+            if other.answer().is_none() || is_inherited {
                 continue;
             }
 

@@ -90,6 +90,12 @@ pub const FORMAT_LINES: u32 = 5;
 /// Since this format, the store keeps answers to lookups and accounting sessions.
 pub const FORMAT_LOOKUPS: u32 = 5;
 
+/// Since this format, answers record their RADIUS login, and an accounting session has at most one Interim-Update queued.
+pub(crate) const FORMAT_RADIUS_LOGINS: u32 = 6;
+
+/// Since this format, the answer for a device's new DUID takes over the reservations of its previous one.
+pub(crate) const FORMAT_DEVICE_ANSWERS: u32 = 6;
+
 /// Since this format, the store keeps samples of traffic and pool usage.
 pub const FORMAT_SAMPLES: u32 = 5;
 

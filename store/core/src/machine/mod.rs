@@ -36,6 +36,7 @@ pub use format::{
     FORMAT_LOOKUPS, FORMAT_POOL_WAITS, FORMAT_RANDOM_RANGES, FORMAT_RECOVERY,
     FORMAT_REQUEST_EVENTS, FORMAT_SAMPLES, FORMAT_SECOND, FORMAT_VERSION, FormatError, STEP_MAX,
 };
+pub(crate) use format::{FORMAT_DEVICE_ANSWERS, FORMAT_RADIUS_LOGINS};
 pub use outcome::{
     Applied, Audience, Change, ChangedRecord, CredentialRefusal, DeclareRefusal, Event, HeldChange,
     NetworkRefusal, Outcome, OverrideRefusal, ReconfigureRefusal, RecordKey,

@@ -15,6 +15,8 @@ use crate::files;
 
 /// The interval at which one request tries the first server again after a failover.
 const FAILBACK_INTERVAL: Duration = Duration::from_secs(30);
+/// RFC 5080 §2.2.1. It exceeds the second for which servers delay an Access-Reject.
+const FIRST_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) struct Client {
     pub(super) config: RadiusConfig,
@@ -62,6 +64,7 @@ impl Client {
     ) -> Result<(u8, Attributes), Failure> {
         let (servers, first) = (&self.config.servers, self.first_server());
         let mut problems = Vec::new();
+        let mut kind = FailureKind::Unavailable;
         for at in (first..servers.len()).chain(0..first) {
             let mut random = [0; 17];
             getrandom::fill(&mut random)
@@ -81,11 +84,19 @@ impl Client {
                     }
                     return Ok(response);
                 }
-                Err(problem) => problems.push(format!("server {}: {problem}", at + 1)),
+                Err(problem) => {
+                    if matches!(problem, NoResponse::Silence) {
+                        kind = FailureKind::Unanswered;
+                    }
+                    problems.push(format!("server {}: {problem}", at + 1));
+                }
             }
         }
         problems.sort();
-        Err(Failure::unavailable(problems.join("; "), ""))
+        Err(Failure {
+            kind,
+            ..Failure::unavailable(problems.join("; "), "")
+        })
     }
 
     fn first_server(&self) -> usize {
@@ -113,16 +124,20 @@ impl Client {
         };
         let socket = UdpSocket::bind((any, 0)).await?;
         socket.connect(server).await?;
-        let (start, mut buffer, mut problem) =
-            (Instant::now(), vec![0; PACKET_LEN_MAX], NoResponse::Silence);
-        // Each wait is twice as long as the one before (RFC 5080 §2.2.1).
-        for sevenths in [1, 3, 7] {
+
+        let end = Instant::now() + self.timeout;
+        let mut wait = FIRST_WAIT;
+        let mut buffer = vec![0; PACKET_LEN_MAX];
+        let mut problem = NoResponse::Silence;
+        while Instant::now() < end {
             socket.send(request).await?;
-            let deadline = start + self.timeout * sevenths / 7;
+            let deadline = end.min(Instant::now() + with_jitter(wait));
+            wait *= 2;
+
             while Instant::now() < deadline
                 && let Ok(received) = timeout_at(deadline, socket.recv(&mut buffer)).await
             {
-                let is_strict = self.config.require_message_authenticator;
+                let is_strict = self.config.responses.require_message_authenticator;
                 match packet::decode(&buffer[..received?], request, &self.secret, is_strict) {
                     Ok(response) => return Ok(response),
                     // It may be forged, so the real one may still come.
@@ -132,6 +147,11 @@ impl Client {
         }
         Err(problem)
     }
+}
+
+/// Up to 10% more or less, so that requests that were lost together are not retransmitted together.
+fn with_jitter(wait: Duration) -> Duration {
+    wait * (900 + getrandom::u32().unwrap_or(0) % 201) / 1000
 }
 
 impl fmt::Debug for Client {

@@ -24,7 +24,28 @@ pub struct RadiusConfig {
     pub secret_file: PathBuf,
     pub user_name: UserName,
     pub attributes: Vec<Attribute>,
+    pub responses: ResponseConfig,
+}
+
+/// How a lookup reads the responses to its requests.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResponseConfig {
     pub require_message_authenticator: bool,
+    /// Further attributes that name a class or pool.
+    pub select_by: Vec<AttributeType>,
+    /// A part of the Reply-Message with which the server enforces a session limit. Empty if there is none.
+    pub session_limit_message: String,
+}
+
+impl Default for ResponseConfig {
+    fn default() -> Self {
+        Self {
+            require_message_authenticator: true,
+            select_by: Vec::new(),
+            // As in every version of FreeRADIUS.
+            session_limit_message: "already logged in".to_owned(),
+        }
+    }
 }
 
 /// The setting `user_name`.
@@ -84,7 +105,7 @@ enum Type {
 }
 
 /// The attributes that describe a client or its access server, with their numbers.
-const DICTIONARY: [(&str, &str, Type); 18] = [
+const DICTIONARY: [(&str, &str, Type); 19] = [
     ("User-Password", "2", Type::Text),
     ("NAS-IP-Address", "4", Type::Ipv4),
     ("NAS-Port", "5", Type::Integer),
@@ -100,11 +121,71 @@ const DICTIONARY: [(&str, &str, Type); 18] = [
     ("NAS-Port-Id", "87", Type::Text),
     ("Chargeable-User-Identity", "89", Type::Text),
     ("NAS-IPv6-Address", "95", Type::Ipv6),
+    ("Framed-IPv6-Pool", "100", Type::Text),
     ("Operator-Name", "126", Type::Text),
     // RFC 4679.
     ("Agent-Circuit-Id", "26.3561.1", Type::Text),
     ("Agent-Remote-Id", "26.3561.2", Type::Text),
 ];
+
+/// The number and type of an attribute in the dictionary.
+fn known(name: &str) -> Option<(&'static str, Type)> {
+    let mut all = DICTIONARY.into_iter();
+    let (_, number, ty) =
+        all.find(|(known, number, _)| known.eq_ignore_ascii_case(name) || *number == name)?;
+    Some((number, ty))
+}
+
+/// An attribute that the configuration names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AttributeType {
+    pub name: String,
+    kind: u8,
+    /// The vendor's number, and its type for the attribute.
+    vendor: Option<(u32, u8)>,
+}
+
+impl AttributeType {
+    /// `name` is a known name, a number, or `26.VENDOR.NUMBER`.
+    pub fn parse(name: &str) -> Result<Self, String> {
+        let Some((kind, vendor)) = parse_number(known(name).map_or(name, |(number, _)| number))
+        else {
+            let suggestion = did_you_mean(name, DICTIONARY.iter().map(|(known, ..)| *known));
+            return Err(format!(
+                "unknown attribute; use a number from 2 to 255, or \"26.VENDOR.NUMBER\" in quotes{suggestion}"
+            ));
+        };
+        Ok(Self {
+            name: name.to_owned(),
+            kind,
+            vendor,
+        })
+    }
+
+    /// Its values in one attribute of a packet. A Vendor-Specific attribute can contain several (RFC 2865 §5.26).
+    pub(super) fn values_in<'v>(&self, kind: u8, value: &'v [u8]) -> Vec<&'v [u8]> {
+        if kind != self.kind {
+            return Vec::new();
+        }
+        let Some((vendor, wanted)) = self.vendor else {
+            return vec![value];
+        };
+
+        let mut values = Vec::new();
+        let mut rest = value
+            .strip_prefix(&vendor.to_be_bytes())
+            .unwrap_or_default();
+        while let [kind, len, ..] = *rest
+            && let Some(value) = rest.get(2..len.into())
+        {
+            if kind == wanted {
+                values.push(value);
+            }
+            rest = &rest[len.into()..];
+        }
+        values
+    }
+}
 
 /// An attribute's value as it is written.
 #[derive(Clone, PartialEq, Eq)]
@@ -132,19 +213,12 @@ pub struct Attribute {
 }
 
 impl Attribute {
-    /// `name` is a known name, a number, or `26.VENDOR.NUMBER`. Errors never quote the value, which may be a password.
+    /// Errors never quote the value, which may be a password.
     pub fn new(name: &str, value: AttributeValue) -> Result<Self, String> {
-        let known = DICTIONARY
-            .iter()
-            .find(|(known, number, _)| known.eq_ignore_ascii_case(name) || *number == name);
-        let (kind, vendor) = parse_number(known.map_or(name, |(_, number, _)| number)).ok_or_else(|| {
-            let suggestion = did_you_mean(name, DICTIONARY.iter().map(|(known, ..)| *known));
-            format!(
-                "unknown attribute; use a number from 2 to 255, or \"26.VENDOR.NUMBER\" in quotes{suggestion}"
-            )
-        })?;
-        let source = match (&value, known.map(|(.., ty)| *ty)) {
+        let AttributeType { kind, vendor, .. } = AttributeType::parse(name)?;
+        let source = match (&value, known(name).map(|(_, ty)| ty)) {
             (AttributeValue::Expression(text), _) => Source::Expression(expression(text)?),
+            (AttributeValue::Text(text), _) if text.is_empty() => Source::Constant(Vec::new()),
             (AttributeValue::Integer(number), None | Some(Type::Integer)) => {
                 Source::Constant(number.to_be_bytes().into())
             }

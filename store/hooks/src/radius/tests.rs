@@ -8,8 +8,12 @@ use md5::{Digest, Md5};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use super::messages::read_accept;
+use super::access::Request;
+use super::accounting::record;
 use super::packet::{ACCESS_ACCEPT, ACCESS_REQUEST, BadResponse, USER_PASSWORD, decode, encode};
+use super::request::value_of;
+use super::{Attribute, AttributeType, AttributeValue, RadiusConfig, ResponseConfig, UserName};
+use crate::{Accounting, Response};
 
 const SECRET: &[u8] = b"xyzzy5461";
 
@@ -95,23 +99,145 @@ fn a_wrong_message_authenticator_is_refused_even_if_none_is_required() {
     );
 }
 
+fn network() -> Network {
+    let mut network = v1::Network {
+        answer_octets: 1280,
+        classes: vec![Default::default()],
+        ..Default::default()
+    };
+    network.classes[0].name = "walled-garden".into();
+    Network::from_wire(&network).unwrap()
+}
+
+fn config(attributes: &[(&str, &str)]) -> RadiusConfig {
+    let attribute = |(name, text): &(&str, &str)| {
+        Attribute::new(name, AttributeValue::Text((*text).into())).unwrap()
+    };
+    RadiusConfig {
+        servers: Vec::new(),
+        secret_file: "".into(),
+        user_name: UserName::parse("duid").unwrap(),
+        attributes: attributes.iter().map(attribute).collect(),
+        responses: ResponseConfig {
+            select_by: ["Filter-Id", "26.9.1"]
+                .map(|name| AttributeType::parse(name).unwrap())
+                .into(),
+            ..ResponseConfig::default()
+        },
+    }
+}
+
+fn response_to(code: u8, kind: u8, value: &[u8]) -> Response {
+    Request::new(&config(&[]), &v1::HostQuery::default(), b"user".into()).read_response(
+        &network(),
+        code,
+        &vec![(kind, value.to_vec())],
+    )
+}
+
+#[test]
+fn standard_and_configured_attributes_select_a_class() {
+    for (kind, value, classes) in [
+        (171, &b"walled-garden\0"[..], 1),
+        (11, b"Walled_Garden", 1),
+        (26, b"\0\0\0\x09\x02\x03x\x01\x14pool=walled-garden", 1),
+        (26, b"\0\0\0\x08\x01\x0fwalled-garden", 0),
+        (26, b"\0\0\0\x09\x01\x00walled-garden", 0),
+        (11, b"100-mbit", 0),
+    ] {
+        let response = response_to(ACCESS_ACCEPT, kind, value);
+        assert!(
+            matches!(&response, Response::Host(host) if host.classes.len() == classes),
+            "{value:?}: {response:?}"
+        );
+    }
+}
+
+#[test]
+fn rejections_are_told_apart() {
+    let logged_in = b"You are already logged in - access denied (2)";
+    assert_eq!(
+        response_to(3, 18, logged_in),
+        Response::LoggedIn(b"user".into())
+    );
+    assert_eq!(response_to(3, 18, b"Suspended"), Response::Refused);
+    assert_eq!(
+        response_to(ACCESS_ACCEPT, 6, &[0, 0, 0, 6]),
+        Response::Refused,
+        "an administrator's login"
+    );
+    assert!(matches!(
+        response_to(ACCESS_ACCEPT, 6, &[0, 0, 0, 2]),
+        Response::Host(_)
+    ));
+}
+
+#[test]
+fn a_request_has_one_password_and_names_its_nas() {
+    let query = v1::HostQuery::default();
+    for (configured, expected) in [
+        (&[][..], &[1, 2, 4, 5, 32, 95][..]),
+        (&[("3", "chap")], &[1, 3, 4, 5, 32, 95]),
+        (&[("2", ""), ("4", ""), ("5", ""), ("32", "")], &[1, 2, 32]),
+    ] {
+        let attributes = Request::new(&config(configured), &query, b"user".into()).attributes;
+        let mut kinds = Vec::from_iter(attributes.iter().map(|(kind, _)| *kind));
+        kinds.sort_unstable();
+        assert_eq!(kinds, expected);
+    }
+}
+
+#[test]
+fn a_session_keeps_the_attributes_with_which_it_started() {
+    let config = config(&[("2", "password"), ("24", "state")]);
+    for (start_number, names_nas) in [(0, false), (1, true)] {
+        let accounting = Accounting {
+            session: v1::AccountingSession {
+                start_number,
+                ..Default::default()
+            },
+            change: v1::ChangeKind::Released,
+            is_start: false,
+            unix_ms: 0,
+            prefix: "2001:db8::/56".parse().unwrap(),
+            client: v1::HostQuery::default(),
+        };
+        let attributes = record(&config, &accounting, 0);
+        let has = |kind| value_of(&attributes, kind).is_some();
+        assert_eq!([4, 5, 95].map(has), [names_nas; 3]);
+        assert_eq!([2, 24].map(has), [false; 2]);
+    }
+}
+
 /// Random attributes are signed, so that they reach the parser. `LEASEHOLD_RADIUS_CASES` sets their number.
 #[test]
 fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
     let cases =
         std::env::var("LEASEHOLD_RADIUS_CASES").map_or(50_000, |text| text.parse().unwrap());
     let (mut rng, request) = (SmallRng::seed_from_u64(2865), request());
-    let network = Network::from_wire(&v1::Network {
-        answer_octets: 1280,
-        ..Default::default()
-    })
-    .unwrap();
+    let network = network();
+    let config = config(&[]);
+    let query = v1::HostQuery::default();
+    let access = Request::new(&config, &query, Vec::new());
     let (mut malformed, mut invalid, mut with_prefixes) = (0, 0, 0);
     for _ in 0..cases {
         let mut body = Vec::new();
         for _ in 0..rng.random_range(0..4) {
-            let kind =
-                [1, 25, 27, 80, 88, 123, 123, 168, 171, rng.random()][rng.random_range(0..10)];
+            let kind = [
+                1,
+                25,
+                26,
+                27,
+                80,
+                85,
+                88,
+                123,
+                123,
+                123,
+                168,
+                171,
+                rng.random(),
+            ][rng.random_range(0..13)];
             let len: u8 =
                 [0, 1, 4, 10, 16, 18, 19, rng.random_range(0..=253)][rng.random_range(0..8)];
             body.extend([
@@ -126,9 +252,10 @@ fn fuzzed_responses_never_panic_and_changed_ones_are_refused() {
         }
         let mut packet = accept(&body, rng.random_ratio(9, 10));
         match decode(&packet, &request, SECRET, true) {
-            Ok((_, attributes)) => match read_accept(&network, "lan", Vec::new(), attributes) {
-                Ok(host) => with_prefixes += usize::from(!host.fixed.is_empty()),
-                Err(_) => invalid += 1,
+            Ok((_, attributes)) => match access.read_response(&network, ACCESS_ACCEPT, &attributes)
+            {
+                Response::Host(host) => with_prefixes += usize::from(!host.fixed.is_empty()),
+                _ => invalid += 1,
             },
             Err(_) => malformed += 1,
         }

@@ -498,6 +498,15 @@ impl Admin for AdminService {
         )
     }
 
+    async fn confirm_lookup(
+        &self,
+        request: Request<ConfirmLookupRequest>,
+    ) -> RpcResult<ConfirmLookupAnswer> {
+        let name = &request.get_ref().name;
+        let call = self.audited(&request, &Role::OPERATORS, name)?;
+        call.end(self.handle_confirm_lookup(name).await)
+    }
+
     async fn list_names(&self, request: Request<ListNamesRequest>) -> RpcResult<ListNamesAnswer> {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)

@@ -45,7 +45,8 @@ impl Replica {
             self.answers_of(&info.name),
         );
         info.pending = queue.pending() as u64;
-        if let Some((failure, at, _)) = &queue.failure
+        info.removals_held = queue.removals.held() as u64;
+        if let Some((failure, at)) = &queue.failure
             && clock::now() < *at + SHOWN_FOR
         {
             info.problem.clone_from(&failure.reason);
@@ -67,6 +68,12 @@ impl Replica {
                     WarningCode::LookupFailing,
                     format!("lookup {name} is failing: {problem}"),
                 ));
+            }
+            if let held @ 1.. = queue.removals.held() {
+                let text = format!(
+                    "lookup {name} is refusing many known clients, or omitting their addresses; answers kept: {held}"
+                );
+                warnings.push(Warning::new(WarningCode::LookupRemovalsHeld, text));
             }
             if let Some((at, why)) = &queue.invalid
                 && clock::now() < *at + SHOWN_FOR
@@ -215,6 +222,23 @@ impl Client {
 }
 
 impl AdminService {
+    pub(super) async fn handle_confirm_lookup(
+        &self,
+        name: &str,
+    ) -> Result<v1::ConfirmLookupAnswer, Status> {
+        self.prepare_write().await?;
+
+        let mut replica = lock(&self.replica);
+        let Some(queue) = replica.lookups.get_mut(name) else {
+            return Err(Status::not_found(
+                "there is no such lookup; see `leasehold lookups`",
+            ));
+        };
+        Ok(v1::ConfirmLookupAnswer {
+            clients: queue.removals.confirm_held() as u64,
+        })
+    }
+
     pub(super) async fn handle_lookup_client(
         &self,
         request: &v1::LookupClientRequest,
@@ -226,6 +250,12 @@ impl AdminService {
         self.await_lookup(&client, None).await;
         if let Some(queue) = lock(&self.replica).lookups.get_mut(&client.lookup) {
             queue.results.forget(&client.key);
+            if let Some((host, _)) = &client.answer
+                && action == Action::Refresh
+                && queue.outage().is_none()
+            {
+                queue.removals.confirm(host.name.clone());
+            }
         }
         let mut response = v1::LookupClientAnswer {
             link: client.link.clone(),

@@ -4,10 +4,10 @@
 //! with exactly one end. The history's changes add why a lease ended, and the leases that lasted less than an entry.
 
 use super::Machine;
-use crate::machine::format::FORMAT_SUBSCRIBERS;
+use crate::machine::format::{FORMAT_RADIUS_LOGINS, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
 use crate::machine::rules::held::held_at;
-use crate::machine::tables::HookTable;
+use crate::machine::tables::{Hook, HookTable};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::{Lease, LeaseExtra};
@@ -86,14 +86,14 @@ impl Machine {
                 let is_listed = events.contains(&hook_event_type(kind).into())
                     || *kea && is_requested && events.contains(&HookEventType::Assigned.into());
                 let is_selected = allows(links, link) && allows(pools, pool);
-                let is_wanted = match (
-                    accounting,
-                    self.hooks.sessions.contains_key(&(id, lease.prefix)),
-                ) {
+                let is_wanted = match (accounting, self.hooks.sessions.get(&(id, lease.prefix))) {
                     (false, _) => is_listed && is_selected,
                     // A lease that is older than the hook starts its session when it is renewed.
-                    (true, false) => is_selected && !is_end,
-                    (true, true) => is_listed,
+                    (true, None) => is_selected && !is_end,
+                    (true, Some(session)) if kind == ChangeKind::Renewed => {
+                        is_listed && self.has_room_for_interim(id, hook, session)
+                    }
+                    (true, Some(_)) => is_listed,
                 };
                 if is_wanted {
                     wanted_by.push((id, *accounting));
@@ -134,6 +134,13 @@ impl Machine {
         }
     }
 
+    /// Interim-Updates must not displace Starts and Stops, which cannot be made up for (RFC 2869 §2.1).
+    fn has_room_for_interim(&self, id: u64, hook: &Hook, session: &v1::AccountingSession) -> bool {
+        self.cluster.format < FORMAT_RADIUS_LOGINS
+            || !self.hooks.is_queued(id, session.interim_number)
+                && hook.queue_bytes < hook.settings.queue_limit_bytes / 2
+    }
+
     /// The lease's session, or the one that this event starts. It keeps its first user, because the answer that named
     /// it may be removed before the lease ends.
     fn accounting_session(
@@ -142,11 +149,42 @@ impl Machine {
         lease: &Lease,
         event: &v1::HookEventRow,
     ) -> v1::AccountingSession {
-        if let Some(session) = self.hooks.sessions.get(&(hook, lease.prefix))
-            && event.kind() != ChangeKind::Leased
-        {
-            return session.clone();
+        let number = if self.cluster.format >= FORMAT_RADIUS_LOGINS {
+            self.hooks.next_number(hook)
+        } else {
+            0
+        };
+
+        match self.hooks.sessions.get(&(hook, lease.prefix)) {
+            Some(session) if event.kind() != ChangeKind::Leased => v1::AccountingSession {
+                interim_number: number,
+                ..session.clone()
+            },
+            _ => v1::AccountingSession {
+                cluster_id: event.cluster_id,
+                index: event.index,
+                place: event.place,
+                start_unix_ms: event.unix_ms,
+                user: self.radius_user(lease),
+                start_number: number,
+                interim_number: 0,
+            },
         }
+    }
+
+    /// The lease of an accounting session.
+    #[must_use]
+    pub fn accounted_lease(&self, prefix: Prefix) -> Option<Arc<Lease>> {
+        held_at(
+            &self.cluster,
+            &self.sessions,
+            &self.leases,
+            &self.reservations,
+            prefix,
+        )
+    }
+
+    fn radius_user(&self, lease: &Lease) -> Option<v1::RadiusUser> {
         let link = self
             .cluster
             .network
@@ -163,13 +201,7 @@ impl Machine {
             }
             self.hosts.answer(&keys)
         });
-        v1::AccountingSession {
-            cluster_id: event.cluster_id,
-            index: event.index,
-            place: event.place,
-            start_unix_ms: event.unix_ms,
-            user: host.and_then(|host| host.answer()?.radius.clone()),
-        }
+        host?.answer()?.radius.clone()
     }
 
     fn lease_events(

@@ -371,6 +371,14 @@ impl Machine {
         self.hosts.answer(keys)
     }
 
+    /// The answers that a RADIUS server gave for this User-Name.
+    pub(crate) fn answers_with_login(
+        &self,
+        name: &[u8],
+    ) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        self.hosts.with_login(name)
+    }
+
     /// The number of stored answers for clients of a link.
     #[must_use]
     pub fn answers_on(&self, link: &str) -> usize {

@@ -10,6 +10,7 @@ use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use prost::Message;
+use std::ops::Bound;
 
 /// The memory that an event needs besides its row. Part of the log format, because it determines what is dropped.
 const EVENT_OVERHEAD: u64 = 80;
@@ -104,6 +105,32 @@ impl HookTable {
             .range((id, 0)..=(id, u64::MAX))
             .next()
             .map(|((_, number), _)| *number)
+    }
+
+    #[must_use]
+    pub fn is_queued(&self, id: u64, number: u64) -> bool {
+        self.events.contains_key(&(id, number))
+    }
+
+    pub(crate) fn next_number(&self, id: u64) -> u64 {
+        self.by_id.get(&id).map_or(0, |hook| hook.last_number + 1)
+    }
+
+    #[must_use]
+    pub fn session(&self, id: u64, prefix: Prefix) -> Option<&v1::AccountingSession> {
+        self.sessions.get(&(id, prefix))
+    }
+
+    /// A hook's accounting sessions above this address, in order.
+    pub fn sessions_after(
+        &self,
+        id: u64,
+        after: Prefix,
+    ) -> impl Iterator<Item = (Prefix, &v1::AccountingSession)> {
+        self.sessions
+            .range((Bound::Excluded((id, after)), Bound::Unbounded))
+            .take_while(move |((hook, _), _)| *hook == id)
+            .map(|((_, prefix), session)| (*prefix, session))
     }
 
     /// Adds a hook, or changes its settings and keeps its queue.

@@ -2,7 +2,7 @@
 
 use crate::machine::error::IndexError;
 use leasehold_model::host::{Host, HostIndex, HostKey, HostName};
-use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::lookup::{AnswerKeys, login_of};
 use leasehold_proto::sorted_table::{Keyed, SortedTable};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -49,6 +49,8 @@ pub(crate) struct HostTable {
     with_suffixes: BTreeSet<HostName>,
     /// The keys of answers, each after its alias.
     aliases: BTreeSet<(Box<[u8]>, Option<HostKey>)>,
+    /// The row numbers of answers, each after the name with which its client logs in to RADIUS.
+    logins: BTreeSet<(Box<[u8]>, u64)>,
     answers_by_link: BTreeMap<Box<str>, usize>,
 }
 
@@ -120,6 +122,13 @@ impl HostTable {
         }
     }
 
+    pub(crate) fn with_login(&self, name: &[u8]) -> impl Iterator<Item = &Arc<Host>> + use<'_> {
+        let found = self
+            .logins
+            .range((Box::from(name), 0)..=(Box::from(name), u64::MAX));
+        found.filter_map(|(_, number)| self.get(*number))
+    }
+
     pub(crate) fn has_answers(&self) -> bool {
         !self.answers_by_link.is_empty()
     }
@@ -151,6 +160,9 @@ impl HostTable {
             self.released_hostnames.insert(hostname);
         }
         self.with_suffixes.remove(name);
+        if let Some(login) = login_of(&host) {
+            self.logins.remove(&(login.into(), number));
+        }
         if let Some(answer) = host.answer() {
             self.aliases
                 .remove(&(answer.alias[..].into(), Some(host.key.clone())));
@@ -179,7 +191,7 @@ impl HostTable {
                 if let Some(hostname) = host.hostname() {
                     hostnames.push((hostname.into_boxed_str(), *number));
                 }
-                self.index_key_and_suffixes(host);
+                self.index_key_and_suffixes(*number, host);
             }
             names.sort_unstable_by(|one, other| {
                 one.0
@@ -206,10 +218,13 @@ impl HostTable {
             self.by_hostname.insert((hostname.into(), number));
         }
         self.by_name.insert(ByName(number, Arc::clone(host)));
-        self.index_key_and_suffixes(host);
+        self.index_key_and_suffixes(number, host);
     }
 
-    fn index_key_and_suffixes(&mut self, host: &Arc<Host>) {
+    fn index_key_and_suffixes(&mut self, number: u64, host: &Arc<Host>) {
+        if let Some(login) = login_of(host) {
+            self.logins.insert((login.into(), number));
+        }
         if let Some(answer) = host.answer() {
             *self
                 .answers_by_link

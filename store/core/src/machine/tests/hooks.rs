@@ -137,6 +137,25 @@ fn an_accounting_session_lasts_from_the_first_event_to_the_end_of_the_lease() {
 }
 
 #[test]
+fn renewals_do_not_displace_a_start_or_a_stop() {
+    let mut fx = Fixture::new();
+    fx.apply(vec![Command::PutHook(HookSettings {
+        accounting: true,
+        ..settings("radius")
+    })]);
+    let a = fx.open("a");
+    fx.grant(a, 2);
+
+    for expected in [&[Leased, Renewed][..], &[Renewed]] {
+        for _ in 0..30 {
+            fx.wait(1);
+            fx.promise(a, address(0x10), 1).unwrap();
+        }
+        assert_eq!(deliver(&mut fx), expected);
+    }
+}
+
+#[test]
 fn changes_within_one_entry_are_all_reported() {
     use UpdateKind::{Decline, Promise, Release};
     let (mut fx, a) = serving();

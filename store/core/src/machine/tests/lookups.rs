@@ -1,7 +1,7 @@
 //! The leader's decisions about lookups, on a link whose clients are identified by their Interface-Id.
 
 use super::fixture::{Fixture, address, network};
-use crate::lookups::{LookupResult, RecentResults, Resolution, Verdict, answer};
+use crate::lookups::{LookupResult, RecentResults, Removals, Resolution, Verdict, answer};
 use crate::machine::{Command, Outcome};
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_proto::lease::{LeaseExtra, LeaseUpdate, RelayData, UpdateKind};
@@ -47,16 +47,39 @@ fn stored(fx: &Fixture, query: &v1::HostQuery) -> Option<Prefix> {
 
 /// The system gives these addresses to the client, and then to each further client that it is asked about.
 fn look_up(fx: &mut Fixture, query: &v1::HostQuery, addresses: &[u16]) -> LookupResult {
+    let mut addresses = addresses.iter();
+    let result = resolve(fx, &mut Removals::default(), query, |_| {
+        accepted(*addresses.next().unwrap())
+    });
+    assert_eq!(addresses.next(), None);
+    result
+}
+
+/// The RADIUS user is named after the address.
+fn accepted(at: u16) -> Verdict {
+    let mut host = v1::Host {
+        fixed: vec![address(at).into()],
+        ..Default::default()
+    };
+    let user = host
+        .answer
+        .get_or_insert_default()
+        .radius
+        .get_or_insert_default();
+    user.login.get_or_insert_default().name = at.to_be_bytes().into();
+    Verdict::Accepted(Box::new(host))
+}
+
+fn resolve(
+    fx: &mut Fixture,
+    removals: &mut Removals,
+    query: &v1::HostQuery,
+    mut system: impl FnMut(&v1::HostQuery) -> Verdict,
+) -> LookupResult {
     let mut resolution = Resolution::new("crm", query.clone());
-    for at in addresses {
-        assert!(resolution.next_query().is_some());
-        let host = v1::Host {
-            fixed: vec![address(*at).into()],
-            ..Default::default()
-        };
-        resolution.receive(&fx.machine, fx.now(), Verdict::Accepted(Box::new(host)));
+    while let Some(verdict) = resolution.next_query().map(&mut system) {
+        resolution.receive(&fx.machine, removals, fx.now(), verdict);
     }
-    assert_eq!(resolution.next_query(), None);
 
     let command = Command::ChangeAnswers(resolution.change().unwrap_or_default());
     let Outcome::Answers(results) = fx.apply(vec![command]).outcomes.remove(0) else {
@@ -155,5 +178,184 @@ fn a_replacement_is_accepted_through_the_relay_that_the_lease_records() {
     assert_eq!(
         look_up(&mut fx, &query(2, 2, 2), &[0x100]).outcome,
         LookupOutcome::Accepted
+    );
+}
+
+/// Thirty subscribers with stored answers.
+struct Provider {
+    fx: Fixture,
+    removals: Removals,
+}
+
+fn healthy(query: &v1::HostQuery) -> Verdict {
+    accepted(0x100 + u16::from(query.duid[4]))
+}
+
+fn suspending(count: u8) -> impl Fn(&v1::HostQuery) -> Verdict {
+    move |query| {
+        if query.duid[4] <= count {
+            Verdict::Refused
+        } else {
+            healthy(query)
+        }
+    }
+}
+
+impl Provider {
+    fn new(identify_by: &str) -> Self {
+        let mut provider = Self {
+            fx: site(identify_by),
+            removals: Removals::default(),
+        };
+        assert_eq!(provider.refresh(healthy), 30);
+        provider
+    }
+
+    fn ask(
+        &mut self,
+        query: &v1::HostQuery,
+        system: impl FnMut(&v1::HostQuery) -> Verdict,
+    ) -> LookupOutcome {
+        resolve(&mut self.fx, &mut self.removals, query, system).outcome
+    }
+
+    /// Returns the number of reserved addresses.
+    fn refresh(&mut self, system: impl Fn(&v1::HostQuery) -> Verdict) -> usize {
+        for number in 1..=30 {
+            self.ask(&query(number, number, number), &system);
+        }
+        answer::after(&self.fx.machine, answer::NAME_PREFIX)
+            .map(|host| host.fixed.len())
+            .sum()
+    }
+}
+
+#[test]
+fn a_system_that_refuses_everybody_removes_nothing() {
+    let mut site = Provider::new("subscriber_id");
+    assert_eq!(site.refresh(|_| Verdict::Refused), 30);
+    assert_eq!(site.refresh(|_| Verdict::Unknown), 30);
+    assert_eq!(site.removals.held(), 30);
+
+    assert_eq!(
+        site.ask(&query(99, 99, 1), |_| Verdict::Refused),
+        LookupOutcome::Failed
+    );
+    assert_eq!(
+        site.ask(&query(99, 99, 99), |_| Verdict::Refused),
+        LookupOutcome::Refused
+    );
+
+    assert_eq!(site.refresh(healthy), 30);
+    assert_eq!(site.removals.held(), 0);
+}
+
+#[test]
+fn the_last_refusal_of_an_outage_removes_nothing() {
+    let mut site = Provider::new("");
+    let mut first = Some(Verdict::Refused);
+    let outcome = site.ask(&query(1, 1, 1), |query| {
+        first.take().unwrap_or(healthy(query))
+    });
+    assert_eq!(outcome, LookupOutcome::Accepted);
+}
+
+#[test]
+fn a_few_suspensions_apply_at_once_and_many_wait_for_the_operator() {
+    let mut site = Provider::new("");
+    assert_eq!(site.refresh(suspending(2)), 28);
+    for _ in 0..4 {
+        assert_eq!(site.refresh(suspending(15)), 25);
+        site.fx.advance(3000);
+    }
+
+    assert_eq!(site.removals.confirm_held(), 10);
+    assert_eq!(site.refresh(suspending(14)), 16);
+    assert_eq!(
+        site.refresh(|_| Verdict::Refused),
+        16,
+        "a confirmation applies once"
+    );
+}
+
+#[test]
+fn a_system_that_omits_all_addresses_renumbers_few() {
+    assert_eq!(
+        Provider::new("").refresh(|_| Verdict::Accepted(Box::default())),
+        25
+    );
+}
+
+#[test]
+fn a_session_limit_refuses_only_other_subscribers() {
+    for (what, client, expected) in [
+        ("a refresh", query(1, 1, 1), Some(0x101)),
+        ("a replacement", query(99, 99, 1), Some(0x101)),
+        ("a move", query(1, 1, 99), Some(0x101)),
+        ("a second login", query(99, 99, 99), None),
+    ] {
+        let mut site = Provider::new("subscriber_id");
+        let outcome = site.ask(&client, |_| Verdict::LoggedIn(vec![1, 1]));
+        assert_eq!(
+            outcome == LookupOutcome::Accepted,
+            expected.is_some(),
+            "{what}"
+        );
+        assert_eq!(stored(&site.fx, &client), expected.map(address), "{what}");
+    }
+}
+
+#[test]
+fn answers_follow_a_change_of_identify_by() {
+    let Provider { mut fx, .. } = Provider::new("");
+    for setting in ["interface_id", "subscriber_id", ""] {
+        let mut network = fx.machine.network().unwrap().to_wire().clone();
+        network.links[0].identify_by = setting.into();
+        fx.configure(&network);
+
+        let answers = answer::after(&fx.machine, answer::NAME_PREFIX)
+            .cloned()
+            .collect();
+        let invalid = answer::invalid_in(fx.machine.network().unwrap(), answers);
+        fx.apply(vec![Command::ChangeAnswers(answer::replace_invalid(
+            &fx.machine,
+            &invalid,
+        ))]);
+
+        assert_eq!(answer::after(&fx.machine, answer::NAME_PREFIX).count(), 30);
+        assert_eq!(
+            stored(&fx, &query(7, 7, 7)),
+            Some(address(0x107)),
+            "{setting}"
+        );
+    }
+}
+
+#[test]
+fn a_new_duid_takes_over_a_reservation_only_with_the_same_mac_address_and_port() {
+    let device = |duid, mac, port| v1::HostQuery {
+        mac: vec![mac; 6],
+        ..query(duid, duid, port)
+    };
+    let mut fx = site("");
+    look_up(&mut fx, &device(1, 1, 1), &[0x100]);
+    let since = fx.machine.reservation(address(0x100)).unwrap().since;
+
+    for stranger in [device(2, 2, 1), device(2, 1, 2)] {
+        assert_eq!(
+            look_up(&mut fx, &stranger, &[0x100, 0x100]).outcome,
+            LookupOutcome::Invalid
+        );
+    }
+
+    assert_eq!(
+        look_up(&mut fx, &device(2, 1, 1), &[0x100]).outcome,
+        LookupOutcome::Accepted
+    );
+    assert_eq!(stored(&fx, &device(1, 1, 1)), None);
+    assert_eq!(
+        fx.machine.reservation(address(0x100)).unwrap().since,
+        since,
+        "it has not waited"
     );
 }

@@ -6,7 +6,9 @@ use leasehold_model::host::HostKey;
 use leasehold_model::lookup::AnswerKeys;
 use leasehold_model::session::FromStore;
 use leasehold_proto::v1::{self, LookupOutcome};
-use leasehold_store_core::lookups::{LookupResult, RecentResults, Resolution, Verdict, answer};
+use leasehold_store_core::lookups::{
+    LookupResult, RecentResults, Removals, Resolution, Verdict, answer,
+};
 use leasehold_store_core::machine::{Command, Outcome};
 use leasehold_store_formats::relay_path;
 use rand::Rng;
@@ -25,7 +27,10 @@ const START_TIMEOUT: Nanos = ms(500);
 pub(super) struct Lookups {
     pending: BTreeMap<HostKey, Pending>,
     results: RecentResults,
+    removals: Removals,
     refresh_at: Nanos,
+    /// Until then, the system's database is down, and it refuses everybody.
+    refuses_until: Nanos,
     /// Every line and DUID that the system was asked about.
     asked: BTreeSet<(Line, Vec<u8>)>,
 }
@@ -73,12 +78,24 @@ impl World {
             .asked
             .insert((line, query.duid.clone()));
 
-        if !self.plan.access.is_calm && self.healed_at.is_none() && self.rng.random_bool(0.1) {
+        let is_faulty = !self.plan.access.is_calm && self.healed_at.is_none();
+        if is_faulty && self.rng.random_bool(0.1) {
             return Verdict::Failed("timed out".into());
+        }
+        if is_faulty && self.rng.random_bool(0.01) {
+            self.subscribers.lookups.refuses_until = self.now + self.rng.random_range(0..secs(100));
+        }
+        if is_faulty && self.now < self.subscribers.lookups.refuses_until {
+            return Verdict::Refused;
         }
         if self.is_barred(&query.duid) {
             self.counts.lookups_refused += 1;
             return Verdict::Refused;
+        }
+
+        let user = line.subscriber_id();
+        if is_faulty && self.rng.random_bool(0.1) {
+            return Verdict::LoggedIn(user);
         }
 
         let order = self
@@ -87,10 +104,17 @@ impl World {
             .get(&line)
             .filter(|order| order.source == Source::Lookup);
         let fixed = order.map(|order| order.prefix.into()).into_iter().collect();
-        Verdict::Accepted(Box::new(v1::Host {
+        let mut host = v1::Host {
             fixed,
             ..Default::default()
-        }))
+        };
+        let radius = host
+            .answer
+            .get_or_insert_default()
+            .radius
+            .get_or_insert_default();
+        radius.login.get_or_insert_default().name = user;
+        Verdict::Accepted(Box::new(host))
     }
 
     /// The system usually answers at once, but sometimes more slowly than a frontend waits.
@@ -108,6 +132,7 @@ impl World {
     pub(in crate::sim) fn reset_lookups(&mut self) {
         self.subscribers.lookups.pending.clear();
         self.subscribers.lookups.results = RecentResults::default();
+        self.subscribers.lookups.removals = Removals::default();
     }
 
     pub(in crate::sim) fn receive_query(
@@ -178,6 +203,7 @@ impl World {
             self.subscribers.lookups.refresh_at = self.now + REFRESH_INTERVAL;
             self.refresh_answers(leader);
         }
+        self.retry_held_removals(leader);
 
         for (key, mut pending) in std::mem::take(&mut self.subscribers.lookups.pending) {
             if matches!(pending.stage, Stage::Asking { until } if until <= self.now) {
@@ -207,10 +233,31 @@ impl World {
         }
     }
 
+    /// The operator confirms them when the system is known to work.
+    fn retry_held_removals(&mut self, leader: usize) {
+        let removals = &mut self.subscribers.lookups.removals;
+        if removals.held() > 0 && (self.plan.access.is_calm || self.healed_at.is_some()) {
+            removals.confirm_held();
+        }
+
+        let machine = &self.store.nodes[leader].machine;
+        if let Some(host) = removals.next_retry(machine, machine.time())
+            && let Some(network) = machine.network()
+            && let Some((query, keys)) = answer::query_of(network, host)
+        {
+            self.begin_lookup(&keys, query);
+        }
+    }
+
     fn take_response(&mut self, leader: usize, resolution: &mut Resolution) -> Stage {
         let verdict = self.ask_system(resolution.next_query().expect("it is being asked"));
         let machine = &self.store.nodes[leader].machine;
-        resolution.receive(machine, machine.time(), verdict);
+        resolution.receive(
+            machine,
+            &mut self.subscribers.lookups.removals,
+            machine.time(),
+            verdict,
+        );
 
         if resolution.next_query().is_some() {
             self.counts.lookups_of_rivals += 1;
@@ -249,20 +296,16 @@ impl World {
             return;
         };
         let answers = answer::after(machine, answer::NAME_PREFIX).cloned();
-        let (mut removed, kept): (Vec<_>, Vec<_>) =
+        let (unused, kept): (Vec<_>, Vec<_>) =
             answers.partition(|host| answer::is_unused(machine, host, machine.time()));
-        removed.extend(answer::invalid_in(&network, kept.clone()));
+        let mut change =
+            answer::replace_invalid(machine, &answer::invalid_in(&network, kept.clone()));
+        change
+            .remove
+            .extend(unused.iter().map(|host| host.name.to_string()));
 
-        if !removed.is_empty() {
-            let remove = removed.iter().map(|host| host.name.to_string()).collect();
-            self.propose(
-                leader,
-                None,
-                Command::ChangeAnswers(v1::ChangeAnswers {
-                    remove,
-                    put: Vec::new(),
-                }),
-            );
+        if !change.remove.is_empty() {
+            self.propose(leader, None, Command::ChangeAnswers(change));
         }
         for (query, keys) in kept
             .iter()

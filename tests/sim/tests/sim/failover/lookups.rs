@@ -5,7 +5,7 @@ use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_sim::pair::{Client, Pair, Relay, network};
-use leasehold_store_core::lookups::{Resolution, Verdict};
+use leasehold_store_core::lookups::{Removals, Resolution, Verdict};
 use leasehold_store_core::machine::Command;
 
 /// A link with a lookup, on which each frontend has its own relationship.
@@ -30,6 +30,7 @@ fn store_answer(pair: &mut Pair, query: v1::HostQuery, host: v1::Host) {
     let mut resolution = Resolution::new("crm", query);
     resolution.receive(
         &pair.machine,
+        &mut Removals::default(),
         pair.machine.time(),
         Verdict::Accepted(Box::new(host)),
     );
@@ -103,4 +104,39 @@ fn a_renewal_replaces_the_answer_that_an_earlier_router_left_behind_a_redundant_
     look_up(&mut pair, &mut next, msg::RENEW, current);
     assert_renews(&mut pair, &mut next);
     assert_eq!(pair.machine.answers_on("lan"), 1);
+}
+
+#[test]
+fn a_prefix_follows_a_device_to_a_new_duid_but_waits_for_the_partner_before_it_goes_to_a_clone() {
+    let mut wire = network(0, 16);
+    wire.links[0].lookup = "crm".into();
+    let mut pair = Pair::serving(wire, &BOTH);
+    let prefix = "2001:db8:e00::/56".parse().unwrap();
+    let device = |number, port| {
+        let mut device = router(number, port);
+        device.relays[0].mac = Some([2; 6]);
+        device
+    };
+
+    let mut firmware = device(1, "p1");
+    look_up(&mut pair, &mut firmware, msg::SOLICIT, prefix);
+    assert_eq!(boot(&mut pair, &mut firmware), prefix);
+    pair.cut("fe-b");
+    pair.set_deaf("fe-b", true);
+    pair.advance(secs(5));
+
+    let mut system = device(2, "p1");
+    look_up(&mut pair, &mut system, msg::SOLICIT, prefix);
+    assert_eq!(boot(&mut pair, &mut system), prefix);
+
+    // The partner still has the first answer when the provider moves the prefix.
+    let names = pair
+        .machine
+        .hosts_after("")
+        .map(|host| host.name.to_string());
+    pair.command(Command::RemoveHosts(names.collect()));
+    pair.idle(secs(700));
+    let mut clone = device(3, "p2");
+    look_up(&mut pair, &mut clone, msg::SOLICIT, prefix);
+    assert_ne!(boot(&mut pair, &mut clone), prefix);
 }

@@ -5,9 +5,10 @@
 
 use super::lookup::{Renumbered, find_clash, host_named};
 use super::transfer::HostWriter;
-use crate::machine::format::{FORMAT_LINES, FORMAT_SUBSCRIBERS};
+use crate::machine::format::{FORMAT_DEVICE_ANSWERS, FORMAT_LINES, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Applied, Audience, Outcome};
 use leasehold_model::host::{Host, HostEvent, HostKey};
+use leasehold_model::lookup::is_for_same_device;
 use leasehold_model::network::{Network, NetworkError};
 use leasehold_model::session::StoreEvent;
 use leasehold_proto::v1::{self, HostChange, HostRefusal, HostResult};
@@ -213,7 +214,12 @@ pub(crate) fn put_host(
         None if writer.hosts.len() >= HOSTS_MAX => return Err(EditRefusal::TooManyHosts),
         old => old.is_some(),
     };
-    let is_obstacle = |other: &Host| other.name != *name && (is_answer || other.answer().is_none());
+    let earlier = earlier_answer(writer, &host);
+    let is_obstacle = |other: &Host| {
+        other.name != *name
+            && (is_answer || other.answer().is_none())
+            && earlier.as_deref() != Some(other)
+    };
     if let Some(clash) = find_clash(
         writer.cluster,
         writer.hosts,
@@ -226,12 +232,37 @@ pub(crate) fn put_host(
     if exists && let Some(old) = writer.hosts.remove(name) {
         withdraw(writer, &old, Some(&host), out);
     }
+    // As with a reservation by MAC address, the device need not wait for its own leases (R10).
+    if let Some(old) = earlier.and_then(|old| writer.hosts.remove(&old.name)) {
+        out.emit(
+            Audience::Everyone,
+            StoreEvent::Host(HostEvent::HostRemoved(old.key.clone())),
+        );
+        writer.end_reservations(&old, Some(&host), out);
+    }
     add(writer, host, out);
     Ok(if exists {
         HostChange::Changed
     } else {
         HostChange::Added
     })
+}
+
+/// The answer that has a new answer's address under another DUID of the same device.
+fn earlier_answer(writer: &HostWriter<'_>, host: &Host) -> Option<Arc<Host>> {
+    if writer.cluster.format < FORMAT_DEVICE_ANSWERS || host.answer().is_none() {
+        return None;
+    }
+
+    let reserved = host
+        .fixed
+        .iter()
+        .flat_map(|prefix| writer.reservations.at(*prefix));
+    let mut others =
+        reserved.filter_map(|reservation| writer.hosts.with_key(reservation.host.as_ref()?));
+    others
+        .find(|other| is_for_same_device(other, host))
+        .cloned()
 }
 
 pub(super) fn add(writer: &mut HostWriter<'_>, host: Arc<Host>, out: &mut Applied) {

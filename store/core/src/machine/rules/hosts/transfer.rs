@@ -58,7 +58,7 @@ impl HostWriter<'_> {
         }
     }
 
-    /// Starts ending the reservations of `old` that `new` does not keep. Both must have the same key.
+    /// Starts ending the reservations of `old` that `new` does not keep. Both must be for the same client.
     pub(super) fn end_reservations(&mut self, old: &Host, new: Option<&Host>, out: &mut Applied) {
         for prefix in old
             .fixed

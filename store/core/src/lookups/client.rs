@@ -1,0 +1,78 @@
+//! What the store already knows about a client that is being looked up.
+
+use leasehold_model::host::Host;
+use leasehold_model::lookup::{AnswerKeys, login_of};
+use leasehold_model::network::{Link, Network};
+use leasehold_proto::lease::LeaseState;
+use leasehold_proto::v1;
+
+use super::answer;
+use crate::machine::Machine;
+
+/// Bounds the work for a User-Name that many clients share.
+const ANSWERS_PER_USER_MAX: usize = 16;
+
+pub(super) struct Client<'m> {
+    pub(super) machine: &'m Machine,
+    pub(super) network: &'m Network,
+    link: &'m Link,
+    pub(super) query: v1::HostQuery,
+    pub(super) keys: AnswerKeys,
+    /// The answer that applies to it, which may have been given for another router on its line.
+    pub(super) stored: Option<&'m Host>,
+}
+
+impl<'m> Client<'m> {
+    /// `None` if its link is gone.
+    pub(super) fn new(machine: &'m Machine, query: &v1::HostQuery) -> Option<Self> {
+        let network = machine.network()?;
+        let link = network.link_named(&query.link)?;
+        let keys = AnswerKeys::of_client(link, &query.duid, query.relay_data())?;
+        Some(Self {
+            machine,
+            network,
+            link,
+            query: query.clone(),
+            stored: machine.answer(&keys).map(AsRef::as_ref),
+            keys,
+        })
+    }
+
+    /// The stored answer, if it was given for this router. A line keeps its answer if another router is refused on it.
+    pub(super) fn own_answer(&self) -> Option<&'m Host> {
+        self.stored.filter(|host| {
+            host.answer()
+                .is_some_and(|answer| answer.duid == self.query.duid)
+        })
+    }
+
+    /// What the client was given when this RADIUS user logged in. `None` if the session is somebody else's.
+    pub(super) fn answer_of_session(&self, user: &[u8]) -> Option<v1::Host> {
+        // Answers of release 0.4.0 lack the name in the request.
+        let may_be_users = |host: &&Host| {
+            let radius = host.answer().and_then(|answer| answer.radius.as_ref());
+            login_of(host) == Some(user) || radius.is_none_or(|radius| radius.login.is_none())
+        };
+        if let Some(stored) = self.stored.filter(may_be_users) {
+            return Some(answer::as_given(stored));
+        }
+
+        // The client has moved, or changed its DUID.
+        let mut others = self
+            .machine
+            .answers_with_login(user)
+            .take(ANSWERS_PER_USER_MAX);
+        if let Some(other) = others.find(|host| answer::is_for(self.machine, host, &self.query)) {
+            return Some(answer::as_given(other));
+        }
+
+        // Its session began without a lookup. The server withholds its attributes, so it keeps its pool leases.
+        let leases = answer::pool_leases_of(self.machine, self.link, &self.query);
+        let has_session =
+            self.stored.is_none() && leases.iter().any(|lease| lease.state == LeaseState::Active);
+        has_session.then(|| v1::Host {
+            description: "already logged in, so the server sent no attributes".to_owned(),
+            ..Default::default()
+        })
+    }
+}
