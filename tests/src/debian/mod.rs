@@ -37,6 +37,8 @@ pub const PACKAGES: &[(&str, &str)] = &[
     ("pdnsutil", "pdns-server"),
     ("freeradius", "freeradius"),
     ("dictionary.rfc6911", "freeradius-common"),
+    ("radiusd.conf", "freeradius-config"),
+    ("sqlite3", "sqlite3"),
     ("nginx", "nginx"),
     ("haproxy", "haproxy"),
     ("bird", "bird2"),
@@ -190,6 +192,7 @@ fn locate(name: &str, root: &Path) -> Result<Program> {
         .find(|path| path.is_file());
     let path = match path {
         Some(path) => Some(path),
+        None if name == "radiusd.conf" => find_file(&root.join("etc"), name, 3)?,
         None => find_file(&root.join("usr"), name, 3)?,
     };
     let Some(path) = path else {

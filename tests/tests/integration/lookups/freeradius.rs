@@ -16,8 +16,16 @@ const SECRET: &str = "shared with the test";
 /// An accounting record's attributes, as FreeRADIUS writes them.
 pub(super) type Record = BTreeMap<String, String>;
 
+/// What to add to the sections of `radiusd.conf`.
+pub(super) struct Sections<'a> {
+    pub(super) top: &'a str,
+    pub(super) modules: &'a str,
+    pub(super) server: &'a str,
+    pub(super) post_auth: &'a str,
+}
+
 pub(super) struct FreeRadius {
-    dir: tempfile::TempDir,
+    pub(super) dir: tempfile::TempDir,
     pub(super) access: String,
     pub(super) accounting: String,
     process: Option<KillOnDrop>,
@@ -32,8 +40,24 @@ pub(super) fn settings(cluster: &LocalCluster, servers: &[&str]) -> String {
 impl FreeRadius {
     /// Writes the configuration, without starting the server.
     pub(super) fn new() -> Self {
+        Self::with(&Sections {
+            top: "security {\n reject_delay = 0\n}",
+            modules: "files {\n filename = ${confdir}/users\n}\n detail {\n filename = ${confdir}/detail\n}",
+            server: "authorize {\n files\n pap\n}\n accounting {\n detail\n}",
+            post_auth: "",
+        })
+    }
+
+    /// The server listens on the same ports of ::1 too.
+    pub(super) fn with(sections: &Sections<'_>) -> Self {
+        let Sections {
+            top,
+            modules,
+            server,
+            post_auth,
+        } = sections;
         let program = debian::program("freeradius").unwrap();
-        let modules = program
+        let libraries = program
             .path()
             .ancestors()
             .nth(2)
@@ -41,25 +65,25 @@ impl FreeRadius {
             .join("lib/freeradius");
         let dir = tempfile::tempdir().unwrap();
         let [access, accounting] = [(); 2].map(|()| free_address().unwrap().port());
-        let (path, modules) = (dir.path().display(), modules.display());
+        let path = dir.path().display();
+        let libraries = libraries.display();
         // Versions before 3.2.5 do not add it by themselves.
         let sign = "update reply {\n Message-Authenticator := 0x00\n}";
         let config = format!(
-            "prefix = {path}\nlogdir = {path}\nrun_dir = {path}\nlibdir = {modules}\nmax_requests = 1000000
-            security {{\n reject_delay = 0\n}}
-            client test {{\n ipaddr = 127.0.0.1\n secret = '{SECRET}'\n require_message_authenticator = yes\n}}
-            modules {{
-                pap {{\n}}
-                files {{\n filename = {path}/users\n}}
-                detail {{\n filename = {path}/detail\n}}
-            }}
+            "prefix = {path}\nconfdir = {path}\nlogdir = {path}\nrun_dir = {path}\nlibdir = {libraries}
+            max_requests = 1000000
+            {top}
+            client v4 {{\n ipaddr = 127.0.0.1\n secret = '{SECRET}'\n require_message_authenticator = yes\n}}
+            client v6 {{\n ipv6addr = ::1\n secret = '{SECRET}'\n require_message_authenticator = yes\n}}
+            modules {{\n pap {{\n}}\n {modules}\n}}
             server default {{
                 listen {{\n type = auth\n ipaddr = 127.0.0.1\n port = {access}\n}}
                 listen {{\n type = acct\n ipaddr = 127.0.0.1\n port = {accounting}\n}}
-                authorize {{\n files\n pap\n}}
+                listen {{\n type = auth\n ipv6addr = ::1\n port = {access}\n}}
+                listen {{\n type = acct\n ipv6addr = ::1\n port = {accounting}\n}}
                 authenticate {{\n pap\n}}
-                post-auth {{\n {sign}\n Post-Auth-Type REJECT {{\n {sign}\n}}\n}}
-                accounting {{\n detail\n}}
+                post-auth {{\n {post_auth}\n {sign}\n Post-Auth-Type REJECT {{\n {sign}\n}}\n}}
+                {server}
             }}\n"
         );
         fs::write(dir.path().join("radiusd.conf"), config).unwrap();

@@ -46,14 +46,14 @@ pub(super) fn switch_to(cluster: &mut LocalCluster, network: &str) {
         .unwrap();
 }
 
-fn start(lookup_keys: &str, link_keys: &str) -> (Site, Arc<System>) {
+pub(super) fn start(lookup_keys: &str, link_keys: &str) -> (Site, Arc<System>) {
     let system = System::start();
     let mut site = Site::start_with(1, |cluster| system.configure(cluster, lookup_keys));
     switch_to(&mut site.cluster, &network(link_keys));
     (site, system)
 }
 
-fn expect_output(cluster: &mut LocalCluster, args: &[&str], text: &str) {
+pub(super) fn expect_output(cluster: &mut LocalCluster, args: &[&str], text: &str) {
     until(cluster, text, |cluster| {
         let output = admin(cluster, args);
         check_contains(

@@ -1,10 +1,13 @@
 //! Lookups, RADIUS accounting and computed options in a real cluster.
 
+mod faults;
 mod freeradius;
 mod http;
 mod load;
 mod options;
+mod provider;
 mod radius;
 mod router;
 mod settings;
+mod sql;
 mod system;

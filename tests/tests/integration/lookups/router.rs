@@ -25,8 +25,10 @@ pub(super) fn apply(cluster: &LocalCluster, network: &str) -> Result<(), String>
 
 #[derive(Default)]
 pub(super) struct Router {
-    /// The last byte of its MAC address, which its DUID contains.
-    number: u8,
+    /// The end of its MAC address, which its DUID contains.
+    number: u16,
+    /// If set, it has a DUID-LLT with this time.
+    pub(super) duid_time: Option<u32>,
     pub(super) line: Option<&'static str>,
     /// Replaces the default link-address and link-local address.
     level: Option<Level>,
@@ -37,7 +39,7 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub(super) fn new(number: u8) -> Self {
+    pub(super) fn new(number: u16) -> Self {
         Self {
             number,
             ..Self::default()
@@ -61,7 +63,17 @@ impl Router {
     }
 
     pub(super) fn duid(&self) -> String {
-        format!("000300010200000000{:02x}", self.number)
+        Vec::from_iter(self.duid_bytes().iter().map(|byte| format!("{byte:02x}"))).concat()
+    }
+
+    fn duid_bytes(&self) -> Vec<u8> {
+        let mut duid = match self.duid_time {
+            Some(time) => [[0, 1, 0, 1], time.to_be_bytes()].concat(),
+            None => vec![0, 3, 0, 1],
+        };
+        duid.extend([2, 0, 0, 0]);
+        duid.extend(self.number.to_be_bytes());
+        duid
     }
 
     pub(super) fn address(&self) -> String {
@@ -92,7 +104,7 @@ impl Router {
 
     pub(super) fn send_through(&mut self, relay: &Relay, kind: u8) -> bool {
         let mut message = Message::new(kind, TRANSACTIONS.fetch_add(1, Ordering::Relaxed))
-            .option(code::CLIENT_ID, [0, 3, 0, 1, 2, 0, 0, 0, 0, self.number])
+            .option(code::CLIENT_ID, self.duid_bytes())
             .oro(&[17, 23, 24, 41, 59, 65000])
             .raw(&self.extra_options);
         let last = if kind == kind::SOLICIT {

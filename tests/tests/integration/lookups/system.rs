@@ -21,6 +21,8 @@ pub(super) struct State {
     pub(super) delay: Duration,
     /// While set, connections are closed without a response.
     pub(super) is_down: bool,
+    /// The same for only the next request.
+    pub(super) closes_next: bool,
     /// The number of requests that were answered, and the last of them.
     pub(super) requests: u64,
     pub(super) last: Value,
@@ -82,7 +84,7 @@ impl System {
 
 fn respond(state: &Mutex<State>, request: Value) -> Response {
     let mut state = state.lock().ok()?;
-    if state.is_down {
+    if state.is_down || std::mem::take(&mut state.closes_next) {
         return None;
     }
 
