@@ -230,8 +230,28 @@ groups:
           summary: "Hook {{ $labels.hook }} has dropped lease events"
           description: Run `leasehold hooks` and fix the receiver, then update it from `leasehold leases`.
 
+      - alert: LeaseholdLookupFailing
+        expr: |
+          max by (job, lookup) (
+            last_over_time(leasehold_lookup_failing[1m]) > 0 or last_over_time(leasehold_lookup_removals_held[1m])
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Lookup {{ $labels.lookup }} is failing, or has withdrawn many answers at once"
+          description: Run `leasehold lookups` and check the outside system. Stored answers still apply.
+
   - name: leasehold-upkeep
     rules:
+      - alert: LeaseholdInvariantViolated
+        expr: |
+          increase(leasehold_store_invariant_violations_total[60m]) > 0
+          or increase(leasehold_frontend_invariant_violations_total[60m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found an inconsistency in its lease data"
+          description: This is a bug. Run `leasehold conflicts`, take a backup, and report it with the process's log.
+
       - alert: LeaseholdCertificateExpiresIn30Days
         expr: |
           leasehold_certificate_expiry_timestamp_seconds - time() < 30 * 86400 >= 7 * 86400

@@ -31,7 +31,10 @@ done
 alerts=$(sed -n 's/^ *- alert: //p' "$rules")
 for alert in $alerts; do
     grep -qF "| \`$alert\` |" docs/guides/monitoring.md || report_error "docs/guides/monitoring.md does not document $alert"
-    grep -qF "alertname=\"$alert\"" deploy/prometheus/tests/recorded.yml ||
+    tests=deploy/prometheus/tests/recorded.yml
+    # Only a bug triggers this one, so its series are synthetic.
+    [ "$alert" != LeaseholdInvariantViolated ] || tests=deploy/prometheus/tests/edges.yml
+    grep -qF "alertname=\"$alert\"" $tests ||
         report_error "$alert has no recorded test; add a fault to scripts/alerts/fire.sh and run it with --record"
 done
 

@@ -103,6 +103,8 @@ gradual_faults() {
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
     cause "400 leases for a hook whose receiver is down" HookLagging HookEventsDropped
     clients 6 "fe-a fe-b" --clients 400 --rate 100/s --duration 6s
+    cause "3 clients for a lookup whose server is down" LookupFailing
+    clients 7 "fe-a fe-b" --clients 3 --rate 3/s --duration 60s
     cause "7 clients on a link limited to 8 leases" LinkCrowded
     clients 5 "fe-a fe-b" --clients 7 --rate 10/s --duration 2s
     cause "store-2 has a certificate that expires in 20 days" CertificateExpiresIn30Days
@@ -135,7 +137,7 @@ gradual_faults() {
     clients 2 "fe-a fe-b" --clients 3 --rate 10/s --duration 3s
     cause "disk writes on store-2 hang" DiskHangs
     echo hang >store-2.disk
-    expect PoolFull DiskHangs HookEventsDropped HookLagging
+    expect PoolFull DiskHangs HookEventsDropped HookLagging LookupFailing
     rm store-2.disk
     expect_resolved DiskHangs DiskFilling
 }
@@ -231,6 +233,6 @@ calm=$(query 'count_over_time(ALERTS{alertstate="firing", job!="leasehold"}[1h])
 [ "$calm" = '[]' ] || report_error "alerts fired on the healthy cluster: $calm"
 while read -r alert; do
     grep -q "^$alert " fired.txt || report_error "no fault triggered $alert"
-done < <(sed -n 's/^ *- alert: //p' alerts.yml)
+done < <(sed -n 's/^ *- alert: //p' alerts.yml | grep -vx LeaseholdInvariantViolated) # Only a bug triggers that one.
 [[ $failed = 1 || -z ${2:-} ]] || record
 exit $failed

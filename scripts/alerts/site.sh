@@ -78,8 +78,9 @@ write_networks() {
         link 4 printer 2001:db8:4::1-2001:db8:4::1
         link 5 hall 2001:db8:5::/64 'autonomy = "unlimited"' | sed '/^prefixes/a limits = { leases_per_link = 8 }'
         link 6 cable 2001:db8:6::/64 'autonomy = "unlimited"'
+        link 7 fibre 2001:db8:7::/64 'autonomy = "unlimited"' | sed '/^prefixes/a lookup = "crm"'
         printf '[[relationship]]\nname = "pair"\nprimary = "fe-a"\nsecondary = "fe-b"\n'
-        printf 'pools = ["lan", "guests", "lab", "printer", "hall", "cable"]\n'
+        printf 'pools = ["lan", "guests", "lab", "printer", "hall", "cable", "fibre"]\n'
     } >network.toml
     {
         link 1 lan 2001:db8:1::/64
@@ -143,6 +144,8 @@ set_up() {
     (umask 077; echo "whsec_$(head -c 24 /dev/urandom | base64)" >hook.secret)
     printf '%s\n' '[[hook]]' 'name = "billing"' 'url = "http://[::1]:9"' 'secret_file = "hook.secret"' \
         'links = ["cable"]' 'queue_size = "64KiB"' | tee -a store-{1,2,3}.toml >/dev/null
+    printf '%s\n' '[[lookup]]' 'name = "crm"' 'url = "http://[::1]:9"' 'secret_file = "hook.secret"' |
+        tee -a store-{1,2,3}.toml >/dev/null
     write_networks
     for name in "${!number[@]}"; do start "$name"; done
     within 60 admin network apply network.toml

@@ -87,3 +87,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="LeaseholdHookLagging"}', value: 1}
           - {labels: '{alertname="LeaseholdHookEventsDropped"}', value: 1}
+
+  - name: an invariant violation fires for its process, and held removals fire without a failure
+    interval: 15s
+    input_series:
+      - {series: 'leasehold_store_invariant_violations_total{job="leasehold",instance="store-1"}', values: 0x12 1x14}
+      - {series: 'leasehold_frontend_invariant_violations_total{job="leasehold",instance="fe-a"}', values: 0x12 3x14}
+      - {series: 'leasehold_frontend_invariant_violations_total{job="leasehold",instance="fe-b"}', values: 0x26}
+      - {series: 'leasehold_lookup_failing{job="leasehold",instance="store-1",lookup="crm"}', values: 0x26}
+      - {series: 'leasehold_lookup_removals_held{job="leasehold",instance="store-1",lookup="crm"}', values: 9x26}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 3m, exp_samples: []}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LeaseholdInvariantViolated"}', value: 2}
+          - {labels: '{alertname="LeaseholdLookupFailing"}', value: 1}

@@ -6,14 +6,14 @@ tests:
     promql_expr_test:
       # No alerts fire for a drained frontend, a leader change or the healthy cluster.
       - expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])'
-        eval_time: 375s
+        eval_time: 390s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 3285s
+        eval_time: 3735s
         exp_samples: []
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
         eval_time: 495s
@@ -21,10 +21,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: store-2 has a certificate that expires in 20 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 510s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing",instance="store-2",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-3 has a certificate that expires in 5 days
@@ -32,28 +32,28 @@ tests:
         eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 480s
+        eval_time: 495s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 465s
+        eval_time: 480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing",instance="fe-a",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 795s
+        eval_time: 810s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
         eval_time: 615s
@@ -62,10 +62,10 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 420s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 780s
+        eval_time: 795s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
@@ -81,7 +81,7 @@ tests:
         eval_time: 555s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 945s
+        eval_time: 930s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
@@ -94,103 +94,111 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 more clients exhaust the pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1125s
+        eval_time: 1200s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1365s
+        eval_time: 1425s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing",job="leasehold",pool="guests",severity="critical"}', value: 1}
       # Before and after: disk writes on store-2 hang
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1140s
+        eval_time: 1200s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1290s
+        eval_time: 1365s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 400 leases for a hook whose receiver is down
       - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 510s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 400 leases for a hook whose receiver is down
       - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
-        eval_time: 1260s
+        eval_time: 1275s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
+      # Before and after: 3 clients for a lookup whose server is down
+      - expr: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing"}'
+        eval_time: 405s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing"}'
+        eval_time: 1005s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing",job="leasehold",lookup="crm",severity="warning"}', value: 1}
       # Before and after: fe-a is paused half of the time at 1,000 clients/s
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1395s
+        eval_time: 1755s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1650s
+        eval_time: 2040s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall drops responses from fe-a
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1695s
+        eval_time: 2070s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 1950s
+        eval_time: 2325s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2025s
+        eval_time: 2385s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2235s
+        eval_time: 2580s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2025s
+        eval_time: 2385s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2250s
+        eval_time: 2595s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected, with an autonomy of 40 s
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2025s
+        eval_time: 2385s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2460s
+        eval_time: 2835s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2070s
+        eval_time: 2415s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2445s
+        eval_time: 2790s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected and 300 clients exhaust its reserve
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2085s
+        eval_time: 2415s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2415s
+        eval_time: 2745s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down while running, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2490s
+        eval_time: 2880s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2655s
+        eval_time: 3090s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 405s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
         eval_time: 1365s
@@ -198,660 +206,872 @@ tests:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 375s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 2250s
+        eval_time: 2265s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2685s
+        eval_time: 3135s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 2865s
+        eval_time: 3330s
         exp_samples:
-          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-1",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2685s
+        eval_time: 3135s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 2910s
+        eval_time: 3345s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 2925s
+        eval_time: 3360s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3045s
+        eval_time: 3480s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: all store nodes start with empty disks
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3060s
+        eval_time: 3495s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3135s
+        eval_time: 3585s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3150s
+        eval_time: 3600s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3285s
+        eval_time: 3735s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
       - series: 'leasehold_health_findings{code="ca_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="ca_expiring",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="ca_unused",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="ca_unused",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_health_findings{code="clients_unanswered",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x118 1+0x30 stale _x15
       - series: 'leasehold_health_findings{code="clock_wrong",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0 0 1+0x6 stale _x42 1+0x57 0+0x35 1+0x31 0+0x14
+        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="clock_wrong",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 1+0x76 0+0x41 1+0x30 stale _x15
       - series: 'leasehold_health_findings{code="data_loss",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="data_loss",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 1+0x14
+        values: 0 _ 0+0x34 stale _x198 1+0x14
       - series: 'leasehold_health_findings{code="data_loss",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="data_loss",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="disk_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="disk_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="disk_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x2 1+0x37 0 stale _x140
+        values: _x38 0 0 1+0x41 0+0x2 stale _x165
+      - series: 'leasehold_health_findings{code="disk_full",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="disk_slow",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x13 1 1 0+0x124
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0 0 1+0x39 stale _x140
+        values: _x38 0 0 1+0x44 stale _x165
+      - series: 'leasehold_health_findings{code="disk_slow",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x32 1 0 0+0x114 stale _x15
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="election_blocked",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="election_blocked",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="frontend_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x57 1+0x36 0+0x45
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="frontend_down",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x40 1 0 0+0x3 1 0 0+0x27 1+0x42 0+0x29 stale _x15
       - series: 'leasehold_health_findings{code="frontend_drained",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 1 1+0x20 0+0x3 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 1+0x21 0+0x12 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="frontend_drained",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="history_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="history_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="history_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x2 1+0x37 0 stale _x140
+        values: _x38 0+0x2 1+0x40 0+0x2 stale _x165
+      - series: 'leasehold_health_findings{code="history_failing",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0 0 1+0x6 stale _x42 1+0x125 0+0x14
+        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 1+0x149 stale _x15
       - series: 'leasehold_health_findings{code="hook_lagging",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="hook_lagging",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="hook_lagging",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="hook_lagging",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="link_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="link_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x94 1+0x5 0+0x39
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="link_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="link_down",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x40 1+0x18 0+0x89 stale _x15
       - series: 'leasehold_health_findings{code="link_limit",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="link_limit",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0 0 2+0x6 stale _x42 2+0x57 1+0x37 2+0x29 0+0x14
+        values: 0 _ 0+0x28 2+0x5 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="link_limit",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 2+0x41 stale _x140
+        values: _x38 2+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="link_limit",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 2+0x76 1+0x43 2+0x28 stale _x15
+      - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_health_findings{code="lookup_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="lookup_failing",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x26 1+0x7 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="lookup_failing",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x6 1+0x39 stale _x165
+      - series: 'leasehold_health_findings{code="lookup_failing",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x7 1+0x141 stale _x15
+      - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_health_findings{code="lookup_removals_held",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="no_leader",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="no_leader",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x118 1+0x6 0+0x14
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="no_leader",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="no_leader",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x142 1+0x6 stale _x15
       - series: 'leasehold_health_findings{code="no_network",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="no_network",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="no_network",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="no_network",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 1+0x13 0+0x88 1+0x15 0+0x21
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1 0 0+0x39 stale _x140
+        values: _x38 1 0 0+0x44 stale _x165
+      - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 1+0x32 0+0x94 1+0x14 0+0x6 stale _x15
       - series: 'leasehold_health_findings{code="other",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="other",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="other",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="other",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="pool_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="pool_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 1+0x52 2+0x72 0+0x14
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="pool_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="pool_full",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 1+0x72 2+0x37 1 2 2+0x36 stale _x15
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0 0 1+0x6 stale _x42 0+0x140
+        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x40 1 0 0+0x3 1 0 0+0x100 stale _x15
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="relationship_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="relationship_down",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_health_findings{code="relay_ignored",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="relay_ignored",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="relay_ignored",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="relay_ignored",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="renewal_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="renewal_failing",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="restore_hold",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="restore_hold",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_health_findings{code="shared_line",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: _ 0+0x249
+      - series: 'leasehold_health_findings{code="shared_line",instance="store-1",job="leasehold",severity="action"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_health_findings{code="shared_line",instance="store-2",job="leasehold",severity="action"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="shared_line",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="unknown_leases",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="unknown_leases",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="unknown_link",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x140
+        values: 0 _ 0+0x34 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_health_findings{code="unknown_link",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-1",job="leasehold",severity="action"}'
-        values: 0+0x26 _ 1+0x8 stale _x42 1+0x125 0+0x14
+        values: 0 _ 0+0x25 1+0x8 stale _x198 0+0x14
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0 1 1+0x39 stale _x140
+        values: _x38 0 1 1+0x44 stale _x165
+      - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-3",job="leasehold",severity="action"}'
+        values: _x85 1+0x127 0+0x21 stale _x15
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 stale _x14
+        values: 0 _ 0+0x34 stale _x213
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-3",job="leasehold"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 0 1 1+0x20 0+0x3 _ 0+0x8 stale _x42 0+0x125 stale _x14
+        values: 0 _ 1+0x21 0+0x12 stale _x213
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-3",job="leasehold"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 1+0x26 _ 1+0x8 stale _x42 1+0x125 stale _x14
+        values: 1 _ 1+0x34 stale _x213
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_partner_live{frontend="fe-a",instance="store-3",job="leasehold"}'
+        values: _x85 1+0x40 0 1 1+0x3 0 1 1+0x100 stale _x15
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 1 1 0+0x20 1+0x3 _ 1+0x8 stale _x42 1+0x57 0+0x36 1+0x30 stale _x14
+        values: 1 _ 0+0x21 1+0x12 stale _x213
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_partner_live{frontend="fe-b",instance="store-3",job="leasehold"}'
+        values: _x85 1+0x76 0+0x42 1+0x29 stale _x15
       - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0 0 10 110 186+0x4 stale _x42 186+0x125 0+0x14
+        values: 0 _ 0+0x28 22 122 187+0x3 stale _x198 0+0x14
       - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-2",job="leasehold"}'
-        values: _x38 186+0x41 stale _x140
+        values: _x38 187+0x46 stale _x165
+      - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-3",job="leasehold"}'
+        values: _x85 187+0x149 stale _x15
       - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0+1x2 2 2 3+1x3 stale _x42 47+1x125 0+0x14
+        values: 0 _ 0+0x27 1 2 2 2 3+1x2 stale _x198 0+0x14
       - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-2",job="leasehold"}'
-        values: _x38 7+1x41 stale _x140
+        values: _x38 6+1x46 stale _x165
+      - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-3",job="leasehold"}'
+        values: _x85 51+1x149 stale _x15
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 31535991+0x220
+        values: 31535992+0x250
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 31535991+0x220
+        values: _ 31535992+0x249
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: 31535991+0x28 86428+0x182 stale _x8
+        values: _ 31535991+0x28 86429+0x211 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: 31535991+0x173 31536173+0x37 stale _x8
+        values: 31535991+0x201 31536201+0x39 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: 31535991+0x36 stale _ 31535991+0x181
+        values: 31535991 _ 31535991+0x34 stale _ 31535991+0x171 stale _x23 31535991+0x15
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: 31535991+0x29 1728028+0x150 stale _x24 1728028+0x14
+        values: 31535991+0x30 1728028+0x194 stale _x9 1728028+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: 31535991+0x29 432028+0x166 stale _x9 432028+0x13
+        values: _ 31535991+0x29 432029+0x203 _ 432029+0x14
       - series: 'leasehold_certificate_renews{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_certificate_renews{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_certificate_renews{instance="fe-a",job="leasehold"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_certificate_renews{instance="fe-b",job="leasehold"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_certificate_renews{instance="store-1",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x181
+        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
       - series: 'leasehold_certificate_renews{instance="store-2",job="leasehold"}'
-        values: 0+0x180 stale _x24 0+0x14
+        values: 0+0x225 stale _x9 0+0x14
       - series: 'leasehold_certificate_renews{instance="store-3",job="leasehold"}'
-        values: 0+0x196 stale _x9 0+0x13
+        values: _ 0+0x233 _ 0+0x14
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x181 stale _x8
+        values: 0+0x29 1+0x211 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x173 1+0x37 stale _x8
+        values: 0+0x203 1+0x37 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
-        values: 0+0x29 1+0x181 stale _x8
+        values: _ 0+0x29 1+0x210 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x143 0 1 1+0x35 stale _x8
+        values: 0+0x29 1+0x173 0 1 1+0x35 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: 0 1 1+0x21 0+0x187 stale _x8
+        values: 0 1 1+0x21 0+0x217 stale _x8
+      - series: 'leasehold_frontend_invariant_violations_total{instance="calm-fe",job="leasehold-calm"}'
+        values: 0+0x250
+      - series: 'leasehold_frontend_invariant_violations_total{instance="fe-a",job="leasehold"}'
+        values: _ 0+0x240 stale _x8
+      - series: 'leasehold_frontend_invariant_violations_total{instance="fe-b",job="leasehold"}'
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x220
+        values: 1+0x250
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: 1+0x36 0 1 1+0x166 0+0x5 stale _x8
+        values: _ 1+0x26 0 1 1+0x204 0+0x6 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: 1+0x138 0+0x34 1+0x31 0+0x5 stale _x8
+        values: 1 0 1+0x159 0+0x40 1+0x32 0+0x5 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x220
+        values: 1+0x250
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: 1+0x140 2+0x70 stale _x8
+        values: _ 1+0x162 2+0x77 stale _x8
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: 1+0x173 2+0x37 stale _x8
+        values: 1+0x202 2+0x38 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: 1+0x36 stale _ 1+0x100 2+0x65 0+0x14
+        values: 1 _ 1+0x34 stale _ 1+0x123 2+0x47 stale _x23 0+0x15
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: 1+0x140 2+0x39 stale _x24 0+0x14
+        values: 1+0x163 2+0x61 stale _x9 0+0x14
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: 1+0x140 2+0x55 stale _x9 0+0x13
+        values: _ 1+0x162 2+0x70 _ 0+0x14
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x220
+        values: 1+0x250
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: 1+0x211 stale _x8
+        values: _ 1+0x240 stale _x8
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: 1 0 0+0x21 1+0x149 0 1 1+0x35 stale _x8
+        values: 1 0 0+0x21 1+0x178 0 0 1+0x36 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: 1+0x26 0 1 1+0x7 stale _ 1+0x159 0+0x6 1+0x14
+        values: 1 _ 1+0x34 stale _ 1+0x171 stale _x23 0 1 1+0x13
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: 1+0x79 0+0x14 1+0x85 stale _x24 1+0x14
+        values: 1+0x84 0+0x32 1+0x107 stale _x9 1+0x14
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: 1+0x196 stale _x9 1+0x13
+        values: _ 1+0x226 0+0x6 _ 1+0x14
       - series: 'leasehold_store_data_lost{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_store_data_lost{instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 0+0x8 stale _x42 0+0x125 1+0x14
+        values: 0 _ 0+0x34 stale _x198 1+0x14
       - series: 'leasehold_store_data_lost{instance="store-2",job="leasehold"}'
-        values: _x38 0+0x41 stale _x140
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_store_data_lost{instance="store-3",job="leasehold"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 478150656+0x220
+        values: _ 511705088+0x249
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: 478150656 505413632 477102080+0x24 505413632 477102080 477102080+0x7 stale _ 505413632 477102080 477102080+0x164 495976448 478150656 478150656+0x12
+        values: 511705088 _ 519045120 510656512 510656512+0x23 519045120 510656512 510656512+0x6 stale _ 519045120 510656512 510656512+0x169 stale _x23 515899392 511705088 511705088+0x13
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: 478150656+0x180 stale _x24 495976448 478150656 478150656+0x12
+        values: 511705088+0x225 stale _x9 515899392 511705088 511705088+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: 478150656+0x39 201326592 41943040 41943040+0x36 478150656+0x117 stale _x9 495976448 478150656 478150656+0x11
+        values: _ 511705088+0x38 41943040+0x41 511705088+0x152 _ 515899392 511705088 511705088+0x12
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x181
+        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: 0+0x79 1+0x13 0+0x86 stale _x24 0+0x14
+        values: 0+0x84 1+0x32 0+0x107 stale _x9 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: 0+0x196 stale _x9 0+0x13
+        values: _ 0+0x233 _ 0+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: 536870912+0x220
+        values: _ 536870912+0x249
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: 536870912+0x36 stale _ 536870912+0x181
+        values: 536870912 _ 536870912+0x34 stale _ 536870912+0x171 stale _x23 536870912+0x15
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: 536870912+0x180 stale _x24 536870912+0x14
+        values: 536870912+0x225 stale _x9 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: 536870912+0x196 stale _x9 536870912+0x13
+        values: _ 536870912+0x233 _ 536870912+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: 18 19 25+6x218
+        values: _ 21 26 32+6x21 165+6x120 892+6x104
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: 36 10 31 51 72+21x2 134+20x2 195 215 236+21x6 382+21x3 476 497 519 540 5 52 155 266 365 438 458 479 499 520 stale _ 16 36 57 76 96+21x2 158+20x2 220 239 260+19x2 318+20x2 379 398 418 439 459 477 498+20x3 579 599 620 637 657+20x3 738 758 779 781 781 806 830 851 873+21x2 937 958 980 1000 1022 1043 1065 1085 1107 1131 1197 1233 1279 1324 1377 1424 1478 1544 1600 1665 1713 1743 1799 1837 1891 1940 1995 2034 2071 2130 2138 2157 2180 2202 2223 2247 2268 2288 2311+21x5 2436 2458 2478 2529 2614 2688 2740 2791 2830 2864 2901 2927 2948+21x5 3073+21x2 3135 3155 3176 3197 3217 3238 3257 3278 3300+21x2 3362+21x5 3497+21x5 3627 3665 3693 3714 3736 3757 3779 3803 3825 3846 3868 3889 3911 3932 3954 3975 3997 4018 4040 4061 4083 4104 4126 4139 4139+0x7 15+0x14
+        values: 36 _ 20 40 61 81 102 122 143 163 184 204 225 245 266 286 307 327 348 368 389 409 430 450 480 500 521 541 9 39 64 89 109 130 150 171 191 stale _ 17+20x3 95+20x2 156+20x3 235 254 274+20x5 391+19x2 447+18x2 502+17x2 552 567 581 594 610+15x2 653 664 683 701 715 732 747 762 776 776 780 803 824 844 866 886 907 928 948 970 990 1011 1031 1052 1072 1093 1113 1134 1154 1175 1195 1216 1236 1257 1277 1298 1318+20x2 1377+21x2 1439 1460 1480 1493 1505 1518 1534 1553 1569 1589 1610 1633 1649 1654 1669 1687 1703 1713 1731 1739 1756 1778 1801 1822 1844 1870 1885 1906 1934 1956 1985 2004 2025+20x2 2086 2106 2124 2143 2163+20x2 2231 2252 2271 2293 2314 2337 2357+20x21 2796 2817 2834 2852 2867 2888 2908 2928 2947 2969 2990+20x6 3124 3143 3161 3175 3196 3217 3237 3257 stale _x23 8 14 14 15 15 16 16 17 17 18 18 19 19 20 20 21
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: 33 38 58+21x4 162 182 203 224 244+21x7 411 432 452 473 501 522 542 564 584 605 691 799 898 980 1003 1024 1044 1065 1074 1100 1114+10x3 1153+10x5 1212+10x5 1271+10x5 1330+10x4 1379+10x6 1448+10x4 1492+0x15 1494 1495 1556 1597 1635+44x2 1766 1810 1866 1917 1975 2020 2051 2101 2138+47x2 2282 2321 2354 2397 2422 2435 2457 2478 2501 2522 2544 2566 2587 2609 2629 2652 2671+21x2 2735 2756 2784+73x2 2989 3038 3077 3114 3148 3177 3198+21x5 3323+21x3 3406 3426 3447 3467 3488 3507 3528 3550 3571 3592 3612 3633 3653 3674 3694 3715 3745+21x6 3904 3940 3961 3983 4004 4026 stale _x24 8 14 14+0x12
+        values: 32 32 49 69 90 110 131 151 172 192 213 233 254 274 295 315 336 356 377 397 418 438 459 479 509 529 550 570 584 607 633 659 680 701 721 742 762 783 798 812 822 831 841+10x3 880+10x6 949+10x5 1008+10x2 1037 1047 1056 1066 1075+10x3 1114+9x2 1142 1152 1161+9x2 1189 1198 1208 1218 1227+0x35 1241 1260 1270 1281 1295 1314 1330 1350 1369 1392 1413 1417 1431 1448 1466 1470 1492 1497 1516 1534 1555 1578 1600 1631 1644 1662 1685 1715 1740+21x2 1802 1821 1841 1860 1882 1900 1919 1939 1960+24x2 2028+21x3 2113+20x22 2572 2592 2610 2624 2642+20x3 2721 2743 2763+20x5 2881 2896 2916 2931 2951 2972 2992 3012 3033 3054 3074 3095 3115+20x3 3196+20x4 3297 3317 stale _x9 14 14 15 15 16 16 17 17 18 18 19 19 20 20 21
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: 33 39 56 76 97+20x2 158 178 199 220 240+21x2 302+21x4 406 427 447+21x2 518+21x2 580 595 674 778 879 966 998+21x3 1073 1095 1115 1136 1156 1175 1196 1216 1237 1257 1278 1299 1319 1338 1359+20x5 1478 1499 1519+20x2 1580 1599 1620 1641 1661+20x2 1722 1741 1761 1781 1800 1821 1841 1862 1882 1893 1893 1909 1933 1954 1976+21x3 2061 2083 2103 2125 2145+21x3 2225 2279 2321 2357 2402 2450 2496 2541 2598 2654 2708 2753 2782 2830 2865+46x2 3004+38x2 3121 3159 3169 3191 3212+22x2 3277 3299 3320+22x3 3405 3425 3447 3468 3488 3510 3578 3658 3712 3762 3803 3843 3875 3907 3928+21x2 3990 4012 4033 4052 4074+21x2 4136 4156 4178 4197 4219 4238 4259 4279 4300+20x2 4361+21x4 4474 4494 4516+21x2 4578 4600 4632 4669 4690 4713 4733+23x3 4822 4844 4865 4888 4909 4931 4952 4974 4995 5017 5038 5060 5081 5103 stale _x9 14+0x13
+        values: _ 33 46 66 88 108 128 149 170 190 211 230 252 272 293 313 333 354 375 395 416 436 457 477 506 526 547 567 584 602 629 655+21x2 717 738 758 778 790 812 832+20x3 910 931 951 970 990+20x2 1049 1069 1088 1109 1128 1148 1167 1185 1204 1222 1241 1261 1279 1296 1314 1331 1346 1363 1378+13x2 1420 1435 1448 1460 1476 1494 1510+16x2 1560 1575 1580 1580 1600 1622 1642 1663 1683+21x2 1744 1766 1787 1808 1828 1849 1869 1890 1910 1931 1951 1972 1991 2013 2033 2054 2074 2095 2115+20x2 2174 2194 2216 2236 2257 2277 2298 2307 2319 2333 2352 2369 2389 2408 2431 2452 2459+15x2 2509 2515 2537 2545 2562+19x2 2625 2646 2672+19x2 2734 2766 2789 2814 2835 2855 2874 2895 2914 2936 2954+20x2 3015 3042 3066+20x2 3127 3147 3171+20x23 3650 3669 3685+20x3 3764 3786 3809 3829 3848 3869 3889 3909 3928+20x2 3987+18x2 4044 4064 4085 4105 4126 4146 4167 4188 4208+21x2 4269+21x2 4331 4351 4373 4392 4413+0x8 _ 14 14 15 15 16 16 17+0x2 18 18 19 19 20 20
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x4 0.01+0x9 0.02+0x9 0.03+0x11 0.04+0x7 0.05+0x10 0.06+0x7 0.07+0x9 0.08+0x9 0.09+0x8 0.1+0x10 0.11+0x8 0.12+0x8 0.13+0x2 0.14+0x7 0.15+0x9 0.16+0x5 0.17+0x2 0.18+0x8 0.19+0x8 0.2+0x7 0.21+0x8 0.22+0x6 0.23+0x8 0.24+0x6 0.25+0x8 0.26 0.26
+        values: _ 0+0x2 0.01+0x7 0.02+0x10 0.03+0x10 0.04+0x10 0.05+0x10 0.06+0x12 0.07+0x7 0.08+0x5 0.09+0x11 0.1+0x10 0.11+0x10 0.12+0x11 0.13+0x8 0.14+0x12 0.15+0x10 0.16+0x11 0.17+0x10 0.18+0x7 0.19+0x8 0.2+0x8 0.21+0x6 0.22+0x7 0.23+0x4 0.24+0x7 0.25+0x6 0.26+0x4
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: 0 0.01 0.02 0.04 0.05 0.07 0.08 0.08 0.1 0.1 0.11 0.12 0.13 0.14 0.14 0.15 0.15 0.16 0.16 0.17 0.18 0.18 0.19 0.19 0.21 0.22 0.23 0.01 0.02 0.05 0.06 0.08 0.11 0.12 0.12 0.13 0.13 stale _ 0.01 0.02+0x2 0.03+0x2 0.04+0x3 0.05+0x2 0.06+0x3 0.07+0x2 0.08+0x2 0.09+0x2 0.1+0x3 0.11+0x2 0.12+0x2 0.13+0x4 0.14 0.15 0.15 0.16 0.17 0.18 0.19 0.2 0.21 0.21 0.22 0.22 0.23 0.24 0.24 0.25 0.26 0.27 0.29 0.3 0.33 0.34 0.35 0.36 0.37 0.38 0.39 0.4 0.41 0.42 0.43 0.45 0.45 0.49 0.52 0.52 0.53 0.53 0.54 0.54 0.55 0.55 0.56 0.57 0.58+0x2 0.6 0.61 0.62 0.63 0.65 0.67 0.69 0.71 0.73 0.74 0.75 0.76 0.77 0.77 0.79 0.8 0.81 0.81 0.82 0.82 0.83 0.83 0.84 0.86 0.86 0.87 0.87 0.89 0.9 0.9 0.91 0.92 0.93 0.93 0.94 0.96 0.96 0.97 0.98 0.99 0.99 1 1.01 1.02 1.03 1.05 1.05 1.06 1.07 1.08 1.09 1.09 1.11 1.13 1.13 1.14 1.15 1.15 1.16 1.16 1.17 1.18 1.18 1.19 1.19 1.2 1.21 1.21 1.22+0x9 0+0x14
+        values: 0 _ 0.01 0.01 0.03 0.04+0x2 0.05 0.05 0.06+0x2 0.07 0.07 0.08+0x2 0.09+0x2 0.1+0x2 0.11+0x2 0.12 0 0.01 0.02+0x2 0.03+0x2 0.04 stale _ 0.01 0.02+0x2 0.03 0.03 0.04+0x3 0.05+0x3 0.06+0x2 0.07 0.07 0.08+0x3 0.09+0x2 0.1+0x2 0.11+0x4 0.12+0x3 0.13+0x3 0.14+0x4 0.15+0x2 0.16+0x3 0.17+0x3 0.18+0x3 0.19 0.19 0.2+0x2 0.21+0x4 0.22+0x3 0.23+0x3 0.24+0x3 0.25+0x3 0.26+0x3 0.27+0x3 0.28+0x3 0.29+0x2 0.3+0x2 0.31+0x3 0.32+0x2 0.33+0x3 0.34+0x3 0.35+0x2 0.36+0x3 0.37+0x3 0.38+0x2 0.39+0x3 0.4+0x2 0.41+0x3 0.42+0x3 0.43+0x2 0.44+0x2 0.45+0x2 0.46+0x3 0.47+0x2 0.48 0.48 0.49 0.49 0.5 0.5 stale _x23 0+0x15
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: 0 0 0.01+0x2 0.02+0x2 0.03+0x3 0.04+0x3 0.05+0x3 0.06+0x2 0.07+0x2 0.08+0x2 0.09 0.11 0.12 0.13 0.13 0.14+0x3 0.15 0.65 1.68 2.7 3.71 4.62 5.64 6.66 7.67 8.7 9.71 10.63 11.64 12.65 13.67 14.67 15.69 16.61 17.64 18.65 19.66 20.67 21.68 22.6 23.61 24.62 25.64 26.66 27.58 28.6 29.61 30.62 31.63 32.64 33.65 34.56 35.58 36.59 37.6 38.61 39.01+0x15 55.55 55.55 55.56 55.56 55.57 55.58 55.59 55.6 55.61 55.61 55.62 55.63 55.64 55.64 55.65 55.66 55.66 55.67 55.68 55.69 55.69 55.7 55.7 55.71 55.71 55.72+0x2 55.73+0x2 55.74 55.75+0x3 55.76+0x2 55.77 55.79 55.8 55.81 55.82 55.82 55.83 55.83 55.84 55.84 55.85+0x2 55.86+0x2 55.87+0x2 55.88+0x2 55.89+0x3 55.9+0x2 55.91+0x2 55.92+0x2 55.93 55.93 55.94+0x2 55.95+0x2 55.96 55.96 55.97+0x2 stale _x24 0+0x14
+        values: 0.01+0x2 0.02+0x2 0.03+0x3 0.04+0x2 0.05+0x3 0.06+0x3 0.07+0x2 0.08+0x4 0.09+0x2 0.1+0x2 0.11+0x3 0.63 1.65 2.56 3.58 4.6 5.62 6.62 7.54 8.55 9.56 10.57 11.59 12.6 13.62 14.53 15.54 16.55 17.56 18.57 19.59 20.54 21.59 22.61 23.55 24.61 25.54 26.62 27.56 28.6 29.64 30.67 31.6 32.54 33.47 34.53 35.57 36.52 37.46 38.41 39.46 40.4 41.43 42.48 43.44+0x35 78.92 78.92 78.93+0x4 78.94+0x4 78.95 78.95 78.96+0x4 78.97+0x2 78.98+0x2 78.99+0x2 79+0x3 79.01+0x3 79.02+0x3 79.03+0x3 79.04+0x3 79.05+0x3 79.06+0x2 79.07+0x2 79.08+0x4 79.09+0x2 79.1+0x2 79.11 79.11 79.12+0x3 79.13+0x3 79.14+0x2 79.15+0x2 79.16+0x2 79.17+0x2 79.18+0x2 79.19+0x2 79.2+0x2 79.21 79.21 79.22 79.22 79.23+0x2 79.24 stale _x9 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: 0 0 0.01+0x3 0.02+0x3 0.03+0x3 0.04+0x2 0.05+0x2 0.06+0x3 0.07+0x2 0.08 0.08 0.09 0.1 0.12 0.13 0.14+0x2 0.15+0x2 0.16+0x2 0.17+0x2 0.18+0x2 0.19+0x2 0.2+0x3 0.21+0x2 0.22+0x2 0.23+0x2 0.24+0x3 0.25+0x2 0.26+0x2 0.27+0x2 0.28+0x4 0.29+0x2 0.3+0x2 0.31+0x3 0.32+0x2 0.33 0.33 0.34 0.35 0.35 0.36 0.37 0.37 0.38 0.39 0.4 0.41 0.41 0.42 0.43 0.43 0.44 0.45 0.46 0.46 0.48+0x2 0.49 0.49 0.5 0.5 0.51+0x2 0.52+0x2 0.53+0x2 0.54+0x2 0.56 0.57 0.58 0.58 0.59 0.6 0.6 0.61+0x2 0.62+0x2 0.63+0x2 0.64+0x2 0.65+0x2 0.66+0x2 0.67+0x2 0.68+0x2 0.69+0x2 0.7 0.7 0.71+0x2 0.72 0.72 0.73 0.73 0.74+0x2 0.75+0x2 0.76 0.76 0.77+0x2 0.78+0x2 0.79+0x2 0.8+0x2 stale _x9 0+0x13
+        values: _ 0 0 0.01+0x3 0.02+0x2 0.03+0x3 0.04 0.05+0x3 0.06+0x3 0.07 0.07 0.08+0x3 0.09+0x2 0.1+0x2 0.11+0x2 0.12+0x3 0.13+0x2 0.14+0x3 0.15+0x2 0.16+0x3 0.17+0x3 0.18+0x3 0.19+0x2 0.2+0x3 0.21+0x2 0.24+0x2 0.25+0x4 0.26+0x4 0.27+0x2 0.28+0x2 0.29+0x2 0.3 0.31+0x2 0.32 0.32 0.33+0x2 0.34 0.34 0.35+0x2 0.36+0x3 0.37 0.37 0.38+0x2 0.39+0x4 0.4+0x3 0.42+0x2 0.44+0x2 0.45+0x3 0.46+0x2 0.47 0.47 0.48+0x2 0.49+0x2 0.5 0.5 0.51+0x2 0.52+0x2 0.53+0x2 0.54 0.55+0x2 0.56+0x2 0.57 0.58 0.58 0.59+0x2 0.6 0.6 0.61 0.62+0x3 0.63+0x2 0.64+0x2 0.65+0x2 0.68 0.69+0x2 0.7+0x2 0.71+0x2 0.72+0x2 0.73 0.73 0.74+0x2 0.75 0.75 0.76 0.77 0.78 0.78 0.79+0x2 0.8 0.8 0.81+0x2 0.82 0.82 0.83 0.83 0.84+0x9 _ 0+0x14
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: 0+0x36 stale _ 0+0x181
+        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: 0+0x180 stale _x24 0+0x14
+        values: 0+0x225 stale _x9 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: 0+0x40 1+0x37 0+0x117 stale _x9 0+0x13
+        values: _ 0+0x39 1+0x40 0+0x152 _ 0+0x14
+      - series: 'leasehold_store_invariant_violations_total{instance="calm-store",job="leasehold-calm"}'
+        values: _ 0+0x249
+      - series: 'leasehold_store_invariant_violations_total{instance="store-1",job="leasehold"}'
+        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
+      - series: 'leasehold_store_invariant_violations_total{instance="store-2",job="leasehold"}'
+        values: 0+0x225 stale _x9 0+0x14
+      - series: 'leasehold_store_invariant_violations_total{instance="store-3",job="leasehold"}'
+        values: _ 0+0x233 _ 0+0x14
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: 1+0x26 0 1 1+0x7 stale _ 0+0x40 1+0x118 0+0x6 1+0x14
+        values: 1 _ 1+0x34 stale _ 0+0x171 stale _x23 0 1 1+0x13
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: 0+0x37 1+0x41 0+0x100 stale _x24 0+0x14
+        values: 0+0x37 1+0x46 0+0x140 stale _x9 0+0x14
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: 0+0x196 stale _x9 0+0x13
+        values: _ 0+0x83 1+0x142 0+0x6 _ 0+0x14
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: 1+0x26 _ 1+0x8 stale _x42 0+0x13 1+0x88 0+0x15 stale _x6 1+0x14
+        values: 1 _ 1+0x34 stale _x198 1+0x14
       - series: 'leasehold_store_quorum_margin{instance="store-2",job="leasehold"}'
-        values: _x38 0 1 1+0x39 stale _x140
+        values: _x38 0 1 1+0x44 stale _x165
+      - series: 'leasehold_store_quorum_margin{instance="store-3",job="leasehold"}'
+        values: _x85 0+0x32 1+0x94 0+0x14 stale _x22
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: 3+0x36 stale _ 3+0x181
+        values: 3 _ 3+0x34 stale _ 3+0x171 stale _x23 3+0x15
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: 3+0x180 stale _x24 3+0x14
+        values: 3+0x225 stale _x9 3+0x14
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: 3+0x196 stale _x9 3+0x13
+        values: _ 3+0x233 _ 3+0x14
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+15x220
+        values: 0+15x250
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: 0+15x220
+        values: _ 15+15x249
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: 0+15x108 1636 1650 1665+15x100 stale _x8
+        values: _ 15+15x119 1816 1830 1845+15x118 stale _x8
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: 0+15x28 495+15x182 stale _x8
+        values: 0+15x29 510+15x211 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: 0+15x36 stale _ 585+15x181
+        values: 0 _ 30+15x34 stale _ 585+15x171 stale _x23 3525+15x15
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: 0+15x180 stale _x24 3090+15x14
+        values: 0+15x225 stale _x9 3540+15x14
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: 0+15x196 stale _x9 3105+15x13
+        values: _ 15+15x233 _ 3540+15x14
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: 0+0x26 _ 1 1 5+0x6 stale _x42 6+0x15 5+0x36 6+0x4 5+0x36 6 7 7+0x3 6 6 7+0x22 1+0x14
+        values: 0 _ 0+0x25 1 2 2 6 6+0x4 stale _x198 1+0x14
       - series: 'leasehold_warnings{instance="store-2",job="leasehold"}'
-        values: _x38 5 5 6 8 8+0x36 6 stale _x140
+        values: _x38 5 5 7 8 8+0x2 9+0x36 7+0x2 stale _x165
+      - series: 'leasehold_warnings{instance="store-3",job="leasehold"}'
+        values: _x85 6+0x7 7+0x25 6+0x6 7+0x18 6+0x12 7+0x3 6+0x33 5 6 6+0x5 7 7 8+0x28 stale _x15
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x220
+        values: 1+0x250
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: 1+0x220
+        values: _ 1+0x249
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: 1+0x211 0+0x8
+        values: _ 1+0x240 0+0x8
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: 1+0x211 0+0x8
+        values: 1+0x241 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: 1+0x36 0 0 1+0x181
+        values: 1 0 1+0x34 0 0 1+0x171 0+0x23 1+0x15
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: 1+0x180 0+0x24 1+0x14
+        values: 1+0x225 0+0x9 1+0x14
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: 1+0x196 0+0x9 1+0x13
+        values: _ 1+0x233 0 1 1+0x13
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: 0+0x220
+        values: _ 0+0x249
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: 0+0x36 stale _ 0+0x134 1+0x31 0+0x14
+        values: 0 _ 0+0x34 stale _ 0+0x164 1+0x6 stale _x23 0+0x15
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: 0+0x174 1+0x5 stale _x24 0+0x14
+        values: 0+0x203 1+0x21 stale _x9 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: 0+0x174 1+0x21 stale _x9 0+0x13
+        values: _ 0+0x202 1+0x30 _ 0+0x14
+      - series: 'leasehold_lookup_failing{instance="store-1",job="leasehold",lookup="crm"}'
+        values: 0 _ 0+0x26 1+0x7 stale _x198 0+0x14
+      - series: 'leasehold_lookup_failing{instance="store-2",job="leasehold",lookup="crm"}'
+        values: _x38 0+0x6 1+0x39 stale _x165
+      - series: 'leasehold_lookup_failing{instance="store-3",job="leasehold",lookup="crm"}'
+        values: _x85 0+0x7 1+0x141 stale _x15
+      - series: 'leasehold_lookup_removals_held{instance="store-1",job="leasehold",lookup="crm"}'
+        values: 0 _ 0+0x34 stale _x198 0+0x14
+      - series: 'leasehold_lookup_removals_held{instance="store-2",job="leasehold",lookup="crm"}'
+        values: _x38 0+0x46 stale _x165
+      - series: 'leasehold_lookup_removals_held{instance="store-3",job="leasehold",lookup="crm"}'
+        values: _x85 0+0x149 stale _x15
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86395 86394 86400+0x218
+        values: 86395 86394 86400+0x248
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="fibre"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86398 86399 86399 86400 86400+0x23 86399 86400 86400+0x7 86399 86400 86400+0x38 86399 86398 86400+0x33 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400+0x64 86399-1x13 stale _x8
+        values: _ 86399 86399 86400+0x25 86399 86400 86400+0x6 86399 86400 86400+0x43 86399 86398 86400+0x33 86399 86400 86399 86399 86400+0x2 86399 86400 86400 86399 86399 86398 86399 86399 86400 86399 86399+0x3 86400+0x6 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x67 86399-1x2 86395-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 38 39 39 40 40+0x23 39 40 40+0x7 39 40 40+0x38 39 38 40+0x33 39 40 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40+0x64 39-1x13 stale _x8
+        values: _ 39 39 40+0x25 39 40 40+0x6 39 40 40+0x43 39 38 40+0x33 39 40 39 39 40+0x2 39 40 40 39 39 38 39 39 40 39 39+0x3 40+0x6 39 40 39 40 39 40 39 40 39 40 39 40 40+0x67 39-1x2 35-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86398 86399 86399 86400 86400+0x23 86399 86400 86400+0x7 86399 86400 86400+0x38 86399 86398 86400+0x33 86399 86400 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400+0x64 86399-1x13 stale _x8
+        values: _ 86399 86399 86400+0x25 86399 86400 86400+0x6 86399 86400 86400+0x43 86399 86398 86400+0x33 86399 86400 86399 86399 86400+0x2 86399 86400 86400 86399 86399 86398 86399 86399 86400 86399 86399+0x3 86400+0x6 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x67 86399-1x2 86395-1x10 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+      - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="fibre"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86399+0x3 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x36 0 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
+        values: 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86399 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x3 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x10 86399 86400 86400+0x24 86399 86398 86399-1x40 0 0 86399+0x2 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400-1x15 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 39+0x3 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 38 40 40 39 38 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38-1x2 38 39 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 40 40+0x36 39 38 39-1x36 0 40 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x6 33-1x8 stale _x8
+        values: 39 40 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 39 40 40 39 38 39 38 39 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x3 38 39 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 40+0x10 39 40 40+0x24 39 38 39-1x39 0+0x2 39+0x2 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40-1x15 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86399+0x3 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86400 86400+0x36 86399 86398 86399-1x36 0 86400 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
+        values: 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86399 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x3 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x10 86399 86400 86400+0x24 86399 86398 86399-1x40 0 0 86399+0x2 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400-1x15 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86400+0x220
+        values: 86400+0x250
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="fibre"}'
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: 86400+0x211 stale _x8
+        values: _ 86400+0x240 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: 40+0x211 stale _x8
+        values: _ 40+0x240 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: 86400+0x211 stale _x8
+        values: _ 86400+0x240 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+      - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="fibre"}'
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400+0x211 stale _x8
+        values: 86400+0x241 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40+0x211 stale _x8
+        values: 40+0x241 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400+0x211 stale _x8
+        values: 86400+0x241 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x205 18446744073709550000+0x14
+        values: _ 18446744073709552000+0x205 18446744073709550000+0x43
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="cable"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+      - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="fibre"}'
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20+0x26 _ 15 5 1+0x6 stale _x42 0+0x125 stale _x14
+        values: 20 _ 20+0x26 14 4 1+0x5 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256+0x26 _ 256+0x8 stale _x42 256+0x93 171 159 156+0x29 stale _x14
+        values: 256 _ 256+0x34 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709550000+0x16 18446744073709548000+0x2 18446744073709545000+0x2 18446744073709543000 18446744073709543000 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000 18446744073709535000 18446744073709533000+0x18 18446744073709531000+0x72 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1+0x26 _ 1+0x8 stale _x42 1+0x52 0+0x72 stale _x14
+        values: 1 _ 1+0x34 stale _x213
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="cable"}'
-        values: _x38 18446744073709552000+0x41 stale _x140
+        values: _x38 18446744073709552000+0x46 stale _x165
+      - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="fibre"}'
+        values: _x38 18446744073709552000+0x46 stale _x165
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x38 18446744073709552000+0x41 stale _x140
+        values: _x38 18446744073709552000+0x46 stale _x165
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x38 256+0x41 stale _x140
+        values: _x38 256+0x46 stale _x165
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x38 18446744073709552000+0x14 18446744073709550000+0x26 stale _x140
+        values: _x38 18446744073709552000+0x14 18446744073709550000+0x31 stale _x165
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="cable"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="fibre"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="guests"}'
+        values: _x85 0+0x149 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="hall"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lab"}'
+        values: _x85 256+0x118 171+0x30 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lan"}'
+        values: _x85 18446744073709550000+0x35 18446744073709548000+0x14 18446744073709545000+0x4 18446744073709543000+0x49 18446744073709541000+0x43 stale _x15
+      - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="printer"}'
+        values: _x85 1+0x72 0+0x37 1 0 0+0x36 stale _x15
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: 18446744073709552000+0x220
+        values: _ 18446744073709552000+0x249
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="cable"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+      - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="fibre"}'
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20+0x26 _ 20+0x8 stale _x42 20+0x125 stale _x14
+        values: 20 _ 20+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256+0x26 _ 256+0x8 stale _x42 256+0x125 stale _x14
+        values: 256 _ 256+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000+0x26 _ 18446744073709552000+0x8 stale _x42 18446744073709552000+0x125 stale _x14
+        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1+0x26 _ 1+0x8 stale _x42 1+0x125 stale _x14
+        values: 1 _ 1+0x34 stale _x213
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="cable"}'
-        values: _x38 18446744073709552000+0x41 stale _x140
+        values: _x38 18446744073709552000+0x46 stale _x165
+      - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="fibre"}'
+        values: _x38 18446744073709552000+0x46 stale _x165
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x38 20+0x41 stale _x140
+        values: _x38 20+0x46 stale _x165
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x38 18446744073709552000+0x41 stale _x140
+        values: _x38 18446744073709552000+0x46 stale _x165
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x38 256+0x41 stale _x140
+        values: _x38 256+0x46 stale _x165
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x38 18446744073709552000+0x41 stale _x140
+        values: _x38 18446744073709552000+0x46 stale _x165
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x38 1+0x41 stale _x140
+        values: _x38 1+0x46 stale _x165
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="cable"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="fibre"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="guests"}'
+        values: _x85 20+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="hall"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lab"}'
+        values: _x85 256+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lan"}'
+        values: _x85 18446744073709552000+0x149 stale _x15
+      - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="printer"}'
+        values: _x85 1+0x149 stale _x15
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x115 495 1304 1978 2598 3025 3175 3274 3377 3490 3611 3728 3848 3969 4088 4205 4332 4458 4592 4630+0x77 stale _x8
+        values: _ 0+0x139 476 2094 4151 5266 6305 6408 6513 6621 6744 6860 6979 7100 7224 7342 7462 7591 7729 7864 7864+0x82 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x125 466+0x4 1063+0x109 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x95 296 931 1657 2581 3537 4513 5483 6582 7704 8858 10075 11261 12501 13719 14925 16172 17457 18702 19968 21253 21253+0x95 stale _x8
+        values: _ 0+0x119 262 1024 2178 4448 4448 4448 14873 17671 17671 22696 22696 33790 34893 34893 38946 45361 49957 54043 59743 60128 67676 69211 70527 71742 71824+0x96 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: 0+0x220
+        values: 0+0x250
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: 0+0x78 3 6 6+0x130 stale _x8
+        values: _ 0+0x82 3 6 7+0x155 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x211 stale _x8
+        values: _ 0+0x240 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: 0+0x211 stale _x8
+        values: 0+0x241 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: 0 0 11+0x76 13+0x66 44 74 135 191 253 313 395 459 517 556 584 616 649 662 678 707 729 765 788 816 850 868 873+0x5 878+0x37 stale _x8
+        values: 0 1 11+0x81 13 13 14 15 15+0x79 26 56 97 152 214 273 339 417 482 533 568 597 629 655 665 680 709 741 776 801 834 859 872 875 875+0x4 878 884 893+0x42 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x211 stale _x8
-      - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x220
-      - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.2.0"}'
-        values: 1+0x220
-      - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.2.0"}'
-        values: 1+0x211 stale _x8
-      - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.2.0"}'
-        values: 1+0x211 stale _x8
-      - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.0"}'
-        values: 1+0x26 stale _x178 1+0x14
-      - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.2.1"}'
-        values: _x27 1+0x9 stale _ 1+0x166 stale _x14
-      - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.2.0"}'
-        values: 1+0x180 stale _x24 1+0x14
-      - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.2.0"}'
-        values: 1+0x196 stale _x9 1+0x13
+        values: 0+0x241 stale _x8
+      - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.5.0"}'
+        values: 1+0x250
+      - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.5.0"}'
+        values: _ 1+0x249
+      - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.5.0"}'
+        values: _ 1+0x240 stale _x8
+      - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.5.0"}'
+        values: 1+0x241 stale _x8
+      - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.5.0"}'
+        values: 1 _ 1+0x25 stale _x206 1+0x15
+      - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.5.1"}'
+        values: _x28 1+0x8 stale _ 1+0x171 stale _x39
+      - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.5.0"}'
+        values: 1+0x225 stale _x9 1+0x14
+      - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.5.0"}'
+        values: _ 1+0x233 _ 1+0x14
