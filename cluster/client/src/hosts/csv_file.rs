@@ -76,6 +76,8 @@ pub(super) struct HostReader<'t> {
     pub(super) open_line: Option<usize>,
     /// The line of the first row that was skipped and has fewer cells than the header.
     pub(super) short_line: Option<usize>,
+    /// The same for the latest row, even if it has a single cell, as an exporter's error message does.
+    pub(super) last_short_line: Option<usize>,
     /// See [`Row::open_columns`].
     open_columns: Vec<Option<&'static str>>,
 }
@@ -113,6 +115,7 @@ impl<'t> HostReader<'t> {
             leftovers,
             open_line: None,
             short_line: None,
+            last_short_line: None,
             open_columns: Vec::new(),
             objects,
             object_header: None,
@@ -319,11 +322,11 @@ impl<'t> HostReader<'t> {
         }
 
         let read = self.rows.fill(host, header, record, notation);
-        // A single cell is a title.
-        if matches!(read, Err(Omission::Skipped(_)))
-            && filled > 1
-            && record.len() < header.keys.len()
-        {
+        let is_short =
+            matches!(read, Err(Omission::Skipped(_))) && record.len() < header.keys.len();
+        self.last_short_line = is_short.then_some(self.records.line);
+        // A single cell is a title, if a row follows it.
+        if is_short && filled > 1 {
             self.short_line.get_or_insert(self.records.line);
         }
         read.map(|()| true)

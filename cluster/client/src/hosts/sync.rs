@@ -43,7 +43,9 @@ pub(super) enum Doubt {
     Cut(usize),
     #[error("line {0} was skipped and has fewer cells than the header")]
     ShortRow(usize),
-    #[error("host `{name}` still appears in text that was not read as its reservation{place}")]
+    #[error(
+        "host `{name}`, its client or its address still appears in text that was not read as its reservation{place}"
+    )]
     StillNamed { name: String, place: String },
     #[error("one import may remove at most {max} of the source's {total} hosts")]
     TooMany { max: usize, total: usize },
@@ -227,7 +229,7 @@ impl<'a> Inventory<'a> {
         if reader.is_page() {
             return Some(Doubt::Page);
         }
-        if let Some(line) = reader.short_line {
+        if let Some(line) = reader.short_line.or(reader.last_short_line) {
             return Some(Doubt::ShortRow(line));
         }
         if let Some(line) = reader.open_line

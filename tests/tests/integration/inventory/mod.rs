@@ -194,6 +194,25 @@ fn many_removals_need_their_exact_number_as_confirmation() {
 }
 
 #[test]
+fn an_export_that_ends_with_an_error_message_removes_nothing() {
+    let Site { cluster, .. } = &Site::start_with(1, |_| {});
+    let start = "ip address,ip state,hostname,mac\n2001:db8:1::11,Used,h11,02:00:00:00:00:0b\n";
+    sync(
+        cluster,
+        &format!("{start}2001:db8:1::12,Used,h12,02:00:00:00:00:0c\n"),
+        &["ipam"],
+    )
+    .unwrap();
+
+    let broken = format!("{start}Fatal error: Maximum execution time exceeded\n\n");
+    check_contains(
+        sync(cluster, &broken, &["ipam"]).unwrap_err(),
+        "1 removal was held back",
+    )
+    .unwrap();
+}
+
+#[test]
 fn an_incomplete_file_removes_nothing() {
     let Site { cluster, .. } = &Site::start_with(1, |_| {});
     let whole = file(&[11, 12, 13]);

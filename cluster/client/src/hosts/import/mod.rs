@@ -345,9 +345,10 @@ impl Import<'_> {
             };
             match effect {
                 Ok(Effect::Update) => valid.push(row),
-                Ok(Effect::Reduce) => self
-                    .reducing
-                    .push((row, "the host would have fewer addresses".to_owned())),
+                Ok(Effect::Reduce) => self.reducing.push((
+                    row,
+                    "the host would have fewer addresses or prefixes".to_owned(),
+                )),
                 Err(reason) => self.refuse(row.line, &row.host.name, &reason),
             }
         }
