@@ -94,3 +94,19 @@ fn answers_outlast_turning_on_identify_by_during_an_outage() {
         PREFIX
     );
 }
+
+#[test]
+fn the_fallback_does_not_withdraw_a_prefix_whose_answer_is_missing() {
+    let (Site { cluster, .. }, system) = &mut start("", "lookup_fallback = 'guests'");
+    let duid = Router::new(1).duid();
+    system.set(&duid, 200, json!({ "prefixes": [PREFIX] }));
+    let mut router = Router::new(1).bound(cluster);
+    expect_output(cluster, &["leases"], PREFIX);
+
+    system.set(&duid, 500, "");
+    admin_json(cluster, &["lookups", "forget", &duid]);
+    for _ in 0..3 {
+        router.send(cluster, RENEW);
+        assert_eq!(router.prefix(), PREFIX);
+    }
+}

@@ -6,7 +6,7 @@
 use super::host;
 use crate::codec::wire::opt;
 use crate::codec::{Discard, MessageKind};
-use crate::engine::exchange::message::Sender;
+use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::relay_data;
 use crate::engine::exchange::responder::recent::RecentMap;
 use crate::engine::leases::Leases;
@@ -162,6 +162,10 @@ impl Queries {
             // A slow lookup has not failed, and may yet refuse this router.
             LookupOutcome::Unspecified if is_other_router => return Err(Discard::LookupPending),
             _ if host.is_some() => return Ok(Admission::Serve(host, &[])),
+            // The fallback would withdraw it, whereas a client that gets no response keeps it.
+            LookupOutcome::Failed if renews_lease_without_host(leases, client.sender) => {
+                return Err(Discard::LookupFailed);
+            }
             LookupOutcome::Invalid | LookupOutcome::Failed => {
                 (&lookup.fallback, Discard::LookupFailed)
             }
@@ -217,6 +221,17 @@ impl Queries {
     pub(crate) fn next_due(&self) -> Option<LocalTime> {
         (!self.unsent.is_empty()).then_some(self.next_batch_at)
     }
+}
+
+/// Whether a client renews a fixed lease that only an answer can confirm, such as one imported from another server.
+fn renews_lease_without_host(leases: &Leases, sender: Sender<'_, '_>) -> bool {
+    let listed = sender.message.ias.iter().flat_map(listed_prefixes);
+    let mut reservations = listed.filter_map(|prefix| leases.records().reservation(prefix));
+
+    matches!(
+        sender.message.kind,
+        MessageKind::Renew | MessageKind::Rebind
+    ) && reservations.any(|reservation| reservation.host.is_none() && reservation.lease.is_some())
 }
 
 /// Describes a client that is in these classes.
