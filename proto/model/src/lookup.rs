@@ -159,8 +159,12 @@ pub fn is_for_same_device(one: &Host, other: &Host) -> bool {
 /// The User-Name for which a RADIUS server gave this answer.
 #[must_use]
 pub fn login_of(host: &Host) -> Option<&[u8]> {
-    let user = host.answer()?.radius.as_ref()?;
-    Some(user.login.as_ref().map_or(&user.name, |login| &login.name))
+    host.answer()?.radius.as_ref().map(login_name)
+}
+
+#[must_use]
+pub fn login_name(user: &v1::RadiusUser) -> &[u8] {
+    user.login.as_ref().map_or(&user.name, |login| &login.name)
 }
 
 #[must_use]

@@ -34,6 +34,7 @@ pub(super) fn start(outbox: &Outbox) -> (Committer, impl Future<Output = ()>) {
                 replies.push((reply, change.put.len()));
                 command.remove.extend(change.remove);
                 command.put.extend(change.put);
+                command.stop_sessions.extend(change.stop_sessions);
             }
 
             if let Some(Outcome::Answers(results)) =

@@ -130,6 +130,7 @@ struct ClientView {
     outcome: Option<String>,
     changed: bool,
     reconfigured: bool,
+    note: Option<String>,
 }
 
 /// The JSON form of a confirmation.
@@ -198,6 +199,7 @@ async fn run_action(
             .then(|| format!("{outcome:?}").to_lowercase()),
         changed: response.changed,
         reconfigured: response.reconfigured,
+        note: non_empty(&response.note),
     };
     let result = match outcome {
         LookupOutcome::Accepted if view.changed => "the answer has changed",
@@ -206,6 +208,11 @@ async fn run_action(
         LookupOutcome::Unknown => "it is now unknown",
         _ => "it is looked up when it next sends a message",
     };
+    let note = view
+        .note
+        .as_ref()
+        .map(|note| format!(" ({})", sanitize(note)))
+        .unwrap_or_default();
     let next = match (view.reconfigured, reconfigure) {
         (true, _) => " It is being asked to renew.",
         (false, true) => " It has no lease for which it accepts Reconfigure.",
@@ -213,7 +220,7 @@ async fn run_action(
     };
     global.render(&view, |view| {
         format!(
-            "Client {} on link {}: {result}.{next}",
+            "Client {} on link {}: {result}{note}.{next}",
             view.duid,
             sanitize(&view.link)
         )

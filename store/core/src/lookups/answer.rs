@@ -13,7 +13,7 @@ use leasehold_model::network::names::check_hostname;
 use leasehold_model::network::{Link, Network};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::Duid;
+use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1;
 use prost::Message;
 use sha2::{Digest, Sha256};
@@ -140,6 +140,24 @@ pub(super) fn is_for(machine: &Machine, host: &Host, query: &v1::HostQuery) -> b
             && holder.is_same_subscriber(client, setting)
             && holder.is_same_subscriber(Identity::of_query(&asked), setting)
     })
+}
+
+/// Whether a client has the active fixed lease of this address or prefix.
+pub(super) fn holds(machine: &Machine, query: &v1::HostQuery, prefix: Prefix) -> bool {
+    let link = machine
+        .network()
+        .and_then(|network| network.link_named(&query.link));
+    let lease = machine
+        .reservation(prefix)
+        .and_then(|reservation| machine.fixed_lease(reservation));
+    let Some((link, lease)) = link.zip(lease) else {
+        return false;
+    };
+
+    let holder = Identity::of(&lease.binding, lease.extra.as_ref());
+    lease.state == LeaseState::Active
+        && lease.binding.link == link.id
+        && holder.is_same_subscriber(Identity::of_query(query), link.identify_by.as_deref())
 }
 
 /// The query of a stored answer, and the keys that it has in this network.
@@ -274,6 +292,7 @@ pub fn replace_invalid(machine: &Machine, invalid: &[Arc<Host>]) -> v1::ChangeAn
     v1::ChangeAnswers {
         remove: invalid.iter().map(|host| host.name.to_string()).collect(),
         put: put.values().map(Into::into).collect(),
+        ..Default::default()
     }
 }
 

@@ -1,16 +1,17 @@
 //! What the store already knows about a client that is being looked up.
 
 use leasehold_model::host::Host;
+use leasehold_model::identity::Identity;
 use leasehold_model::lookup::{AnswerKeys, login_of};
 use leasehold_model::network::{Link, Network};
-use leasehold_proto::lease::LeaseState;
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 
 use super::answer;
 use crate::machine::Machine;
 
 /// Bounds the work for a User-Name that many clients share.
-const ANSWERS_PER_USER_MAX: usize = 16;
+const PER_USER_MAX: usize = 16;
 
 pub(super) struct Client<'m> {
     pub(super) machine: &'m Machine,
@@ -46,7 +47,7 @@ impl<'m> Client<'m> {
         })
     }
 
-    /// What the client was given when this RADIUS user logged in. `None` if the session is somebody else's.
+    /// What the client was given when this RADIUS user logged in. `None` if no such answer is stored.
     pub(super) fn answer_of_session(&self, user: &[u8]) -> Option<v1::Host> {
         // Answers of release 0.4.0 lack the name in the request.
         let may_be_users = |host: &&Host| {
@@ -58,21 +59,32 @@ impl<'m> Client<'m> {
         }
 
         // The client has moved, or changed its DUID.
-        let mut others = self
-            .machine
-            .answers_with_login(user)
-            .take(ANSWERS_PER_USER_MAX);
-        if let Some(other) = others.find(|host| answer::is_for(self.machine, host, &self.query)) {
-            return Some(answer::as_given(other));
+        let mut others = self.machine.answers_with_login(user).take(PER_USER_MAX);
+        let other = others.find(|host| answer::is_for(self.machine, host, &self.query))?;
+        Some(answer::as_given(other))
+    }
+
+    /// The client's own leases that have an accounting session, which may count against this user's limit.
+    pub(super) fn open_sessions(&self, user: &[u8]) -> Vec<Prefix> {
+        let hooks = self.machine.hooks();
+        let client = Identity::of_query(&self.query);
+        let mut leases = answer::pool_leases_of(self.machine, self.link, &self.query);
+
+        let of_user = hooks.sessions_with_login(user).take(PER_USER_MAX);
+        for lease in of_user.filter_map(|prefix| self.machine.accounted_lease(prefix)) {
+            let holder = Identity::of(&lease.binding, lease.extra.as_ref());
+            let is_on_line = lease.binding.link == self.link.id
+                && holder.is_same_subscriber(client, self.link.identify_by.as_deref());
+            if is_on_line || holder.is_same_router(client) {
+                leases.push(lease);
+            }
         }
 
-        // Its session began without a lookup. The server withholds its attributes, so it keeps its pool leases.
-        let leases = answer::pool_leases_of(self.machine, self.link, &self.query);
-        let has_session =
-            self.stored.is_none() && leases.iter().any(|lease| lease.state == LeaseState::Active);
-        has_session.then(|| v1::Host {
-            description: "already logged in, so the server sent no attributes".to_owned(),
-            ..Default::default()
-        })
+        leases.retain(|lease| {
+            hooks
+                .iter()
+                .any(|(id, _)| hooks.session(id, lease.prefix).is_some())
+        });
+        leases.iter().map(|lease| lease.prefix).collect()
     }
 }

@@ -41,8 +41,12 @@ pub enum Verdict {
 /// How far the current client's refusal has been checked.
 enum Check {
     NotStarted,
-    /// The other clients that remain to be tried, the next one last.
-    Probing(Vec<v1::HostQuery>),
+    Probing {
+        /// The other clients that remain to be tried, the next one last.
+        probes: Vec<v1::HostQuery>,
+        /// The doubtful response.
+        first: Verdict,
+    },
     /// The client is asked about again, because the system may have been repaired only just now.
     Passed,
     Failed,
@@ -58,6 +62,7 @@ pub struct Resolution {
     results: Vec<LookupResult>,
     check: Check,
     remove: Vec<String>,
+    stop_sessions: Vec<Prefix>,
     /// The new answers in the order in which they are stored, each with the position of its query.
     put: Vec<(usize, Host)>,
 }
@@ -71,6 +76,7 @@ impl Resolution {
             results: Vec::new(),
             check: Check::NotStarted,
             remove: Vec::new(),
+            stop_sessions: Vec::new(),
             put: Vec::new(),
         }
     }
@@ -78,7 +84,7 @@ impl Resolution {
     #[must_use]
     pub fn next_query(&self) -> Option<&v1::HostQuery> {
         match &self.check {
-            Check::Probing(probes) => probes.last(),
+            Check::Probing { probes, .. } => probes.last(),
             _ => self.queries.get(self.results.len()),
         }
     }
@@ -91,8 +97,12 @@ impl Resolution {
         now: ClusterTime,
         mut verdict: Verdict,
     ) {
-        if let Check::Probing(probes) = &mut self.check {
-            if matches!(verdict, Verdict::Accepted(_) | Verdict::LoggedIn(_)) {
+        if let Check::Probing { probes, first } = &mut self.check {
+            let is_working = match (&*first, &verdict) {
+                (Verdict::Accepted(_), Verdict::Accepted(other)) => !other.fixed.is_empty(),
+                (_, other) => matches!(other, Verdict::Accepted(_) | Verdict::LoggedIn(_)),
+            };
+            if is_working {
                 self.check = Check::Passed;
                 return;
             }
@@ -101,8 +111,8 @@ impl Resolution {
             if !probes.is_empty() {
                 return;
             }
+            verdict = std::mem::replace(first, Verdict::Refused);
             self.check = Check::Failed;
-            verdict = Verdict::Refused;
         }
 
         let result = match self
@@ -132,24 +142,29 @@ impl Resolution {
         };
         let is_confirmed = removals.take_confirmation(&stored.name);
 
+        if matches!(verdict, Verdict::Invalid(_) | Verdict::Failed(_)) {
+            return Some(self.apply(client, now, verdict));
+        }
+
         let is_refusal = matches!(verdict, Verdict::Refused | Verdict::Unknown);
-        if is_refusal && !is_confirmed && matches!(self.check, Check::NotStarted) {
-            let probes = self.probes(client, stored, removals);
+        // A system that has lost a table may still accept everybody, but without their addresses.
+        let omits_addresses = !stored.fixed.is_empty()
+            && matches!(&verdict, Verdict::Accepted(new) if new.fixed.is_empty());
+        if (is_refusal || omits_addresses)
+            && !is_confirmed
+            && matches!(self.check, Check::NotStarted)
+        {
+            let probes = self.probes(client, stored, removals, omits_addresses);
             if !probes.is_empty() {
-                self.check = Check::Probing(probes);
+                self.check = Check::Probing {
+                    probes,
+                    first: verdict,
+                };
                 return None;
             }
         }
 
-        let is_removal = match &verdict {
-            // A system that has lost a table may still accept everybody, but without their addresses.
-            Verdict::Accepted(new) => new.fixed.is_empty() && !stored.fixed.is_empty(),
-            Verdict::Refused | Verdict::Unknown => client.own_answer().is_some(),
-            Verdict::LoggedIn(_) => false,
-            Verdict::Invalid(_) | Verdict::Failed(_) => {
-                return Some(self.apply(client, now, verdict));
-            }
-        };
+        let is_removal = omits_addresses || is_refusal && client.own_answer().is_some();
         let is_doubtful = !is_confirmed
             && (matches!(self.check, Check::Failed)
                 || is_removal && !removals.admit(self.count_answers(client), now));
@@ -176,6 +191,7 @@ impl Resolution {
         client: &Client<'_>,
         stored: &Host,
         removals: &Removals,
+        needs_addresses: bool,
     ) -> Vec<v1::HostQuery> {
         let earlier = answer::after(client.machine, answer::NAME_PREFIX)
             .take_while(|host| host.name != stored.name);
@@ -184,6 +200,7 @@ impl Resolution {
                 .chain(earlier)
                 .take(PROBE_SCAN_MAX),
         );
+        others.retain(|host| !needs_addresses || !host.fixed.is_empty());
         others.sort_by_cached_key(|host| removals.is_held(&host.name));
 
         let queries = others
@@ -209,15 +226,34 @@ impl Resolution {
     fn apply(&mut self, client: &Client<'_>, now: ClusterTime, verdict: Verdict) -> LookupResult {
         match verdict {
             Verdict::Accepted(host) => self.store(client, now, *host),
-            Verdict::LoggedIn(user) => match client.answer_of_session(&user) {
-                Some(host) => self.store(client, now, host),
-                None => LookupResult::new(LookupOutcome::Refused, "its user is already logged in"),
-            },
+            Verdict::LoggedIn(user) => self.continue_session(client, now, &user),
             Verdict::Refused => self.reject(client.own_answer(), LookupOutcome::Refused),
             Verdict::Unknown => self.reject(client.own_answer(), LookupOutcome::Unknown),
             Verdict::Invalid(why) => LookupResult::new(LookupOutcome::Invalid, why),
             Verdict::Failed(why) => LookupResult::new(LookupOutcome::Failed, why),
         }
+    }
+
+    /// Handles a rejection for which the client's own session may be the reason.
+    fn continue_session(
+        &mut self,
+        client: &Client<'_>,
+        now: ClusterTime,
+        user: &[u8],
+    ) -> LookupResult {
+        let Some(host) = client.answer_of_session(user) else {
+            // The server sends the client's attributes only once its sessions have ended.
+            if client.machine.format() >= FORMAT_RADIUS_LOGINS {
+                self.stop_sessions.extend(client.open_sessions(user));
+            }
+            return LookupResult::new(LookupOutcome::Refused, "its user is already logged in");
+        };
+
+        let mut result = self.store(client, now, host);
+        if result.outcome == LookupOutcome::Accepted {
+            result.reason = "the server sent no attributes, because its user is already logged in; `leasehold lookups forget` gets them".into();
+        }
+        result
     }
 
     fn store(&mut self, client: &Client<'_>, now: ClusterTime, mut host: v1::Host) -> LookupResult {
@@ -306,7 +342,7 @@ impl Resolution {
             return;
         };
 
-        for (_, other) in rivals(machine, host) {
+        for (prefix, other) in rivals(machine, host) {
             // The state machine passes a device's reservations to its new DUID.
             let is_inherited =
                 machine.format() >= FORMAT_DEVICE_ANSWERS && is_for_same_device(other, host);
@@ -316,6 +352,8 @@ impl Resolution {
 
             let is_obsolete = match answer::last_use(machine, other) {
                 _ if answer::is_for(machine, other, &self.queries[0]) => true,
+                // If the system gives one address to two clients, the one that is using it keeps it.
+                _ if answer::holds(machine, &self.queries[0], prefix) => true,
                 LastUse::Now => false,
                 LastUse::LeaseEnded(_) => true,
                 LastUse::Stored(at) => at + EXCHANGE_TIME < now,
@@ -333,11 +371,16 @@ impl Resolution {
     /// What to commit, if anything.
     #[must_use]
     pub fn change(&self) -> Option<v1::ChangeAnswers> {
-        if self.remove.is_empty() && self.put.is_empty() {
+        if self.remove.is_empty() && self.put.is_empty() && self.stop_sessions.is_empty() {
             return None;
         }
         Some(v1::ChangeAnswers {
             remove: self.remove.clone(),
+            stop_sessions: self
+                .stop_sessions
+                .iter()
+                .map(|prefix| (*prefix).into())
+                .collect(),
             put: self.put.iter().map(|(_, host)| host.into()).collect(),
         })
     }

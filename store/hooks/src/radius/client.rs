@@ -30,7 +30,7 @@ pub(crate) struct Client {
 #[derive(Debug, thiserror::Error)]
 enum NoResponse {
     #[error(
-        "no response; check the address, the secret, and that the server accepts this node as a client"
+        "no response; check the address, the secret, the server's database, and that it accepts this node as a client"
     )]
     Silence,
     #[error(transparent)]

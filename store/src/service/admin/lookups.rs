@@ -268,12 +268,13 @@ impl AdminService {
                 Action::Refresh => {
                     let result = self.refresh(&client, query).await?;
                     response.set_outcome(result.outcome);
+                    response.note = result.reason;
                     result.changed
                 }
                 Action::Forget => {
                     let change = v1::ChangeAnswers {
                         remove: vec![response.host.clone()],
-                        put: Vec::new(),
+                        ..Default::default()
                     };
                     self.propose(Command::ChangeAnswers(change)).await?;
                     true

@@ -191,9 +191,15 @@ fn a_thousand_subscribers_outlast_a_database_outage_new_leaders_and_new_routers(
     expect_rows(cluster, server, allocated, &prefixes);
 
     // One suspension needs no confirmation, although the subscriber is logged in.
-    server.sql("DELETE FROM radcheck WHERE username = 'line-1'");
+    server.sql("UPDATE radcheck SET username = 'suspended' WHERE username = 'line-1'");
     wait_for_lookup(cluster, "answers", |count| count == 999);
     assert!(routers[0].is_ignored(cluster));
+
+    // Its old sessions must not keep it out when it has paid.
+    server.sql("UPDATE radcheck SET username = 'line-1' WHERE username = 'suspended'");
+    exchange(cluster, &mut routers[..1], &[RENEW]);
+    assert_eq!(leases(&routers[..1]), first_leases[..2]);
+    expect_rows(cluster, server, OPEN_SESSIONS, &leases(&routers));
 }
 
 #[test]

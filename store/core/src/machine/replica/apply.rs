@@ -215,6 +215,13 @@ impl Machine {
             }
             Command::RemoveHosts(names) => edit::remove_hosts(&mut self.host_writer(), names, out),
             Command::ChangeAnswers(change) => {
+                for prefix in change
+                    .stop_sessions
+                    .iter()
+                    .flat_map(leasehold_proto::convert::prefix)
+                {
+                    self.stop_sessions(prefix);
+                }
                 edit::change_answers(&mut self.host_writer(), change, out)
             }
             Command::ReplaceHosts(change) => {

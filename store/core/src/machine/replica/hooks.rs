@@ -4,13 +4,11 @@
 //! with exactly one end. The history's changes add why a lease ended, and the leases that lasted less than an entry.
 
 use super::Machine;
-use crate::machine::format::{FORMAT_RADIUS_LOGINS, FORMAT_SUBSCRIBERS};
 use crate::machine::outcome::{Change, ChangedRecord, HeldChange};
 use crate::machine::rules::held::held_at;
-use crate::machine::tables::{Hook, HookTable};
-use leasehold_model::lookup::AnswerKeys;
+use crate::machine::tables::HookTable;
 use leasehold_model::network::auto::configured_name;
-use leasehold_proto::lease::{Lease, LeaseExtra};
+use leasehold_proto::lease::Lease;
 use leasehold_proto::types::{FrontendId, PoolId, Prefix};
 use leasehold_proto::v1::{self, ChangeKind, HookEventType};
 use prost::Message;
@@ -119,89 +117,17 @@ impl Machine {
             for (id, is_accounting) in wanted_by {
                 row.session = is_accounting.then(|| self.accounting_session(id, &lease, &row));
                 match &row.session {
-                    Some(_) if is_end => drop(self.hooks.sessions.remove(&(id, lease.prefix))),
+                    Some(_) if is_end => drop(self.hooks.remove_session(id, lease.prefix)),
                     Some(session)
                         if self.hooks.sessions.get(&(id, lease.prefix)) != Some(session) =>
                     {
-                        self.hooks
-                            .sessions
-                            .insert((id, lease.prefix), session.clone());
+                        self.hooks.put_session(id, lease.prefix, session.clone());
                     }
                     _ => {}
                 }
                 self.hooks.push(id, &row.encode_to_vec(), self.cluster.time);
             }
         }
-    }
-
-    /// Interim-Updates must not displace Starts and Stops, which cannot be made up for (RFC 2869 §2.1).
-    fn has_room_for_interim(&self, id: u64, hook: &Hook, session: &v1::AccountingSession) -> bool {
-        self.cluster.format < FORMAT_RADIUS_LOGINS
-            || !self.hooks.is_queued(id, session.interim_number)
-                && hook.queue_bytes < hook.settings.queue_limit_bytes / 2
-    }
-
-    /// The lease's session, or the one that this event starts. It keeps its first user, because the answer that named
-    /// it may be removed before the lease ends.
-    fn accounting_session(
-        &self,
-        hook: u64,
-        lease: &Lease,
-        event: &v1::HookEventRow,
-    ) -> v1::AccountingSession {
-        let number = if self.cluster.format >= FORMAT_RADIUS_LOGINS {
-            self.hooks.next_number(hook)
-        } else {
-            0
-        };
-
-        match self.hooks.sessions.get(&(hook, lease.prefix)) {
-            Some(session) if event.kind() != ChangeKind::Leased => v1::AccountingSession {
-                interim_number: number,
-                ..session.clone()
-            },
-            _ => v1::AccountingSession {
-                cluster_id: event.cluster_id,
-                index: event.index,
-                place: event.place,
-                start_unix_ms: event.unix_ms,
-                user: self.radius_user(lease),
-                start_number: number,
-                interim_number: 0,
-            },
-        }
-    }
-
-    /// The lease of an accounting session.
-    #[must_use]
-    pub fn accounted_lease(&self, prefix: Prefix) -> Option<Arc<Lease>> {
-        held_at(
-            &self.cluster,
-            &self.sessions,
-            &self.leases,
-            &self.reservations,
-            prefix,
-        )
-    }
-
-    fn radius_user(&self, lease: &Lease) -> Option<v1::RadiusUser> {
-        let link = self
-            .cluster
-            .network
-            .as_ref()
-            .and_then(|network| network.link(lease.binding.link));
-        let (duid, relay) = (
-            lease.binding.duid.as_bytes(),
-            lease.extra.as_ref().and_then(LeaseExtra::relay),
-        );
-        let host = link.and_then(|link| {
-            let mut keys = AnswerKeys::of_client(link, duid, relay)?;
-            if self.cluster.format < FORMAT_SUBSCRIBERS {
-                keys = keys.in_format_5();
-            }
-            self.hosts.answer(&keys)
-        });
-        host?.answer()?.radius.clone()
     }
 
     fn lease_events(

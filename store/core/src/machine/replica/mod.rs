@@ -3,6 +3,7 @@
 //! `apply`, `network`, `timers` and `bootstrap` call the rules in an order that is part of the log format. `rows`
 //! saves and loads the tables. `queries`, `leases`, `pool_view` and `invariants` only read them.
 
+mod accounting;
 mod apply;
 mod bootstrap;
 mod credentials;

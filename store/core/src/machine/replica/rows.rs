@@ -420,7 +420,9 @@ impl Machine {
             RowKey::Credentials => self.credentials.0 = decode(value)?,
             RowKey::Hook(id) => self.hooks.load(id, decode(value)?),
             RowKey::HookEvent((id, number)) => self.hooks.load_event(id, number, value)?,
-            RowKey::AccountingSession(key) => self.hooks.sessions.load(key, decode(value)?),
+            RowKey::AccountingSession((hook, prefix)) => {
+                self.hooks.load_session(hook, prefix, decode(value)?)
+            }
             RowKey::Written => {
                 let written = decode(value)?;
                 if let Some(network) = &mut self.cluster.network {

@@ -5,11 +5,13 @@
 use super::records::Records;
 use crate::machine::error::InvalidRow;
 use crate::machine::outcome::Outcome;
+use leasehold_model::lookup::login_name;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use prost::Message;
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// The memory that an event needs besides its row. Part of the log format, because it determines what is dropped.
@@ -79,6 +81,8 @@ pub struct HookTable {
     pub(crate) events: Records<(u64, u64), Box<[u8]>>,
     /// The leases that have been reported to accounting hooks, by hook ID.
     pub(crate) sessions: Records<(u64, Prefix), v1::AccountingSession>,
+    /// The sessions of looked-up clients, each after the name with which its client logged in.
+    by_login: BTreeSet<(Box<[u8]>, u64, Prefix)>,
 }
 
 impl HookTable {
@@ -133,6 +137,39 @@ impl HookTable {
             .map(|((_, prefix), session)| (*prefix, session))
     }
 
+    /// The leases that have a session of this RADIUS user.
+    pub(crate) fn sessions_with_login(&self, name: &[u8]) -> impl Iterator<Item = Prefix> {
+        let first = (Box::from(name), 0, Prefix::address(0));
+        let found = self
+            .by_login
+            .range(first..)
+            .take_while(move |(login, ..)| **login == *name);
+        found.map(|(.., prefix)| *prefix)
+    }
+
+    pub(crate) fn put_session(&mut self, id: u64, prefix: Prefix, session: v1::AccountingSession) {
+        self.remove_session(id, prefix);
+        self.by_login.extend(login_key(id, prefix, &session));
+        self.sessions.insert((id, prefix), session);
+    }
+
+    pub(crate) fn load_session(&mut self, id: u64, prefix: Prefix, session: v1::AccountingSession) {
+        self.by_login.extend(login_key(id, prefix, &session));
+        self.sessions.load((id, prefix), session);
+    }
+
+    pub(crate) fn remove_session(
+        &mut self,
+        id: u64,
+        prefix: Prefix,
+    ) -> Option<v1::AccountingSession> {
+        let session = self.sessions.remove(&(id, prefix))?;
+        if let Some(key) = login_key(id, prefix, &session) {
+            self.by_login.remove(&key);
+        }
+        Some(session)
+    }
+
     /// Adds a hook, or changes its settings and keeps its queue.
     pub(crate) fn put(&mut self, settings: &v1::HookSettings) -> Outcome {
         let unused = self.by_id.last_key_value().map_or(1, |(id, _)| id + 1);
@@ -152,13 +189,13 @@ impl HookTable {
     }
 
     fn end_sessions(&mut self, id: u64) {
-        for key in Vec::from_iter(
+        for (_, prefix) in Vec::from_iter(
             self.sessions
                 .keys()
                 .copied()
                 .filter(|(hook, _)| *hook == id),
         ) {
-            self.sessions.remove(&key);
+            self.remove_session(id, prefix);
         }
     }
 
@@ -258,4 +295,12 @@ impl HookTable {
         self.events.load((id, number), row.into());
         Ok(())
     }
+}
+
+fn login_key(
+    id: u64,
+    prefix: Prefix,
+    session: &v1::AccountingSession,
+) -> Option<(Box<[u8]>, u64, Prefix)> {
+    Some((login_name(session.user.as_ref()?).into(), id, prefix))
 }

@@ -279,10 +279,10 @@ fn a_few_suspensions_apply_at_once_and_many_wait_for_the_operator() {
 }
 
 #[test]
-fn a_system_that_omits_all_addresses_renumbers_few() {
+fn a_system_that_omits_all_addresses_renumbers_nobody() {
     assert_eq!(
         Provider::new("").refresh(|_| Verdict::Accepted(Box::default())),
-        25
+        30
     );
 }
 

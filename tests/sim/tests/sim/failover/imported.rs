@@ -142,3 +142,15 @@ fn r10_another_clients_answer_waits_for_a_lease_outside_the_pools() {
         }
     }
 }
+
+#[test]
+fn the_holder_of_a_prefix_wins_against_an_earlier_answer_that_names_it() {
+    for (identify_by, duid) in identities() {
+        let mut pair = migrated(identify_by, "crm", &duid, outside());
+        look_up(&mut pair, &mut router(2, "p2"), msg::SOLICIT, outside());
+
+        let mut own = router(1, "p1");
+        look_up(&mut pair, &mut own, msg::SOLICIT, outside());
+        assert_rebinds(&mut pair, &mut own, outside());
+    }
+}

@@ -17,6 +17,7 @@ fn change(fx: &mut Fixture, remove: &[&str], put: Vec<v1::Host>) -> Vec<HostChan
         .apply(vec![Command::ChangeAnswers(v1::ChangeAnswers {
             remove,
             put,
+            ..Default::default()
         })])
         .outcomes[..]
     {
