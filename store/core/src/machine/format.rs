@@ -96,6 +96,9 @@ pub(crate) const FORMAT_RADIUS_LOGINS: u32 = 6;
 /// Since this format, the answer for a device's new DUID takes over the reservations of its previous one.
 pub(crate) const FORMAT_DEVICE_ANSWERS: u32 = 6;
 
+/// Since this format, a promise that had run out before another client got its address is not a conflict.
+pub(crate) const FORMAT_ENDED_PROMISES: u32 = 6;
+
 /// Since this format, the store keeps samples of traffic and pool usage.
 pub const FORMAT_SAMPLES: u32 = 5;
 

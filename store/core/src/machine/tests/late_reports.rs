@@ -1,6 +1,6 @@
 //! R2 and R4: updates that arrive after their session's deadline, or after their lease has ended.
 
-use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, ending_at};
+use super::fixture::{AUTONOMY_SECS, Fixture, MCLT_SECS, VALID_SECS, address, ending_at, network};
 use crate::machine::Audience;
 use crate::machine::format::STEP_MAX;
 use leasehold_model::session::{StoreEvent, UpdateRefusal};
@@ -120,4 +120,25 @@ fn r12_the_nonce_of_the_last_batch_is_recorded() {
     batch.nonce = 77;
     fx.send(batch);
     assert_eq!(fx.restarted().machine.session(a).unwrap().applied_nonce, 77);
+}
+
+#[test]
+fn longer_durations_do_not_turn_an_ended_promise_into_a_conflict() {
+    for (format, refusal) in [(5, UpdateRefusal::OtherClient), (6, UpdateRefusal::Fenced)] {
+        let mut fx = Fixture::new();
+        fx.format = format;
+        let old = fx.open("a");
+        fx.grant(old, 1);
+        let late = fx.update(UpdateKind::Promise, address(0x10), 1);
+        fx.advance(PAST_MCLT_SECS);
+
+        let new = fx.open("b");
+        fx.grant(new, 1);
+        fx.promise(new, address(0x10), 2).unwrap();
+        let mut longer = network();
+        longer.pools[0].mclt_secs = 10 * MCLT_SECS;
+        fx.configure(&longer);
+
+        assert_eq!(fx.report(old, late).err(), Some(refusal));
+    }
 }

@@ -2,7 +2,9 @@
 
 use super::conflicts::{is_on_two_lines, record_two_addresses, record_two_clients};
 use super::writer::{LeaseWriter, lease_in_pool, stamp};
-use crate::machine::format::{FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES, FORMAT_SUBSCRIBERS};
+use crate::machine::format::{
+    FORMAT_ENDED_PROMISES, FORMAT_LEASES_FOLLOW, FORMAT_QUARANTINE_RESUMES, FORMAT_SUBSCRIBERS,
+};
 use crate::machine::outcome::{Applied, Audience};
 use crate::machine::rules::changes::record_replacement;
 use crate::machine::rules::membership::left_at;
@@ -10,6 +12,7 @@ use crate::machine::tables::{Cluster, PoolState, PoolTable};
 use leasehold_model::identity::Identity;
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::{Confirmation, Lease, LeaseExtra, LeaseState, LeaseUpdate};
+use leasehold_proto::lifetimes::expires_at;
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::types::{Epoch, LogIndex, PoolId, RelationshipId};
 
@@ -173,6 +176,13 @@ pub(super) fn promise_existing(
     }
     let is_other = !is_same_assignment(writer.cluster, record, update);
     if is_other && !is_off(Mechanism::FirstCommitWins) {
+        // Raising a pool's durations lifts the fence of a session that had fully expired, but not its old promises.
+        let had_ended = expires_at(update.valid_until, update.valid, &writer.cluster.timing())
+            <= record.state_since;
+        if had_ended && writer.cluster.format >= FORMAT_ENDED_PROMISES {
+            return Err(UpdateRefusal::Fenced);
+        }
+
         // R8: the lease committed first wins. The same client in a pool and its replacement is not a conflict.
         if record.binding != update.binding {
             record_two_clients(writer, epoch, update, record, out);
