@@ -9,6 +9,7 @@ use super::clock::{Nanos, secs};
 use super::network::client_address;
 use super::oracle::{Exemption, Owner};
 use super::world::{Event, World, trace};
+use leasehold_frontend_core::codec;
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
@@ -163,15 +164,25 @@ impl World {
         self.counts.late_releases += 1;
         trace!(self, "client {number}: an old Release arrives again");
         let client = self.identity(number);
-        for association in self.clients[number].associations.clone() {
-            let held: Vec<Prefix> = association.leases.iter().map(|l| l.0).collect();
+
+        // It can end the leases that it lists, even one that the client regains while it is in flight.
+        let message = codec::decode(bytes)
+            .expect("the client has encoded it")
+            .message;
+        for ia in &message.ias {
+            let listed = ia
+                .leases()
+                .flat_map(|lease| Prefix::new(lease.bits, lease.len_bits.into()));
             let owner = Owner {
                 client,
-                kind: association.kind,
-                iaid: association.iaid,
+                kind: ia.kind,
+                iaid: ia.iaid,
             };
-            self.oracle
-                .exempt(self.now + IN_FLIGHT_MAX, owner, Exemption::Only(held));
+            self.oracle.exempt(
+                self.now + IN_FLIGHT_MAX,
+                owner,
+                Exemption::Only(listed.collect()),
+            );
         }
         self.client_datagram(number, bytes.to_vec(), client_address(number));
     }
