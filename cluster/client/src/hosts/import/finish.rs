@@ -107,7 +107,7 @@ impl Import<'_> {
         ))
     }
 
-    /// Sends many groups in each atomic request. If it fails, those that are not at fault are sent again.
+    /// Sends many groups in each atomic request. If it fails, those that are not at fault are retried.
     async fn apply_groups(&mut self, mut groups: VecDeque<Group>) -> Result<(), AdminError> {
         while !groups.is_empty() {
             let batch = take_batch(&mut groups);
