@@ -340,7 +340,13 @@ impl<'c> Follower<'c> {
         );
         while let Some(chunk) = chunks.next().await? {
             all.0 = chunk.revision.unwrap_or_default();
-            all.1.extend(chunk.leases);
+
+            // A client's silence is compared with the present age of its interface, so it must reach the present too.
+            let age_secs = u32::try_from(chunk.age_ms / 1000).unwrap_or(u32::MAX);
+            for mut lease in chunk.leases {
+                lease.silent_secs = lease.silent_secs.saturating_add(age_secs);
+                all.1.push(lease);
+            }
         }
         Ok(all)
     }

@@ -4,6 +4,7 @@ mod packed;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::v1;
@@ -59,6 +60,7 @@ pub(crate) struct RecentChanges {
     /// All changes after this entry are retained.
     horizon: EntryStamp,
     latest: EntryStamp,
+    latest_applied_at: Option<Instant>,
     /// Notified for each applied entry.
     updates: watch::Sender<()>,
 }
@@ -68,6 +70,7 @@ impl RecentChanges {
     pub(crate) fn reset(&mut self, at: EntryStamp) {
         self.entries.clear();
         (self.changes_len, self.horizon, self.latest) = (0, at, at);
+        self.latest_applied_at = Some(Instant::now());
     }
 
     pub(crate) fn applied(&mut self, at: EntryStamp, changes: Vec<HeldChange>) {
@@ -78,6 +81,7 @@ impl RecentChanges {
             self.horizon.unix_ms = at.unix_ms;
         }
         self.latest = at;
+        self.latest_applied_at = Some(Instant::now());
         if !changes.is_empty() {
             self.changes_len += changes.len();
             self.entries.push_back(Arc::new(Entry {
@@ -97,6 +101,12 @@ impl RecentChanges {
 
     pub(crate) fn latest(&self) -> EntryStamp {
         self.latest
+    }
+
+    /// A lower bound on the time since an applied entry. A quiet cluster writes none for a long time.
+    pub(crate) fn age_of(&self, at: EntryStamp) -> Duration {
+        let idle = self.latest_applied_at.map(|applied| applied.elapsed());
+        self.latest.time.saturating_since(at.time) + idle.unwrap_or_default()
     }
 
     pub(crate) fn updates(&self) -> watch::Receiver<()> {

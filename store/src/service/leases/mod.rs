@@ -124,12 +124,18 @@ impl LeasesService {
         };
         let (at, leases) = self.with_index(find).await?;
         let network = lock(self.node.replica()).machine.network().cloned();
+        let age = lock(self.node.replica()).recent.age_of(at);
+        let chunk_of = |leases| LeasePiece {
+            age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
+            ..chunk(at, leases, true)
+        };
+
         let (mut next, mut previous) = (Vec::new(), None::<Arc<_>>);
         for lease in leases? {
             let lease = lease.unpack();
             if next.len() >= CHUNK_LEASES
                 && previous.as_deref().map(client_of) != Some(client_of(&lease))
-                && !send(chunks, Ok(chunk(at, std::mem::take(&mut next), true))).await
+                && !send(chunks, Ok(chunk_of(std::mem::take(&mut next)))).await
             {
                 return Err(Status::deadline_exceeded(
                     "the client did not read the response",
@@ -142,7 +148,7 @@ impl LeasesService {
             });
             previous = Some(lease);
         }
-        if !send(chunks, Ok(chunk(at, next, true))).await {
+        if !send(chunks, Ok(chunk_of(next))).await {
             return Err(Status::deadline_exceeded(
                 "the client did not read the response",
             ));

@@ -176,6 +176,7 @@ pub(super) fn chunk(at: EntryStamp, leases: Vec<v1::HeldLease>, is_latest: bool)
         unix_ms: at.unix_ms,
         leases,
         is_latest,
+        age_ms: 0,
     }
 }
 
