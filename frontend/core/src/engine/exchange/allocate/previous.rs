@@ -34,6 +34,7 @@ pub(super) fn find(
         is_waiting
             && lease.confirmation.is_confirmed()
             && !lease.is_reserved
+            && !leases.records().is_registered(lease.prefix)
             && !cx.is_off_link(lease.kind, lease.prefix)
             && cx.pools.contains(lease.pool)
             && leases.own_network().pool_contains(lease.pool, lease.prefix)

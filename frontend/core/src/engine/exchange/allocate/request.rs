@@ -140,7 +140,7 @@ fn assign(
 pub(super) struct IaLeases {
     /// Leases to extend (SV-314).
     pub(super) kept: Prefixes,
-    /// Leases from removed pools, to be replaced (PD-14).
+    /// Leases to be replaced: their pool was removed (PD-14), or a host has registered their address (SV-381).
     pub(super) orphaned: Prefixes,
     /// Leases from pools closed to the client, because it left their classes (SV-157) or does not request Prefix
     /// Exclude (PD-08). They are kept until a replacement is available.
@@ -158,11 +158,17 @@ impl IaLeases {
         let known = known_leases(leases, cx.ia_ref(ia));
         let mut existing = Self::default();
         for lease in known.iter().filter(|lease| is_held(cx, lease)) {
-            let list = match leases.own_network().pool_contains(lease.pool, lease.prefix) {
-                true if cx.pools.is_closed(lease.pool) => &mut existing.disallowed,
-                true => &mut existing.kept,
-                false => &mut existing.orphaned,
-            };
+            // A frontend that is behind the store can accept a registration before it learns of the lease.
+            let is_registered =
+                ia.kind == IaKind::Na && leases.records().is_registered(lease.prefix);
+            let list =
+                if is_registered || !leases.own_network().pool_contains(lease.pool, lease.prefix) {
+                    &mut existing.orphaned
+                } else if cx.pools.is_closed(lease.pool) {
+                    &mut existing.disallowed
+                } else {
+                    &mut existing.kept
+                };
             list.push(lease.prefix);
         }
         existing.replaces =

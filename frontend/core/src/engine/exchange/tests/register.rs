@@ -648,3 +648,18 @@ fn sv_381_registrations_are_dropped_during_shutdown() {
     assert!(send(&mut fx, SLAAC_ADDR, inform(SLAAC_ADDR, 1000)).is_none());
     assert_eq!(fx.discarded(Discard::RegistrationNotNow), 1);
 }
+
+#[test]
+fn sv_381_an_earlier_lease_is_not_offered_while_its_address_is_registered() {
+    for state in [LeaseState::Active, LeaseState::Released] {
+        let mut fx = Fixture::with("fe-a", registration_network());
+        send(&mut fx, POOLED, inform(POOLED, 60)).expect("an Addr-reg-reply");
+
+        // This frontend was behind the store, and learns only now of the lease.
+        fx.lease(POOLED, OTHER_DUID, 1, state);
+
+        let solicit = Msg::bare(msg::SOLICIT).client(OTHER_DUID).na(1, &[]);
+        let advertise = fx.send(solicit).expect("an Advertise");
+        assert_ne!(advertise.na().one(), prefix(POOLED));
+    }
+}

@@ -178,9 +178,13 @@ impl Records {
         self.vacancy(prefix).is_free()
     }
 
+    pub(crate) fn is_registered(&self, prefix: Prefix) -> bool {
+        prefix.is_address() && self.registered.contains(prefix.bits())
+    }
+
     pub(super) fn vacancy(&self, prefix: Prefix) -> Vacancy {
         match self.of(prefix) {
-            _ if prefix.is_address() && self.registered.contains(prefix.bits()) => Vacancy::Taken,
+            _ if self.is_registered(prefix) => Vacancy::Taken,
             _ if self.reservations.overlap(prefix) => Vacancy::Taken,
             None => Vacancy::Vacant,
             Some(record) if record.state == LeaseState::Free => Vacancy::Freed(record.since.get()),
