@@ -305,6 +305,13 @@ impl LeaseExtra {
         }
     }
 
+    /// A copy with the reconfigure flag.
+    #[must_use]
+    pub fn with_key(&self) -> Self {
+        let flagged = Self::new(self.relay(), true, self.name().as_ref());
+        Self::join(self.fields().split_leading().0, flagged.fields())
+    }
+
     /// A copy without the reconfigure flag, for a lease moving to another logical server, whose key the client does
     /// not have.
     #[must_use]

@@ -108,9 +108,9 @@ impl<'a, 'm> Context<'a, 'm> {
         }
     }
 
-    /// The extra fields for a new lease. The Reconfigure flag is set if this response carries the key.
+    /// The extra fields for a new lease. The Reconfigure flag is set later, once the Reply is certain.
     pub(crate) fn extra(&self) -> Option<LeaseExtra> {
-        let extra = self.extra_if(self.reconfigure.includes_key());
+        let extra = self.extra_if(false);
         if self.relay.is_some()
             || !matches!(
                 self.message.kind,
@@ -130,7 +130,7 @@ impl<'a, 'm> Context<'a, 'm> {
     }
 
     /// The extra fields for an extended lease. Replies to Renew and Rebind carry no key, so they keep the Reconfigure
-    /// flag; other messages overwrite it. The name is kept. `None` if the stored fields are still right.
+    /// flag; others clear it unless they carry one. The name is kept. `None` if the stored fields are still right.
     pub(super) fn extra_for_extension(
         &self,
         leases: &Leases,
@@ -149,11 +149,7 @@ impl<'a, 'm> Context<'a, 'm> {
         let known = known.as_deref();
         let had_key = self.link.reconfigure && known.is_some_and(|extra| extra.reconfigure());
         let is_renewal = matches!(self.message.kind, MessageKind::Renew | MessageKind::Rebind);
-        let has_key = if is_renewal {
-            had_key
-        } else {
-            self.reconfigure.includes_key()
-        };
+        let has_key = had_key && (is_renewal || self.reconfigure.includes_key());
         let with_name = |extra: LeaseExtra| match known.and_then(StoredExtra::name) {
             Some(name) => LeaseExtra::with_name(Some(&extra), &name),
             None => extra,
@@ -208,7 +204,10 @@ impl<'a, 'm> Context<'a, 'm> {
             &self.extra
         };
         let extra = || {
-            let is_needed = has_key || self.relay.is_some() || self.is_router();
+            let is_needed = has_key
+                || self.reconfigure.includes_key()
+                || self.relay.is_some()
+                || self.is_router();
             let extra = is_needed.then(|| relay_data::extra_of(self.relay, self.source(), has_key));
             LeaseExtra::with_server_interface(extra, self.server_interface())
         };

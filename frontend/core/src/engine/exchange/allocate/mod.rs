@@ -22,6 +22,7 @@ mod renew;
 mod request;
 mod solicit;
 
+use crate::codec::wire::msg;
 use crate::codec::{Discard, MessageKind};
 use crate::engine::leases::{Leases, ReplyEffects};
 use context::Context;
@@ -68,7 +69,25 @@ pub(super) fn plan_response(
     {
         return Outcome::Wait(Wait::Replay);
     }
+
+    if let Outcome::Reply(plan) = &outcome {
+        record_key(cx, leases, plan);
+    }
     outcome
+}
+
+/// SV-401: marks the leases of a Reply that carries the Reconfigure key. A lease can be recorded while its message still
+/// waits for another, and its client has no key until then.
+fn record_key(cx: &Context<'_, '_>, leases: &mut Leases, plan: &Plan) {
+    if plan.message_type != msg::REPLY || !cx.reconfigure.includes_key() {
+        return;
+    }
+
+    for entry in plan.ias.iter().flat_map(|answer| &answer.entries) {
+        if entry.extended {
+            leases.record_key(entry.prefix);
+        }
+    }
 }
 
 /// The distinct pools, in no particular order, whose options apply to the client (OP-05).

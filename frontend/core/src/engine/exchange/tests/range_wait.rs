@@ -4,9 +4,10 @@ use super::fixture::{ADDRESSES, PREFIXES, Sink, network, pool, prefix};
 use super::message::Response;
 use super::{Fixture, Msg};
 use crate::codec::Discard;
-use crate::codec::wire::{msg, status};
+use crate::codec::wire::{msg, opt, status};
 use crate::engine::JournalFiles;
 use leasehold_model::session::{FromStore, HostProof, RangeRecord, StoreEvent, ToStore};
+use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 
@@ -445,4 +446,37 @@ fn client_is_not_refused_while_the_store_has_yet_to_answer() {
     assert!(fx.send(solicit(7000)).is_none());
     let offer = grant(&mut fx, PREFIXES, 0).pop().expect("an Advertise");
     assert_eq!((offer.na().leases.len(), offer.pd().leases.len()), (1, 1));
+}
+
+#[test]
+fn sv_401_a_lease_has_no_key_while_its_request_waits_for_another_lease() {
+    let mut wire = network();
+    wire.links[0].reconfigure = true;
+    let mut fx = Fixture::loading("fe-a", wire);
+    fx.load_done();
+    fx.grant(ADDRESSES, 0);
+    let secret = ReconfigureSecret::new([1; 32]);
+    fx.event(StoreEvent::ReconfigureSecret(secret));
+
+    let request = Msg::request().na(1, &[]).na(2, &[]).pd(1, &[]);
+    assert!(fx.send(request.opt(opt::RECONF_ACCEPT, &[])).is_none());
+    assert_eq!(reported_keys(&mut fx), [false; 2]);
+
+    let replies = grant(&mut fx, PREFIXES, 0);
+    assert!(replies[0].option(opt::AUTH).is_some());
+    assert_eq!(reported_keys(&mut fx), [true; 3]);
+}
+
+/// Whether each lease that was reported since the last call has a Reconfigure key.
+fn reported_keys(fx: &mut Fixture) -> Vec<bool> {
+    fx.drain();
+    let mut keys = Vec::new();
+    for message in fx.to_store.drain(..) {
+        if let ToStore::Batch(batch) = message {
+            for update in &batch.updates {
+                keys.push(update.extra.as_ref().unwrap().reconfigure());
+            }
+        }
+    }
+    keys
 }

@@ -439,6 +439,19 @@ impl Leases {
         })
     }
 
+    /// Records that the client of a lease that was just promised gets its Reconfigure key.
+    pub(crate) fn record_key(&mut self, prefix: Prefix) {
+        if let Some(promise) = self.fixed.unreported_promise(prefix) {
+            promise.extra = promise.extra.as_ref().map(LeaseExtra::with_key);
+        } else if let Some(at) = self.table.records().find(prefix)
+            && let Some(extra) = self.table.records().get(at).and_then(Record::extra)
+            && !extra.reconfigure()
+        {
+            let extra = extra.unpack().with_key();
+            self.table.replace_extra(at, &extra);
+        }
+    }
+
     /// Changes the name of a lease that was just promised, or for which [`Leases::may_rename`] holds.
     pub(crate) fn rename(&mut self, prefix: Prefix, name: &NameState) {
         if let Some(promise) = self.fixed.unreported_promise(prefix) {
