@@ -174,7 +174,11 @@ fn format_budget(budget: &BudgetView) -> String {
             pool.new_leases.to_string(),
             pool.slots_owned.to_string(),
             recent_demand(pool),
-            duration_text(pool.lasts_ms),
+            if pool.needs_lookup {
+                "needs lookup".to_owned()
+            } else {
+                duration_text(pool.lasts_ms)
+            },
             duration_text(pool.autonomy_left_ms),
             duration_text(pool.autonomy_ms),
             known.map_or_else(|| "-".to_owned(), |known| known.active.to_string()),
@@ -227,6 +231,7 @@ mod tests {
             slots_owned: 64,
             slots_free: 17,
             new_leases: 17,
+            needs_lookup: false,
             new_leases_of_late: 5,
             of_late_ms: 600_000,
             lasts_ms: Some(2_040_000),

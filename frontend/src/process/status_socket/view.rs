@@ -82,6 +82,9 @@ pub struct PoolView {
     pub slots_free: u64,
     /// New leases that can be assigned without the store.
     pub new_leases: u64,
+    /// Whether those go only to clients with a reservation or a stored answer, because others need a lookup.
+    #[serde(default)]
+    pub needs_lookup: bool,
     /// New leases assigned in the last `of_late_ms`.
     pub new_leases_of_late: u64,
     /// The window for `new_leases_of_late`: at most ten minutes.
@@ -169,7 +172,12 @@ impl PoolView {
             new_leases: pool.new_leases,
             new_leases_of_late: pool.rate.leases,
             of_late_ms: saturating_ms(pool.rate.period),
-            lasts_ms: finite_ms(pool.time_left()),
+            needs_lookup: pool.needs_lookup,
+            lasts_ms: if pool.needs_lookup {
+                Some(0)
+            } else {
+                finite_ms(pool.time_left())
+            },
             autonomy_ms: finite_ms(pool.autonomy),
             autonomy_left_ms: finite_ms(pool.autonomy_left),
             mclt_secs: pool.mclt.finite_secs(),

@@ -65,6 +65,8 @@ pub struct PoolBudget {
     pub slots_free: u64,
     /// How many leases can be assigned without the store: `slots_free`, or zero if assignment is not allowed.
     pub new_leases: u64,
+    /// The link has a lookup and no fallback, so without the store only clients with a reservation or answer are served.
+    pub needs_lookup: bool,
     /// The recent rate of new leases.
     pub rate: LeaseRate,
     /// How long a session may assign and extend leases without the store (R4). `Duration::MAX` if unlimited.
@@ -111,6 +113,9 @@ impl PoolBudget {
             slots_owned: status.slots_owned,
             slots_free: status.slots_free,
             new_leases: if may_assign { status.slots_free } else { 0 },
+            needs_lookup: link
+                .and_then(|link| link.lookup.as_ref())
+                .is_some_and(|lookup| lookup.fallback.is_empty()),
             rate: leases.lease_rate(now, pool.id),
             autonomy: pool.autonomy,
             autonomy_left: status.autonomy_left,

@@ -4,6 +4,7 @@ use super::{PoolBudget, StoreReachability, SurvivalBudget};
 use crate::engine::leases::CrowdedLink;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::IaKind;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Maximum pools listed by [`SurvivalBudget::pool_summary`].
@@ -68,7 +69,12 @@ impl SurvivalBudget {
             });
             return parts.join(" ");
         }
-        parts.push(self.describe_new_clients());
+        if self.pools.iter().all(|pool| pool.new_leases == 0) {
+            parts.push(self.why_no_new_clients());
+        } else {
+            parts.extend(self.describe_new_clients());
+            parts.extend(self.describe_lookups());
+        }
         parts.extend(self.describe_existing_leases());
         match self.unreported_leases {
             0 => {}
@@ -86,20 +92,33 @@ impl SurvivalBudget {
         parts.join(" ")
     }
 
-    fn describe_new_clients(&self) -> String {
+    fn describe_lookups(&self) -> Option<String> {
+        let pools = self.pools.iter().filter(|pool| pool.needs_lookup);
+        let links = BTreeSet::from_iter(pools.map(|pool| pool.link.as_str()));
+        let listed = Vec::from_iter(links.iter().copied().take(LINKS_LISTED_MAX)).join(", ");
+        let links = match links.len() {
+            0 => return None,
+            1 => format!("link {listed}"),
+            2..=LINKS_LISTED_MAX => format!("links {listed}"),
+            count => format!("links {listed} and {} more", count - LINKS_LISTED_MAX),
+        };
+        Some(format!(
+            "New clients cannot be served on {links} without the store: they need a lookup, and no \
+             `lookup_fallback` is set."
+        ))
+    }
+
+    fn describe_new_clients(&self) -> Option<String> {
         let serving: Vec<&PoolBudget> = self
             .pools
             .iter()
-            .filter(|pool| pool.new_leases > 0)
+            .filter(|pool| pool.new_leases > 0 && !pool.needs_lookup)
             .collect();
         // The shortest autonomy, and the pool that runs out first (the lowest ID on a tie).
-        let shortest = serving.iter().map(|pool| pool.autonomy_left).min();
+        let shortest = serving.iter().map(|pool| pool.autonomy_left).min()?;
         let lowest = serving
             .iter()
-            .min_by_key(|pool| (pool.time_left(), pool.new_leases));
-        let (Some(shortest), Some(lowest)) = (shortest, lowest) else {
-            return self.why_no_new_clients();
-        };
+            .min_by_key(|pool| (pool.time_left(), pool.new_leases))?;
         let (k, n) = (serving.len(), self.pools.len());
         let noun = if n == 1 { "pool" } else { "pools" };
         let verb = if self.unreachable_for().is_some() {
@@ -125,11 +144,11 @@ impl SurvivalBudget {
             ),
             None => String::new(),
         };
-        format!(
+        Some(format!(
             "New clients {verb} served{without} from {k} of {n} {noun} for {at_least}{duration}; pool {} has \
              the lowest reserve, {} free{estimate}.",
             lowest.name, lowest.new_leases
-        )
+        ))
     }
 
     /// Whether this frontend has pools but no range in any of them.

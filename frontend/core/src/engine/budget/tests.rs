@@ -19,6 +19,7 @@ fn pool(id: u32, name: &str, free: u64, autonomy_left: Duration) -> PoolBudget {
         slots_owned: 100,
         slots_free: free,
         new_leases: if autonomy_left.is_zero() { 0 } else { free },
+        needs_lookup: false,
         rate: LeaseRate::default(),
         autonomy: HOUR * 24,
         autonomy_left,
@@ -350,4 +351,21 @@ fn tracker_records_outage_start_and_prior_reachability() {
             was_reached: true
         }
     );
+}
+
+#[test]
+fn pools_behind_a_lookup_do_not_count_as_serving_new_clients() {
+    let access = PoolBudget {
+        link: "access".to_owned(),
+        needs_lookup: true,
+        ..pool(2, "homes", 30, HOUR)
+    };
+    let summary = budget(1000, Some(280), vec![pool(1, "lan", 90, HOUR), access]).summary();
+    for part in [
+        "from 1 of 2 pools",
+        "pool lan has",
+        "cannot be served on link access",
+    ] {
+        assert!(summary.contains(part), "{summary}");
+    }
 }
