@@ -46,10 +46,14 @@ pub(crate) enum NetworkAction {
         /// Print the files as they were applied, with their comments.
         #[arg(long)]
         source: bool,
+        /// With --source, save the files in this new or empty directory, so that `include` still works.
+        #[arg(long, requires = "source")]
+        dir: Option<PathBuf>,
     },
     /// List the versions that operators have applied.
     ///
     /// The store keeps the last 100 versions, up to a total of 16 MiB.
+    #[command(visible_alias = "list")]
     History,
     /// Compare two network configurations.
     ///
@@ -149,10 +153,12 @@ pub(super) async fn run(
         NetworkAction::Show {
             version,
             source: true,
-        } => source::show(global, access, version.unwrap_or(0)).await,
+            dir,
+        } => source::show(global, access, version.unwrap_or(0), dir.as_deref()).await,
         NetworkAction::Show {
             version,
             source: false,
+            ..
         } => {
             let stored = fetch_version(access, version.unwrap_or(0), stale).await?;
             let network = require_valid(Network::from_wire(&stored))?;
