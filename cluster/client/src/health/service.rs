@@ -1,6 +1,7 @@
 //! Rules for client service: frontend states, pool capacity and closed ranges.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
@@ -69,6 +70,35 @@ fn available(pool: &v1::PoolInfo) -> u128 {
     count(&pool.slots).saturating_sub(in_use(pool))
 }
 
+/// The totals of pools that stand in for each other.
+#[derive(Clone, Copy, Default)]
+struct Capacity {
+    size: u128,
+    available: u128,
+    /// What is available in pools that are not short of space after a frontend failure.
+    usable: u128,
+}
+
+impl Capacity {
+    fn with(self, pool: &v1::PoolInfo) -> Self {
+        let is_short = is_starved(pool) || (count(&pool.closed) > 0 && is_blocked(pool));
+        let usable = if is_short { 0 } else { available(pool) };
+        Self {
+            size: self.size.saturating_add(count(&pool.slots)),
+            available: self.available.saturating_add(available(pool)),
+            usable: self.usable.saturating_add(usable),
+        }
+    }
+
+    fn is_low(self, left: u128) -> bool {
+        left.saturating_mul(10) < self.size
+    }
+
+    fn has_room(self) -> bool {
+        !self.is_low(self.usable)
+    }
+}
+
 /// Lists the worst pools first.
 pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
     let mut pools = Vec::from_iter(
@@ -78,8 +108,25 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
             .filter(|pool| !pool.retired && !pool.renew_only),
     );
     pools.sort_by_key(|pool| percent(available(pool), pool));
+
+    // Older stores report no groups.
+    let mut groups = BTreeMap::<&str, Capacity>::new();
+    for pool in pools.iter().filter(|pool| !pool.group.is_empty()) {
+        let total = groups.entry(&pool.group).or_default();
+        *total = total.with(pool);
+    }
+    let group_of = |pool: &v1::PoolInfo| match groups.get(pool.group.as_str()) {
+        Some(total) => *total,
+        None => Capacity::default().with(pool),
+    };
+
     for pool in pools.iter().filter(|pool| is_low(available(pool), pool)) {
-        let (code, state) = match available(pool) {
+        let group = group_of(pool);
+        if !group.is_low(group.available) {
+            continue;
+        }
+
+        let (code, state) = match group.available {
             0 => (Code::PoolFull, "full"),
             _ => (Code::PoolNearlyFull, "over 90% full"),
         };
@@ -95,8 +142,9 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
     }
 
     // Each pool is reported once.
-    let (starved, mut pools): (Vec<_>, Vec<_>) =
-        pools.into_iter().partition(|pool| is_starved(pool));
+    let (starved, mut pools): (Vec<_>, Vec<_>) = pools
+        .into_iter()
+        .partition(|pool| is_starved(pool) && !group_of(pool).has_room());
     for pool in starved {
         withheld_space(pool, cluster.status.cluster_time_ms, problems);
     }
@@ -104,7 +152,12 @@ pub(super) fn pools(cluster: &Snapshot, problems: &mut Problems) {
     pools.retain(|pool| count(&pool.closed) > 0);
     pools.sort_by_key(|pool| Reverse(percent(count(&pool.closed), pool)));
     for pool in pools {
-        closed_ranges(pool, cluster.status.cluster_time_ms, problems);
+        closed_ranges(
+            pool,
+            group_of(pool),
+            cluster.status.cluster_time_ms,
+            problems,
+        );
     }
     // An operator can shorten the wait only for these sessions.
     for session in cluster
@@ -158,11 +211,11 @@ fn withheld_space(pool: &v1::PoolInfo, now_ms: u64, problems: &mut Problems) {
 }
 
 /// Closed ranges are the normal result of a crash. They need action only if they never reopen, or leave too little.
-fn closed_ranges(pool: &v1::PoolInfo, now_ms: u64, problems: &mut Problems) {
+fn closed_ranges(pool: &v1::PoolInfo, group: Capacity, now_ms: u64, problems: &mut Problems) {
     let wait = format_millis(pool.closed_last_ms.saturating_sub(now_ms));
     let (code, until) = match pool.closed_last_ms {
         u64::MAX => (Code::RangesStuck, "until an operator reopens it".to_owned()),
-        _ if is_blocked(pool) => (
+        _ if is_blocked(pool) && !group.has_room() => (
             Code::RangesBlocking,
             format!("for up to {wait}, leaving little for new clients"),
         ),

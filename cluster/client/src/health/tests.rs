@@ -109,6 +109,23 @@ fn a_crash_with_hundreds_of_pools_is_one_note() {
 }
 
 #[test]
+fn pools_of_one_group_stand_in_for_each_other() {
+    for (first, second, group, codes) in [
+        (pool(100, 0), pool(80, 0), "lan", &[][..]),
+        (pool(100, 0), pool(81, 0), "lan", &[Code::PoolNearlyFull]),
+        (pool(100, 0), pool(100, 0), "lan", &[Code::PoolFull]),
+        (pool(100, 0), pool(0, 0), "other", &[Code::PoolFull]),
+        (pool(0, 95), pool(0, 0), "lan", &[Code::RangesClosed]),
+        (pool(0, 95), pool(100, 0), "lan", &[Code::RangesBlocking]),
+    ] {
+        let mut pools = vec![first, second];
+        pools[0].group = "lan".into();
+        pools[1].group = group.into();
+        expect(&Snapshot { pools, ..healthy() }, codes, "");
+    }
+}
+
+#[test]
 fn pools_need_action_when_less_than_a_tenth_is_left() {
     let with = |pool| {
         let mut cluster = Snapshot {

@@ -12,8 +12,8 @@ pub const NEARLY_FULL_PERCENT: u8 = 95;
 /// How long a pool must stay below [`RECOVERY_PERCENT`] to recover. Stops client churn from flooding the journal.
 const RECOVERY_DELAY: Duration = Duration::from_secs(60);
 const RECOVERY_PERCENT: u8 = 90;
-/// Counting blocks the state machine, so a pass stops after the pool in which it reaches this many slots.
-const SLOTS_PER_PASS: usize = 8192;
+/// Counting blocks the state machine, so a pass reads only about this many reservations and registrations.
+const RECORDS_PER_PASS: usize = 8192;
 const POOLS_PER_PASS: usize = 1024;
 
 /// Tracks pools reported as full or nearly full.
@@ -25,25 +25,40 @@ pub struct FullPools {
     set_aside: BTreeMap<PoolId, u128>,
     /// Where the next pass starts.
     cursor: PoolId,
+    /// If the last pass stopped within that pool: the next slot, and the count so far.
+    unfinished: Option<(u64, u128)>,
 }
 
 impl FullPools {
     /// Counts the slots set aside, resuming where the previous pass stopped. Returns whether it reached the last pool.
     pub fn count(&mut self, machine: &Machine) -> bool {
-        let mut found = 0;
+        let mut cost = 0;
+        let unfinished = self.unfinished.take();
         for (visited, pool) in machine.pool_fills(self.cursor).enumerate() {
-            if found >= SLOTS_PER_PASS || visited >= POOLS_PER_PASS {
+            if cost >= RECORDS_PER_PASS || visited >= POOLS_PER_PASS {
                 self.cursor = pool.id;
                 return false;
             }
-            let slots = machine.slots_set_aside(pool.id).len();
+
+            let (from, earlier) = unfinished
+                .filter(|_| pool.id == self.cursor)
+                .unwrap_or_default();
+            let part = machine.count_set_aside(pool.id, from, RECORDS_PER_PASS);
+            let slots = earlier + part.slots;
+            if let Some(next) = part.next {
+                self.cursor = pool.id;
+                self.unfinished = Some((next, slots));
+                return false;
+            }
+
             if slots > 0 {
-                self.set_aside.insert(pool.id, slots as u128);
+                self.set_aside.insert(pool.id, slots);
             } else {
                 self.set_aside.remove(&pool.id);
             }
-            found += slots;
+            cost += part.cost;
         }
+
         self.cursor = PoolId(0);
         self.set_aside.retain(|id, _| machine.pool(*id).is_some());
         true

@@ -22,7 +22,10 @@ pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
             .pool_views()
             .map(|view| info(&replica, &view, false))
             .collect();
-        (pools, replica.time().as_millis())
+        (
+            with_groups(&replica.machine, pools),
+            replica.time().as_millis(),
+        )
     };
     for page in pools.chunks_mut(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
@@ -84,7 +87,17 @@ pub(crate) fn for_metrics(replica: &Replica) -> Vec<v1::PoolInfo> {
             ..info(replica, &view, is_tight)
         }
     });
-    pools.collect()
+    with_groups(&replica.machine, pools.collect())
+}
+
+fn with_groups(machine: &Machine, mut pools: Vec<v1::PoolInfo>) -> Vec<v1::PoolInfo> {
+    let groups = machine.pool_groups();
+    for pool in &mut pools {
+        if let Some(group) = groups.get(&PoolId(pool.id)) {
+            (*group).clone_into(&mut pool.group);
+        }
+    }
+    pools
 }
 
 fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
@@ -133,6 +146,7 @@ fn info(replica: &Replica, view: &PoolView, with_shares: bool) -> v1::PoolInfo {
             .map(state_count)
             .collect(),
         set_aside: 0,
+        group: String::new(),
         withheld: Vec::new(),
         shares: shares.into_iter().map(share).collect(),
     }

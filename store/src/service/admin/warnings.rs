@@ -269,12 +269,16 @@ fn unserved_links(replica: &Replica) -> Vec<String> {
     warnings
 }
 
-/// Pools that are full or nearly full.
+/// Pools that are full or nearly full, unless others stand in for them.
 fn full_pools(replica: &Replica) -> Vec<Warning> {
-    let full = replica
-        .full_pools
-        .fills(&replica.machine)
-        .filter(|pool| pool.reaches(NEARLY_FULL_PERCENT));
+    let groups = replica.machine.pool_groups();
+    let fills = || replica.full_pools.fills(&replica.machine);
+    let with_room: BTreeSet<_> = fills()
+        .filter(|pool| !pool.reaches(NEARLY_FULL_PERCENT))
+        .map(|pool| groups.get(&pool.id))
+        .collect();
+
+    let full = fills().filter(|pool| !with_room.contains(&groups.get(&pool.id)));
     let mut full: Vec<Warning> = full
         .map(|PoolFill { name, used, slots, .. }| {
             let text = format!(

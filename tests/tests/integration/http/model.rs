@@ -334,8 +334,9 @@ fn edits_keep_the_file(api: &Client) {
 
 fn samples_and_the_audit_record_survive_a_change_of_leader(site: &mut Site, api: &Client) {
     let samples = || api.get("/v1/samples?link=lan").expect(200)["items"].take();
+    // One lease, and the reservation of the host `other`.
     let is_complete = |sample: &&Value| {
-        sample["pools"][0]["in_use"] == 1 && sample["traffic"][0]["frontend"] == "fe-a"
+        sample["pools"][0]["in_use"] == 2 && sample["traffic"][0]["frontend"] == "fe-a"
     };
     let complete = || {
         Ok(samples()

@@ -17,6 +17,7 @@ mod network;
 pub(crate) mod pool_view;
 pub(crate) mod queries;
 mod rows;
+mod set_aside;
 mod stray_names;
 #[cfg(test)]
 mod tests;

@@ -15,11 +15,11 @@ use crate::machine::tables::{PoolState, RangeUse};
 use leasehold_model::network::auto::configured_name;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{FrontendId, PoolId, Prefix, RangeId, RelationshipId};
-use std::collections::{BTreeMap, BTreeSet};
+use leasehold_proto::types::{FrontendId, PoolId, RangeId, RelationshipId};
+use std::collections::BTreeMap;
 
 /// Shares are not computed for pools with more slots than this.
-const SCAN_SLOTS_MAX: u64 = 65_536;
+pub(super) const SCAN_SLOTS_MAX: u64 = 65_536;
 
 /// When a pool's closed ranges reopen, unless their owners are proven terminated or declared down first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,61 +152,34 @@ impl Machine {
             })
     }
 
-    /// Unleased slots that cannot be assigned because they are reserved, registered or a link's anycast address.
-    /// Requires a full scan, so it returns nothing for large pools.
+    /// Groups the pools that stand in for each other, because they serve the same requests. Maps each pool that accepts
+    /// new clients to the name of the first in its group.
     #[must_use]
-    pub(crate) fn slots_set_aside(&self, id: PoolId) -> BTreeSet<u64> {
-        let Some(state) = self
-            .pools
-            .get(&id)
-            .filter(|state| state.offered_last_slot < SCAN_SLOTS_MAX)
-        else {
-            return BTreeSet::new();
-        };
-        let geometry = &state.pool.geometry;
-        let (head, last) = (
-            geometry.prefix_at(0),
-            geometry.prefix_at(state.offered_last_slot).last_bits(),
-        );
-        let reserved = self
-            .reservations
-            .above(Some(head))
-            .take_while(|reservation| reservation.prefix.bits() <= last);
-        let reserved = self
-            .reservations
-            .at(head)
-            .chain(reserved)
-            .map(|reservation| reservation.prefix);
-        let registered = self
-            .registrations
-            .range(head.bits()..=last)
-            .map(|(address, _)| Prefix::address(*address));
-        let link = self
-            .cluster
-            .network
-            .as_ref()
-            .and_then(|network| network.link(state.pool.link));
-        let on_link: &[Prefix] = match link {
-            Some(link) if head.is_address() => &link.prefixes,
-            _ => &[],
-        };
-        let anycast = on_link
-            .iter()
-            .filter(|prefix| prefix.len_bits() < 127)
-            .map(|prefix| Prefix::address(prefix.bits()));
-        let spans = reserved.chain(registered).chain(anycast);
-        let spans = spans.filter_map(|prefix| {
-            geometry.slots_between(prefix.bits(), prefix.last_bits().min(last))
-        });
-        let has_no_lease = |slot: &u64| {
-            self.leases
-                .packed(geometry.prefix_at(*slot))
-                .is_none_or(|lease| lease.state == LeaseState::Free)
-        };
-        spans
-            .flat_map(|(first, last)| first..=last)
-            .filter(has_no_lease)
-            .collect()
+    pub fn pool_groups(&self) -> BTreeMap<PoolId, &str> {
+        let mut firsts = BTreeMap::new();
+        let mut groups = BTreeMap::new();
+        let pools = self
+            .network()
+            .into_iter()
+            .flat_map(|network| &network.pools);
+        for pool in pools.filter(|pool| !pool.renew_only) {
+            let name = configured_name(&pool.name);
+            let shard = &pool.name[name.len()..];
+            let requests = (
+                pool.link,
+                shard,
+                pool.geometry.length_bits(),
+                &pool.classes,
+                pool.exclude.is_some(),
+                // A client whose lookup names a pool can use no other.
+                self.hosts.has_answers_for(name).then_some(name),
+            );
+            groups.insert(
+                pool.id,
+                *firsts.entry(requests).or_insert(pool.name.as_str()),
+            );
+        }
+        groups
     }
 
     /// The names of all pool generations.

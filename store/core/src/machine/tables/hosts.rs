@@ -52,6 +52,8 @@ pub(crate) struct HostTable {
     /// The row numbers of answers, each after the name with which its client logs in to RADIUS.
     logins: BTreeSet<(Box<[u8]>, u64)>,
     answers_by_link: BTreeMap<Box<str>, usize>,
+    /// How many answers restrict their client to each pool.
+    answers_by_pool: BTreeMap<String, usize>,
 }
 
 impl HostTable {
@@ -137,6 +139,10 @@ impl HostTable {
         self.answers_by_link.get(link).copied().unwrap_or(0)
     }
 
+    pub(crate) fn has_answers_for(&self, pool: &str) -> bool {
+        self.answers_by_pool.contains_key(pool)
+    }
+
     pub(crate) fn with_suffixes(&self) -> impl Iterator<Item = &Arc<Host>> {
         self.with_suffixes
             .iter()
@@ -169,6 +175,12 @@ impl HostTable {
             match self.answers_by_link.get_mut(host.key.link()) {
                 Some(count) if *count > 1 => *count -= 1,
                 _ => drop(self.answers_by_link.remove(host.key.link())),
+            }
+            for pool in &answer.pools {
+                match self.answers_by_pool.get_mut(pool) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    _ => drop(self.answers_by_pool.remove(pool)),
+                }
             }
         }
         self.by_key.remove(&host.key);
@@ -230,6 +242,9 @@ impl HostTable {
                 .answers_by_link
                 .entry(host.key.link().into())
                 .or_default() += 1;
+            for pool in &answer.pools {
+                *self.answers_by_pool.entry(pool.clone()).or_default() += 1;
+            }
             if !answer.alias.is_empty() {
                 self.aliases
                     .insert((answer.alias[..].into(), Some(host.key.clone())));

@@ -463,3 +463,31 @@ fn registered_addresses_fill_their_pool() {
     pools.count(&fx.machine);
     assert_eq!(pools.fills(&fx.machine).next().unwrap().used, 3);
 }
+
+#[test]
+fn a_large_pool_is_counted_in_several_passes() {
+    let mut network = network();
+    network.links[0].register_addresses = true;
+    network.pools[0].first = bits("2001:db8:1::").to_be_bytes().to_vec();
+    network.pools[0].last = bits("2001:db8:1:0:ffff::").to_be_bytes().to_vec();
+    network.pools[0].range_bits = None;
+    network.hosts = Vec::from_iter((1..=9000_u16).map(|number| v1::Host {
+        name: format!("host-{number}"),
+        duid: [[0, 3], [0, 1], number.to_be_bytes()].concat(),
+        fixed: vec![address(2 * number).into()],
+        ..Default::default()
+    }));
+    let mut fx = Fixture::new();
+    fx.configure(&network);
+    let a = fx.open("a");
+    for last in [3, 4, 0xffff] {
+        report(&mut fx, a, last, 1, 200);
+    }
+
+    let mut pools = crate::manager::FullPools::default();
+    for _ in 0..2 {
+        assert!(!pools.count(&fx.machine));
+        assert!(pools.count(&fx.machine));
+        assert_eq!(pools.fills(&fx.machine).next().unwrap().used, 9002);
+    }
+}
