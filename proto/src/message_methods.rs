@@ -3,14 +3,35 @@
 use crate::lease::RelayData;
 use crate::v1;
 
+impl v1::HostInfo {
+    /// The values of [`Self::source`].
+    pub const SOURCES: [&str; 3] = ["file", "store", "lookup"];
+
+    /// Where the host is defined: `file`, `store`, or `lookup` for an outside system's answer.
+    #[must_use]
+    pub fn source(&self) -> &'static str {
+        match &self.host {
+            _ if self.in_file => "file",
+            Some(host) if host.answer.is_some() => "lookup",
+            _ => "store",
+        }
+    }
+}
+
 impl v1::ListHostsRequest {
-    /// Whether a host matches `link` and `mac`. Callers check this too, because older stores ignore those filters.
+    #[must_use]
+    pub fn selects_source(&self, source: &str) -> bool {
+        self.sources.is_empty() || self.sources.iter().any(|wanted| wanted == source)
+    }
+
+    /// Whether a host matches `link`, `mac` and `sources`. Callers check this too, because older stores ignore those filters.
     #[must_use]
     pub fn selects(&self, info: &v1::HostInfo) -> bool {
         let Some(host) = &info.host else { return false };
         let mut addresses = std::iter::once(&host.link_layer).chain(&host.other_link_layers);
         // The first two bytes are the hardware type.
         (self.link.is_empty() || self.link.eq_ignore_ascii_case(&host.link))
+            && self.selects_source(info.source())
             && (self.mac.is_empty() || addresses.any(|typed| typed.get(2..) == Some(&self.mac)))
     }
 }

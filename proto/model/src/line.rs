@@ -255,6 +255,43 @@ pub fn port_of(relay_chain: &[u8]) -> Vec<u8> {
     port
 }
 
+/// The same identifiers for display, those nearest to the client first.
+#[must_use]
+pub fn port_labels(relay_chain: &[u8]) -> Vec<String> {
+    let mut labels = Vec::new();
+    for level in levels_of(relay_chain).iter().rev() {
+        for (_, code, _) in IDENTIFIERS {
+            labels.extend(identifier(level, code).map(label_of));
+        }
+    }
+    labels
+}
+
+/// A line's value as text, as `ENTERPRISE:TEXT` if it looks like a Remote-Id, or else in hex.
+#[must_use]
+pub fn label_of(value: &[u8]) -> String {
+    let is_text =
+        |bytes: &[u8]| !bytes.is_empty() && bytes.iter().all(|byte| (b' '..=b'~').contains(byte));
+    if is_text(value) {
+        return String::from_utf8_lossy(value).into_owned();
+    }
+
+    if let Some((enterprise @ [0, ..], id)) = value.split_first_chunk::<ENTERPRISE_LEN>()
+        && is_text(id)
+    {
+        return format!(
+            "{}:{}",
+            u32::from_be_bytes(*enterprise),
+            String::from_utf8_lossy(id)
+        );
+    }
+    format!("0x{}", hex_pairs(value).concat())
+}
+
+pub(crate) fn hex_pairs(bytes: &[u8]) -> Vec<String> {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 /// The levels of a stored relay chain, from the server towards the client.
 #[must_use]
 pub fn levels_of(mut chain: &[u8]) -> SmallVec<[RelayFacts<'_>; 2]> {
@@ -346,6 +383,15 @@ mod tests {
             );
             assert_eq!(BTreeSet::from(lines).len(), 5);
         }
+    }
+
+    #[test]
+    fn labels_are_printable() {
+        let levels: [Level<'_>; 2] = [
+            (1, &[(18, b"\x1b[m")]),
+            (0, &[(18, b"p1"), (37, b"\0\0\0\x09olt")]),
+        ];
+        assert_eq!(port_labels(&chain(&levels)), ["p1", "9:olt", "0x1b5b6d"]);
     }
 
     #[test]

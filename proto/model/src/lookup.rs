@@ -7,7 +7,9 @@ use std::net::Ipv6Addr;
 
 use crate::expression::{Evaluator, Facts, ValueExpression};
 use crate::host::{Host, HostKey, KeyField, KeyFields};
-use crate::line::{Line, PSEUDO_DUID_TYPE, has_pseudo_duid, levels_of, port_of};
+use crate::line::{
+    Line, PSEUDO_DUID_TYPE, has_pseudo_duid, hex_pairs, levels_of, port_labels, port_of,
+};
 use crate::network::Link;
 use leasehold_proto::lease::RelayData;
 use leasehold_proto::types::Duid;
@@ -35,6 +37,17 @@ pub fn is_hashed_form(in_pseudo_duid: &[u8], value: &[u8]) -> bool {
     in_pseudo_duid
         .strip_prefix(start)
         .is_some_and(|hash| hash.len() == HASH_LEN)
+}
+
+/// The value of the line to which an answer belongs, or the start of a long one. `None` if it belongs to a DUID.
+#[must_use]
+pub fn line_of_answer(host: &v1::Host) -> Option<&[u8]> {
+    let value = host.duid.strip_prefix(&PSEUDO_DUID_TYPE)?;
+    if host.answer.as_ref()?.alias.is_empty() && value.len() <= VALUE_LEN_MAX {
+        Some(value)
+    } else {
+        value.get(..value.len().checked_sub(HASH_LEN)?)
+    }
 }
 
 /// The keys of a client's answer.
@@ -133,6 +146,40 @@ impl AnswerKeys {
 #[must_use]
 pub fn stored_query(host: &Host) -> Option<v1::HostQuery> {
     v1::HostQuery::decode(&host.answer()?.query[..]).ok()
+}
+
+/// The client's MAC address or, if that is unknown, its DUID.
+#[must_use]
+pub fn device_label(query: &v1::HostQuery) -> String {
+    if query.mac.is_empty() {
+        hex_pairs(&query.duid).concat()
+    } else {
+        hex_pairs(&query.mac).join(":")
+    }
+}
+
+/// Names a client in a message, such as `client 02:00:00:00:00:ab (line eth0/1)`.
+#[must_use]
+pub fn describe_client(query: &v1::HostQuery) -> String {
+    /// Anyone who can pose as a relay chooses the identifiers.
+    const LINE_LEN_MAX: usize = 64;
+
+    let device = device_label(query);
+    let line = port_labels(query.relay.as_ref().map_or(&[], |relay| &relay.relay_chain)).join(", ");
+    if line.is_empty() {
+        format!("client {device}")
+    } else {
+        format!("client {device} (line {line:.LINE_LEN_MAX$})")
+    }
+}
+
+/// Names a host in a message. An answer's own name would tell the reader nothing.
+#[must_use]
+pub fn describe_host(host: &Host) -> String {
+    match stored_query(host) {
+        Some(query) => describe_client(&query),
+        None => format!("host {}", host.name),
+    }
 }
 
 /// Whether two queries are about one device, whatever its DUID. The same MAC address elsewhere may be a clone's.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold_model::lookup::describe_client;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome};
 use leasehold_store_core::lookups::{LookupResult, Resolution, Verdict};
@@ -167,7 +168,7 @@ impl Requester<'_> {
                 queue.info.invalid += 1;
                 queue.invalid = Some((
                     clock::now(),
-                    format!("client {duid} on link {link}: {reason}"),
+                    format!("{} on link {link}: {reason}", describe_client(query)),
                 ));
             }
         }

@@ -150,7 +150,7 @@ pub(super) fn row(object: &str) -> Result<(StringRecord, StringRecord), Omission
         fields.remove("state");
     }
     fields.retain(|key, value| {
-        !["resolved", "inventory", "resource"].contains(&key.as_str())
+        !["resolved", "inventory", "client", "resource"].contains(&key.as_str())
             && !value.is_null()
             && !value.as_array().is_some_and(Vec::is_empty)
     });

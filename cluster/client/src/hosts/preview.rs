@@ -92,7 +92,7 @@ impl Preview {
         }
         let (mut hosts, mut count) = (Vec::new(), 0);
         let copy = |info: v1::HostInfo| {
-            if crate::model::source_of(&info) != "store" {
+            if info.source() != "store" {
                 return true;
             }
             hosts.extend(info.host);

@@ -17,7 +17,6 @@ use super::mentions::{self, Mark};
 use super::plan::Plan;
 use super::row::Row;
 use crate::StoreAccess;
-use crate::model::source_of;
 
 /// How many of a source's hosts one import may remove without confirmation.
 fn removals_max(total: usize) -> usize {
@@ -136,7 +135,7 @@ impl<'a> Inventory<'a> {
             others: HashMap::new(),
         };
         let visit = |info: v1::HostInfo| {
-            match (source_of(&info), info.host) {
+            match (info.source(), info.host) {
                 ("store", Some(host)) if host.inventory == options.source => {
                     if let Ok(stored) = Host::try_from(&host) {
                         inventory.absent.insert(host.name, stored);

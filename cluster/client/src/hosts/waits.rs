@@ -6,6 +6,7 @@ use leasehold_common::output;
 use leasehold_proto::time::format_millis;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1;
+use leasehold_store_core::lookups::answer::is_answer_name;
 use leasehold_store_core::machine::HOSTS_PER_COMMAND;
 use serde::Serialize;
 
@@ -80,6 +81,10 @@ impl WaitView {
 
     pub fn line(&self) -> String {
         let (subject, verb) = match &self.host {
+            Some(host) if is_answer_name(host) => (
+                format!("{} from a lookup", self.reserved),
+                "will take effect",
+            ),
             Some(host) => (format!("{} for {host}", self.reserved), "will take effect"),
             None => (self.reserved.clone(), "will stop being reserved"),
         };

@@ -1,7 +1,12 @@
 //! A host reservation.
 
 use leasehold_config::{HostNotation, host_cell};
+use leasehold_model::line::label_of;
+use leasehold_model::lookup::{device_label, line_of_answer};
 use leasehold_proto::v1;
+use leasehold_store_formats::history::ClientView;
+use leasehold_store_formats::relay_path;
+use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -51,6 +56,8 @@ pub struct HostReservation {
     /// `store`, `file` if it can only be changed in the network file, or `lookup` for an outside system's answer. Has no
     /// effect in a request.
     pub source: Option<String>,
+    /// For an answer, the client that was looked up. Has no effect in a request.
+    pub client: Option<LookupClient>,
     /// The source whose synchronising imports manage the reservation.
     pub inventory: Option<String>,
     /// `waiting` until all of its addresses and prefixes can be assigned to it, then `in_effect`, or `in_use` if it has
@@ -66,13 +73,35 @@ pub enum HostState {
     InUse,
 }
 
-/// Where a host is defined: `file`, `store`, or `lookup` for an outside system's answer.
-#[must_use]
-pub fn source_of(info: &v1::HostInfo) -> &'static str {
-    match &info.host {
-        _ if info.in_file => "file",
-        Some(host) if host.answer.is_some() => "lookup",
-        _ => "store",
+/// The client for which an outside system gave an answer.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LookupClient {
+    /// For display: the line if the answer belongs to one, or else the MAC address or DUID.
+    pub label: String,
+    pub duid: String,
+    pub mac: Option<String>,
+    pub interface_id: Option<String>,
+    pub remote_id: Option<String>,
+    pub subscriber_id: Option<String>,
+}
+
+impl LookupClient {
+    fn of(host: &v1::Host) -> Option<Self> {
+        let query = v1::HostQuery::decode(&host.answer.as_ref()?.query[..]).ok()?;
+        let device = device_label(&query);
+        let view = ClientView::from(&v1::Holder {
+            duid: query.duid.clone(),
+            path: query.relay_data().and_then(relay_path::parse),
+            ..Default::default()
+        });
+        Some(Self {
+            label: line_of_answer(host).map_or_else(|| device.clone(), label_of),
+            duid: view.duid,
+            mac: (!query.mac.is_empty()).then_some(device),
+            interface_id: view.interface_id,
+            remote_id: view.remote_id,
+            subscriber_id: view.subscriber_id,
+        })
     }
 }
 
@@ -85,12 +114,13 @@ impl HostReservation {
             v1::HostState::InEffect => Some(HostState::InEffect),
             v1::HostState::InUse => Some(HostState::InUse),
         };
-        let source = Some(source_of(&info).to_owned());
+        let source = Some(info.source().to_owned());
         let wire = info.host.unwrap_or_default();
         let resolved = wire.resolved.iter().map(prefix_text).collect();
         let mut host = Self {
             state,
             source,
+            client: LookupClient::of(&wire),
             resolved,
             inventory: non_empty(&wire.inventory),
             iaid: wire.iaid,

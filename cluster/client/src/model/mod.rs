@@ -11,7 +11,7 @@ mod node;
 mod pool;
 
 pub use frontend::{Frontend, FrontendState};
-pub use host::{HostReservation, HostState, source_of};
+pub use host::{HostReservation, HostState, LookupClient};
 pub use link::{Link, LinkState};
 pub use node::Node;
-pub use pool::{Pool, count, in_use, merge_pools};
+pub use pool::{Pool, count, in_use, merge_pools, pool_named};

@@ -95,6 +95,16 @@ pub fn merge_pools(pools: &[v1::PoolInfo]) -> BTreeMap<&str, v1::PoolInfo> {
     merged
 }
 
+/// A pool of the network file. A part of one, or a pool that has been removed, is known only by its own name.
+#[must_use]
+pub fn pool_named(pools: &[v1::PoolInfo], name: &str) -> Option<v1::PoolInfo> {
+    let name = name.to_lowercase();
+    let exact = pools.iter().filter(|pool| pool.name == name);
+    merge_pools(pools)
+        .remove(name.as_str())
+        .or_else(|| exact.min_by_key(|pool| pool.retired).cloned())
+}
+
 fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     for (sum, part) in [
         (&mut sum.slots, &part.slots),
@@ -124,7 +134,7 @@ fn add(sum: &mut v1::PoolInfo, part: &v1::PoolInfo) {
     sum.restore_hold_until_ms = sum.restore_hold_until_ms.max(part.restore_hold_until_ms);
     sum.shrinking |= part.shrinking;
     sum.waits_after_restore |= part.waits_after_restore;
-    sum.set_aside += part.set_aside;
+    sum.set_aside = sum.set_aside.saturating_add(part.set_aside);
     sum.withheld.extend_from_slice(&part.withheld);
     for leases in &part.leases {
         match sum

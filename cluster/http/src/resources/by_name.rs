@@ -1,7 +1,7 @@
 //! Reads one pool, frontend or store node, in the form that its derived list has.
 
 use axum::Json;
-use leasehold_client::model::merge_pools;
+use leasehold_client::model::pool_named;
 use leasehold_proto::v1;
 
 use crate::call::{Call, Stale};
@@ -45,19 +45,7 @@ async fn pool(call: Call) -> Result<Json<serde_json::Value>, Problem> {
         .access
         .call(async |mut store| store.list_pools(request).await)
         .await?;
-    let name = call.path().to_lowercase();
-    // A part of a pool, or one that has been removed, is known only by its own name.
-    let single = || {
-        response
-            .pools
-            .iter()
-            .filter(|pool| pool.name == name)
-            .min_by_key(|pool| pool.retired)
-            .cloned()
-    };
-    let pool = merge_pools(&response.pools)
-        .remove(name.as_str())
-        .or_else(single);
+    let pool = pool_named(&response.pools, call.path());
     Ok(Json(
         Wire(pool.ok_or_else(|| missing(&call, "pool"))?).at(response.cluster_time_ms),
     ))

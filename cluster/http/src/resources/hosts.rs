@@ -138,7 +138,7 @@ fn to_wire(
     };
     for (key, value) in json!(given).as_object().into_iter().flatten() {
         match key.as_str() {
-            "resolved" | "source" | "state" => {}
+            "resolved" | "source" | "client" | "state" => {}
             "inventory" => host.inventory = given.inventory.clone().unwrap_or_default(),
             "macs" => set_value(notation, &mut host, "link_layer", value)?,
             _ => set_value(notation, &mut host, key, value)?,
@@ -169,10 +169,25 @@ struct ListQuery {
     link: Option<String>,
     /// Only reservations for this MAC address, in any common notation.
     mac: Option<String>,
+    /// Only reservations from these sources, separated by commas: `file`, `store`, or `lookup` for answers.
+    source: Option<String>,
     #[schemars(range(min = 1, max = call::LIMIT_MAX))]
     limit: Option<u32>,
     cursor: Option<String>,
     stale: bool,
+}
+
+fn parse_sources(list: &str) -> Result<Vec<String>, Problem> {
+    let mut sources = Vec::new();
+    for source in list.split_terminator(',') {
+        if !v1::HostInfo::SOURCES.contains(&source) {
+            return Err(Problem::invalid(
+                "source: expected `file`, `store` or `lookup`, or several with commas",
+            ));
+        }
+        sources.push(source.to_owned());
+    }
+    Ok(sources)
 }
 
 async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
@@ -180,6 +195,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         address,
         link,
         mac,
+        source,
         limit,
         cursor,
         stale,
@@ -211,6 +227,7 @@ async fn list(call: Call) -> Result<impl IntoResponse, Problem> {
         link,
         mac,
         names: Vec::new(),
+        sources: parse_sources(source.as_deref().unwrap_or_default())?,
     };
     let (limit, mut found, mut next_cursor) =
         (call::limit(limit)?, Vec::<v1::HostInfo>::new(), None);

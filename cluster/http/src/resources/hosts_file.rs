@@ -9,7 +9,7 @@ use futures::{TryStreamExt, stream};
 use leasehold_client::hosts::{
     self, Difference, HeldRemovals, ImportOptions, ImportReport, Refusal, SyncOptions, Warning,
 };
-use leasehold_client::model::{HostReservation, source_of};
+use leasehold_client::model::HostReservation;
 use leasehold_common::output::LISTED_MAX;
 use leasehold_config::parser::spreadsheet_text;
 use leasehold_proto::v1;
@@ -230,7 +230,7 @@ async fn export(call: Call) -> Result<impl IntoResponse, Problem> {
     let rows = pages.map_ok(move |page| {
         let stored = page
             .into_iter()
-            .filter(|info| source_of(info) == "store")
+            .filter(|info| info.source() == "store")
             .filter_map(|info| info.host);
         stored.map(|host| hosts::cells(&notation, host)).collect()
     });

@@ -27,11 +27,20 @@ const KEPT_AFTER_LEASE: Duration = Duration::from_secs(24 * 3600);
 
 /// A hash follows, so that answers are spread evenly over the order of names.
 pub const NAME_PREFIX: &str = "lookup-";
+const NAME_HASH_LEN: usize = 12;
+
+/// Whether a host's name has the form of an answer's.
+#[must_use]
+pub fn is_answer_name(name: &str) -> bool {
+    name.strip_prefix(NAME_PREFIX)
+        .and_then(|hash| HEXLOWER.decode(hash.as_bytes()).ok())
+        .is_some_and(|hash| hash.len() == NAME_HASH_LEN)
+}
 
 fn name_of(key: &HostKey) -> String {
     format!(
         "{NAME_PREFIX}{}",
-        HEXLOWER.encode(&Sha256::digest(key.as_bytes())[..12])
+        HEXLOWER.encode(&Sha256::digest(key.as_bytes())[..NAME_HASH_LEN])
     )
 }
 

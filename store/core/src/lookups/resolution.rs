@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_model::host::{Access, Host};
-use leasehold_model::lookup::is_for_same_device;
+use leasehold_model::lookup::{describe_client, is_for_same_device, stored_query};
 use leasehold_proto::time::ClusterTime;
-use leasehold_proto::types::{Duid, Prefix};
+use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::{self, HostChange, LookupOutcome};
 
 use super::answer::{self, LastUse};
@@ -438,10 +438,6 @@ fn not_committed() -> LookupResult {
     )
 }
 
-fn duid_of(host: &Host) -> Option<&[u8]> {
-    Some(&host.answer()?.duid)
-}
-
 /// For each of a host's addresses that is taken, the first other host that has it.
 fn rivals<'m>(machine: &'m Machine, host: &Host) -> impl Iterator<Item = (Prefix, &'m Arc<Host>)> {
     host.fixed.iter().filter_map(|prefix| {
@@ -455,11 +451,11 @@ fn rivals<'m>(machine: &'m Machine, host: &Host) -> impl Iterator<Item = (Prefix
 /// Names the client behind a conflicting answer, which the store's refusal does not.
 fn describe_rival(machine: &Machine, host: &Host) -> Option<String> {
     rivals(machine, host).find_map(|(prefix, other)| {
-        let duid = Duid::new(duid_of(other)?).ok()?;
+        let client = describe_client(&stored_query(other)?);
+        let own = other.fixed.iter().find(|own| own.overlaps(prefix))?;
         Some(format!(
-            "client {duid} has {prefix} too. If one router replaces the other, set `identify_by` on the \
-             link, or run `leasehold lookups forget {}`",
-            other.name
+            "{client} has {prefix} too. If one router replaces the other, set `identify_by` on the \
+             link, or run `leasehold lookups forget {own}`"
         ))
     })
 }

@@ -128,6 +128,8 @@ pub(super) fn page(
         next = (hosts.len() == HOSTS_PER_COMMAND).then_some(from);
     }
     hosts.retain(|host| at.is_none_or(|at| host.fixed.iter().any(|fixed| fixed.overlaps(at))));
+    // There may be a million answers, which are costly to convert.
+    hosts.retain(|host| host.answer().is_none() || request.selects_source("lookup"));
     let mut hosts = Vec::from_iter(hosts.into_iter().map(|host| info(machine, host)));
     hosts.retain(|info| request.selects(info));
     Ok(v1::ListHostsAnswer { hosts, next })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_model::host::{Host, HostKey};
-use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::lookup::{AnswerKeys, describe_client};
 use leasehold_model::network::{Link, Network};
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
@@ -325,13 +325,13 @@ impl AdminService {
                     .values()
                     .map(|client| match (&client.answer, Duid::new(&client.duid)) {
                         (None, Ok(duid)) => format!("{duid} on link {}", client.link),
-                        (answer, _) => {
-                            format!(
-                                "{} on link {}",
-                                answer.as_ref().map_or("", |(host, _)| &host.name),
-                                client.link
-                            )
-                        }
+                        (Some((host, query)), _) => format!(
+                            "{} for {} on link {}",
+                            host.name,
+                            describe_client(query),
+                            client.link
+                        ),
+                        (None, Err(_)) => format!("a client on link {}", client.link),
                     });
             let described = Vec::from_iter(described);
             let described =

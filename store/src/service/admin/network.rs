@@ -3,6 +3,7 @@
 //! A configuration is validated before it is proposed. The machine rechecks whatever may have changed meanwhile.
 
 use leasehold_model::host::Host;
+use leasehold_model::lookup::describe_host;
 use leasehold_model::network::{Network, add_frontend, complete};
 use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::v1;
@@ -112,7 +113,7 @@ fn describe_displaced(machine: &Machine, new: &Network, moves: &[[Arc<Host>; 2]]
     let mut lines: Vec<String> = all
         .by_ref()
         .take(MOVES_MAX)
-        .map(|(host, loss)| format!("host {}: {loss}", host.name))
+        .map(|(host, loss)| format!("{}: {loss}", describe_host(host)))
         .collect();
     if all.next().is_some() {
         lines.push("and more clients would lose their leases".to_owned());

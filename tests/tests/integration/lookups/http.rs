@@ -243,7 +243,7 @@ fn two_clients_never_get_the_same_prefix() {
     expect_output(
         cluster,
         &["status", "--check"],
-        "run `leasehold lookups forget lookup-",
+        &format!("run `leasehold lookups forget {FIRST}`"),
     );
     first.repeat(cluster, RENEW, |router| router.prefix() == FIRST);
 

@@ -11,3 +11,4 @@ mod router;
 mod settings;
 mod sql;
 mod system;
+mod views;

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use comfy_table::Table;
 use leasehold_client::StoreAccess;
 use leasehold_client::hosts::waits::{self, WaitView};
 use leasehold_client::hosts::{cells, for_each, notation, titles};
-use leasehold_client::model::{HostReservation, source_of};
+use leasehold_client::model::HostReservation;
 use leasehold_client::selectors::{LinkLayer, parse_mac};
 use leasehold_client::view::{label, non_empty};
 use leasehold_common::exit::Failure;
-use leasehold_common::table::{dash_if_empty, or_dash, table, text};
+use leasehold_common::format::Output;
+use leasehold_common::table::{dash_if_empty, details, or_dash, table, text};
 use leasehold_config::host_cell;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
@@ -35,6 +37,9 @@ pub(super) struct Filter {
     /// Show only reservations for this MAC address, in any common notation.
     #[arg(long, value_parser = parse_mac)]
     mac: Option<LinkLayer>,
+    /// Show only reservations from these sources, separated by commas.
+    #[arg(long, value_delimiter = ',', value_parser = v1::HostInfo::SOURCES)]
+    source: Vec<String>,
     /// Show only reservations that are waiting to take effect or to end.
     #[arg(long)]
     waiting: bool,
@@ -118,6 +123,7 @@ pub(super) async fn list(
             names,
             at: filter.address.map(Into::into),
             from: None,
+            sources: filter.source.clone(),
             link: filter.link.clone().unwrap_or_default(),
             mac: filter.mac.clone().map(|mac| mac.0).unwrap_or_default(),
         };
@@ -132,7 +138,13 @@ pub(super) async fn list(
         }
     }
     filtered?;
-    if filter.link.is_some() || filter.mac.is_some() {
+    if global.output == Output::Table {
+        // Answers would otherwise separate the hosts before `lookup-` from those after it.
+        hosts.sort_by_cached_key(|HostRow(host)| {
+            host.client.as_ref().map(|client| client.label.clone())
+        });
+    }
+    if filter.link.is_some() || filter.mac.is_some() || !filter.source.is_empty() {
         let listed = BTreeSet::from_iter(hosts.iter().flat_map(|HostRow(host)| &host.name));
         waits.retain(|wait| listed.contains(&wait.host));
     }
@@ -145,12 +157,61 @@ pub(super) async fn list(
     )
 }
 
+/// Shows the host with this name, or the answer that tables show under it.
+pub(super) async fn show(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    name: &str,
+) -> Result<String, Failure> {
+    let notation = notation(access, global.stale).await?;
+    let mut found = Vec::new();
+    let mut request = v1::ListHostsRequest {
+        stale: global.stale,
+        names: vec![name.to_lowercase()],
+        ..Default::default()
+    };
+    for_each(access, request.clone(), |info| {
+        found.push(HostRow(HostReservation::new(&notation, info)));
+        false
+    })
+    .await?;
+
+    if found.is_empty() {
+        request.names.clear();
+        request.sources.push("lookup".to_owned());
+        for_each(access, request, |info| {
+            let host = HostReservation::new(&notation, info);
+            if host
+                .client
+                .as_ref()
+                .is_some_and(|client| client.label.eq_ignore_ascii_case(name))
+            {
+                found.push(HostRow(host));
+            }
+            found.len() < 2
+        })
+        .await?;
+    }
+
+    global.render(global.selection.only(&found)?, |HostRow(host)| {
+        let mut text = details(&rows(&found));
+        if !host.options.is_null() {
+            text = format!("{text}\n\noptions: {}", host.options);
+        }
+        text
+    })
+}
+
 fn format_table(view: &ListView) -> String {
     let waits: Vec<String> = view.waits.iter().map(WaitView::line).collect();
     format!("{}\n\n{}", format_hosts(&view.hosts), waits.join("\n"))
 }
 
 pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
+    text(&rows(hosts))
+}
+
+fn rows(hosts: &[HostRow]) -> Table {
     let mut rows = table([
         "host",
         "source",
@@ -173,14 +234,23 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
                 text.as_deref().map(|text| host_cell(key, &text.into())),
             )
         };
-        let identifiers = pairs(&[
-            cell("duid", &host.duid),
-            ("link_layer", non_empty(&host.macs.join(" "))),
-            cell("interface_id", &host.interface_id),
-            cell("remote_id", &host.remote_id),
-            cell("subscriber_id", &host.subscriber_id),
-            ("iaid", host.iaid.map(|iaid| iaid.to_string())),
-        ]);
+        let identifiers = match &host.client {
+            Some(client) => pairs(&[
+                ("duid", client.mac.is_none().then(|| client.duid.clone())),
+                ("mac", client.mac.clone()),
+                cell("interface_id", &client.interface_id),
+                cell("remote_id", &client.remote_id),
+                cell("subscriber_id", &client.subscriber_id),
+            ]),
+            None => pairs(&[
+                cell("duid", &host.duid),
+                ("link_layer", non_empty(&host.macs.join(" "))),
+                cell("interface_id", &host.interface_id),
+                cell("remote_id", &host.remote_id),
+                cell("subscriber_id", &host.subscriber_id),
+                ("iaid", host.iaid.map(|iaid| iaid.to_string())),
+            ]),
+        };
         let mut reserved = [&host.addresses[..], &host.prefixes].concat();
         if !host.resolved.is_empty() {
             reserved.push(format!("({})", host.resolved.join(" ")));
@@ -200,7 +270,12 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
         if !host.options.is_null() {
             settings.push("options".to_owned());
         }
-        let names = [&host.name, &host.source, &host.link].map(|text| or_dash(text.as_ref()));
+        let name = host
+            .client
+            .as_ref()
+            .map(|client| &client.label)
+            .or(host.name.as_ref());
+        let names = [name, host.source.as_ref(), host.link.as_ref()].map(or_dash);
         let lists = [identifiers, reserved, settings].map(|parts| dash_if_empty(&parts.join(" ")));
         rows.add_row(
             names
@@ -209,7 +284,7 @@ pub(crate) fn format_hosts(hosts: &[HostRow]) -> String {
                 .chain([or_dash(host.state.as_ref().map(label).as_ref())]),
         );
     }
-    text(&rows)
+    rows
 }
 
 /// The store's hosts as CSV. Hosts of the network file and answers to lookups are left out, since they could not be imported again.
@@ -218,7 +293,7 @@ pub(super) async fn export(access: &StoreAccess, stale: bool) -> Result<String, 
     let mut out = csv::Writer::from_writer(Vec::new());
     let mut written = out.write_record(titles());
     let visit = |info: v1::HostInfo| {
-        if source_of(&info) == "store"
+        if info.source() == "store"
             && let Some(host) = info.host
         {
             written = out.write_record(cells(&notation, host));

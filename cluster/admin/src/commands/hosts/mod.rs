@@ -41,7 +41,7 @@ impl HostsCommand {
 enum HostsAction {
     /// List host reservations and pending changes (the default).
     ///
-    /// Includes reservations from both the store and the network file.
+    /// Includes reservations from the store and the network file, and answers to lookups.
     List(list::Filter),
     /// Add a host reservation to the store.
     ///
@@ -190,9 +190,12 @@ pub(super) async fn run(
     hosts: &HostsCommand,
 ) -> Result<String, Failure> {
     match &hosts.action {
-        None => list::list(global, access, &hosts.filter).await,
+        None => match global.selection.name() {
+            Some(name) => list::show(global, access, name).await,
+            None => list::list(global, access, &hosts.filter).await,
+        },
         Some(_) if hosts.filter != list::Filter::default() => Err(Failure::usage(
-            "--name, --address, --link, --mac, --waiting and --limit are list filters; put them after `list`",
+            "--name, --address, --link, --mac, --source, --waiting and --limit are list filters; put them after `list`",
         )),
         Some(HostsAction::List(filter)) => list::list(global, access, filter).await,
         Some(HostsAction::Export) => list::export(access, global.stale).await,

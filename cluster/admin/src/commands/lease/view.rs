@@ -5,6 +5,7 @@ use leasehold_common::bytes::hex;
 use leasehold_common::table::{or_dash, table, text};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
+use leasehold_store_core::lookups::answer::is_answer_name;
 use leasehold_store_formats::lease::ClientLease;
 use serde::Serialize;
 use serde::ser::{SerializeMap, Serializer};
@@ -114,7 +115,7 @@ pub(crate) fn format_table(leases: &[LeaseRow]) -> String {
             lease.iaid.to_string(),
             lease.duid.clone(),
             or_dash(lease.frontend.as_ref()),
-            or_dash(lease.fqdn.as_ref().or(lease.host.as_ref())),
+            or_dash(name(lease)),
             or_dash(lease.mac.as_ref()),
         ]);
     }
@@ -250,9 +251,23 @@ fn remaining(duration_ms: Option<i64>) -> String {
     }
 }
 
+/// A lookup's answer has no name worth showing, so the client's line takes its place.
+pub(crate) fn name(lease: &ClientLease) -> Option<&String> {
+    let host = match &lease.host {
+        Some(host) if is_answer_name(host) => {
+            [&lease.subscriber_id, &lease.interface_id, &lease.remote_id]
+                .into_iter()
+                .find_map(Option::as_ref)
+        }
+        host => host.as_ref(),
+    };
+    lease.fqdn.as_ref().or(host)
+}
+
 /// The pool of a lease, or the host of a fixed one.
 fn origin(lease: &ClientLease) -> String {
     match &lease.host {
+        Some(host) if is_answer_name(host) => "fixed:lookup".to_owned(),
         Some(host) => format!("fixed:{host}"),
         None if lease.fixed => "fixed".to_owned(),
         None => lease.pool.clone().unwrap_or_default(),
