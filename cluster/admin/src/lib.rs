@@ -17,6 +17,7 @@ mod filter;
 mod hints;
 mod options;
 pub mod recover;
+pub mod resources;
 pub mod view;
 mod watch;
 
@@ -32,6 +33,7 @@ use options::{CommandKind, GlobalOptions};
 
 /// An admin command, such as `leasehold status`, with its options.
 #[derive(Args, Debug)]
+#[command(mut_subcommands = resources::add_verbs)]
 pub struct AdminCommand {
     #[command(flatten)]
     global: GlobalOptions,
@@ -42,7 +44,10 @@ pub struct AdminCommand {
 /// Runs an admin command.
 pub fn run(command: &AdminCommand) -> Result<(), Failure> {
     let AdminCommand { global, action } = command;
-    let kind = action.kind();
+    let kind = match global.selection.name() {
+        Some(_) => CommandKind::Show,
+        None => action.kind(),
+    };
     kind.check(global)?;
     if let Action::Backup(backup) = action
         && backup.check

@@ -3,13 +3,16 @@
 use std::time::Duration;
 
 use clap::Args;
+use comfy_table::Table;
 use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
+use leasehold_common::table::{brief_text, details};
 use leasehold_config::{format_duration, parse_duration};
 use serde::Serialize;
 
 use crate::connection::StoreArguments;
 use crate::filter::RowFilter;
+use crate::resources::Selection;
 
 /// Each round costs the leader a read.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -26,6 +29,8 @@ pub(crate) struct GlobalOptions {
     pub(crate) wide: bool,
     #[command(flatten)]
     pub(crate) filter: RowFilter,
+    #[command(flatten)]
+    pub(crate) selection: Selection,
     /// Repeat the command every 2s, or at the given interval (--watch=10s).
     ///
     /// Works with commands that show current state, such as `status`, `pools` and `events`.
@@ -52,23 +57,53 @@ impl GlobalOptions {
         }
     }
 
-    /// Filters a list and renders it as records or as a table.
+    /// Filters a list and renders it, or the one row that `show` asks for.
+    pub(crate) fn render_rows<R: Serialize>(
+        &self,
+        rows: impl IntoIterator<Item = R>,
+        table: impl FnOnce(&[R]) -> String,
+    ) -> Result<String, Failure> {
+        let rows = rows.into_iter().filter(|row| self.selection.matches(row));
+        let mut rows = self.filter.apply(rows)?;
+        if self.selection.name().is_some() {
+            return self.render(self.selection.only(&rows)?, |_| table(&rows));
+        }
+
+        rows.truncate(self.selection.limit.unwrap_or(usize::MAX));
+        self.render(&rows, |rows| table(rows))
+    }
+
+    /// Like [`Self::render_rows`], for items whose JSON form is another type.
     pub(crate) fn render_list<T: Clone, R: Serialize>(
         &self,
         items: &[T],
         record: impl Fn(&T) -> R,
         table: impl FnOnce(&[T]) -> String,
     ) -> Result<String, Failure> {
-        let (mut kept, mut records) = (Vec::new(), Vec::new());
-        for item in items {
-            let record = record(item);
-            if self.filter.matches(&record)? {
-                kept.push(item.clone());
-                records.push(record);
-            }
-        }
-        self.render(&records, |_| table(&kept))
+        let rows = items.iter().map(|item| Row {
+            item,
+            record: record(item),
+        });
+        self.render_rows(rows, |rows| {
+            table(&Vec::from_iter(rows.iter().map(|row| row.item.clone())))
+        })
     }
+
+    /// Lays out all columns for `show` or with `--wide`, and otherwise the first `brief`.
+    pub(crate) fn layout(&self, table: &Table, brief: usize) -> String {
+        match self.selection.name() {
+            Some(_) => details(table),
+            None => brief_text(table, brief, self.wide),
+        }
+    }
+}
+
+#[derive(Serialize)]
+#[serde(transparent)]
+struct Row<'i, T, R> {
+    #[serde(skip)]
+    item: &'i T,
+    record: R,
 }
 
 pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
@@ -106,6 +141,8 @@ impl CommandKind {
              `events`"
         } else if !global.filter.is_empty() && !matches!(self, Self::List | Self::Stream) {
             "--filter works only with commands that print a list, such as `leases`, `pools` and `events`"
+        } else if global.selection.limit.is_some() && self != Self::List {
+            "--limit works only with `list`"
         } else {
             return Ok(());
         };

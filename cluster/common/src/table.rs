@@ -31,6 +31,19 @@ pub fn brief_text(table: &Table, count: usize, wide: bool) -> String {
     text(brief.add_rows(table.row_iter().map(cut)))
 }
 
+/// Renders a table with one line for each column, which suits a single row.
+pub fn details(table: &Table) -> String {
+    let mut fields = Table::new();
+    fields.load_preset(presets::NOTHING);
+    for row in table.row_iter() {
+        let headings = table.header().into_iter().flat_map(Row::cell_iter);
+        for (heading, cell) in headings.zip(row.cell_iter()) {
+            fields.add_row([heading.clone(), cell.clone()]);
+        }
+    }
+    text(&fields)
+}
+
 /// Uses scientific notation for large counts, since a pool may have 2^64 addresses.
 pub fn short_count(count: u128) -> String {
     if count < 100_000_000 {

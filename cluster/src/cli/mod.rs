@@ -41,7 +41,7 @@ impl CommandFactory for Cli {
 }
 
 #[derive(Debug, Parser)]
-#[command(name = "leasehold", version = env!("LEASEHOLD_VERSION"), about = "A highly available DHCPv6 service", after_help = EXIT_CODES_HELP)]
+#[command(name = "leasehold", version = env!("LEASEHOLD_VERSION"), about = "A highly available DHCPv6 service", after_long_help = EXIT_CODES_HELP)]
 enum Command {
     /// Create the certificates and configuration files for a new cluster.
     Init(InitCommand),
@@ -84,7 +84,8 @@ enum Command {
     /// `granted`: the number of addresses or prefixes in the frontend's ranges.
     ///
     /// `recent demand`, `enough for`: the number of new leases in the last ten minutes, and how long new
-    /// clients can be served at that rate.
+    /// clients can be served at that rate. `needs lookup` means that only clients with a reservation or a stored
+    /// answer can.
     ///
     /// `autonomy left`, `autonomy`: how much longer the frontend may assign and extend leases without the
     /// store, and the configured limit.
@@ -100,7 +101,7 @@ enum Command {
     Demo(DemoCommand),
     /// Benchmark one frontend and a three-node store on this machine.
     Bench(bench::BenchCommand),
-    /// Validate configuration files or print the network file schema.
+    /// Validate configuration files, schedule backups or print the schema.
     Config(config::ConfigCommand),
     /// Inspect and manage a running cluster.
     ///
@@ -136,6 +137,7 @@ enum Command {
     ///
     /// A context is a named admin profile. Contexts are stored in $XDG_CONFIG_HOME/leasehold, by default
     /// ~/.config/leasehold.
+    #[command(alias = "contexts")]
     Context(context::ContextCommand),
     /// Diagnose problems with local nodes and the cluster, and suggest fixes.
     Doctor(doctor::DoctorCommand),
@@ -202,9 +204,9 @@ fn parse(arguments: &[OsString]) -> Result<Command, Failure> {
         .clone()
         .try_get_matches_from([OsString::from("leasehold")].into_iter().chain(arguments));
     let command = matches.and_then(|matches| {
-        let is_admin = matches.subcommand().is_some_and(|(name, inner)| {
-            !Command::has_subcommand(name) || (name == "frontend" && inner.subcommand().is_some())
-        });
+        let is_admin = matches
+            .subcommand_name()
+            .is_some_and(|name| !Command::has_subcommand(name));
         // clap copies the values of global options to the top level, which therefore matches like `admin`.
         if is_admin {
             AdminCommand::from_arg_matches(&matches).map(Command::Admin)

@@ -14,7 +14,7 @@ fn short_and_old_spellings_are_equivalent() {
     let options = "--store a:1 --store=b:1 --output json --stale --watch";
     for command in [
         "status",
-        "frontend drain fe-a",
+        "frontends drain fe-a",
         "lease end ::1",
         "lease ::1",
         "network show",
@@ -36,7 +36,55 @@ fn short_and_old_spellings_are_equivalent() {
 }
 
 #[test]
+fn list_is_the_default_in_singular_and_plural() {
+    for (resource, filters) in [
+        ("pool", "--limit 2"),
+        ("event", "--after 7 --limit 2"),
+        ("range", "--pool lan"),
+        ("name", "--unfinished --fqdn a.example"),
+        ("registration", "--link lan --duid 000301"),
+    ] {
+        let old = parsed(&format!("{resource}s {filters}")).unwrap();
+        for line in [
+            format!("{resource}s list {filters}"),
+            format!("{resource} list {filters}"),
+            format!("{resource} {filters} list"),
+            format!("admin {resource} list {filters}"),
+        ] {
+            assert_eq!(parsed(&line).unwrap(), old, "{line}");
+        }
+    }
+}
+
+#[test]
+fn help_is_short_and_names_every_command() {
+    let mut root = Cli::command();
+    let help = root.render_help().to_string();
+    assert!(help.lines().count() <= 36, "{help}");
+
+    let words = Vec::from_iter(help.split([' ', ',', '\n']));
+    for command in root.get_subcommands() {
+        let name = command.get_name();
+        assert!(
+            command.is_hide_set() || name == "help" || words.contains(&name),
+            "{name}"
+        );
+    }
+}
+
+#[test]
 fn frontend_without_a_subcommand_is_the_daemon() {
+    for line in [
+        "frontend drain b -c a",
+        "frontend -c a drain b",
+        "frontend --config=a drain b",
+        "-ca frontend drain b",
+    ] {
+        assert_eq!(
+            parsed(line).unwrap(),
+            parsed("frontends drain b -c a").unwrap()
+        );
+    }
     assert!(
         parsed("frontend -c drain")
             .unwrap()
@@ -69,12 +117,13 @@ fn leading_options_are_never_ignored() {
 fn near_misses_get_a_suggestion() {
     for (line, command) in [
         ("-c a statsu", "status"),
-        ("pool", "pools"),
+        ("pols", "pools"),
         ("aply network.toml", "network apply"),
         ("reservation add", "hosts"),
-        ("frontends drain fe-a", "frontend drain"),
-        ("lease show ::1", "lease ADDRESS"),
-        ("lease list", "leases"),
+        ("frontends drian fe-a", "frontends drain"),
+        ("lease get ::1", "lease show"),
+        ("hosts ls", "hosts list"),
+        ("pool guests", "pools show guests"),
         ("leases 2001:db8::1", "find 2001:db8::1"),
         ("admin recover", "recover"),
         ("admin -c admin.toml recover site.backup", "recover"),
@@ -108,9 +157,11 @@ fn help_groups_commands_and_lists_own_options_first() {
         &[
             "Set up:",
             "  init ",
-            "Monitor:",
+            "Operate:",
             "  status ",
-            "Other:\n  completions ",
+            "Resources",
+            "  leases ",
+            "Other: demo",
         ],
     );
     let leases = root.find_subcommand_mut("leases").unwrap();

@@ -2,56 +2,54 @@
 
 use clap::{Arg, Command};
 
-/// The sections of `leasehold --help`. Commands that are not listed go in a final section.
-const GROUPS: [(&str, &[&str]); 7] = [
-    (
-        "Set up",
-        &["init", "token", "join", "config", "certs", "context"],
-    ),
-    (
-        "Monitor",
-        &[
-            "status", "doctor", "top", "console", "links", "pools", "samples", "events", "follow",
+/// A section of `leasehold --help`.
+struct Group {
+    heading: &'static str,
+    /// The commands of daily use, which get a line each.
+    described: &'static [&'static str],
+    /// These are only named.
+    others: &'static [&'static str],
+}
+
+/// Commands that are not listed here are named at the end.
+const GROUPS: [Group; 3] = [
+    Group {
+        heading: "Set up",
+        described: &["init", "join", "network", "import"],
+        others: &[
+            "store", "frontend", "routes", "config", "certs", "context", "shadow", "export",
+        ],
+    },
+    Group {
+        heading: "Operate",
+        described: &[
+            "status", "doctor", "console", "find", "history", "trace", "backup", "recover",
+        ],
+        others: &[
+            "top",
+            "follow",
+            "samples",
+            "reconfigure",
+            "frontend-status",
+            "replace-machine",
+            "store-export",
+        ],
+    },
+    Group {
+        heading: "Resources (each takes `list` and `show NAME`, in singular or plural)",
+        described: &["leases", "hosts", "links", "pools", "frontends", "nodes"],
+        others: &[
+            "tokens",
+            "lookups",
+            "hooks",
+            "names",
+            "registrations",
+            "ranges",
+            "conflicts",
+            "events",
             "audit",
         ],
-    ),
-    (
-        "Clients",
-        &[
-            "find",
-            "leases",
-            "lease",
-            "hosts",
-            "history",
-            "trace",
-            "names",
-            "hooks",
-            "lookups",
-            "registrations",
-            "conflicts",
-            "reconfigure",
-        ],
-    ),
-    (
-        "Network and nodes",
-        &[
-            "network",
-            "frontends",
-            "frontend",
-            "frontend-status",
-            "nodes",
-            "replace-machine",
-            "store",
-            "routes",
-            "ranges",
-        ],
-    ),
-    (
-        "Back up and restore",
-        &["backup", "recover", "store-export"],
-    ),
-    ("Migrate", &["import", "shadow", "export"]),
-    ("Test", &["demo", "load", "bench"]),
+    },
 ];
 
 /// Copies the subcommands and options of `admin` to the top level.
@@ -92,23 +90,31 @@ pub(super) fn group_help(root: Command) -> Command {
         *root.get_styles().get_header(),
         *root.get_styles().get_literal(),
     );
-    let names = root
+    let list = |names: &[&str]| format!("{literal}{}{literal:#}", names.join(", "));
+    let mut rest: Vec<&str> = root
         .get_subcommands()
         .filter(|command| !command.is_hide_set())
-        .map(Command::get_name);
-    let others: Vec<&str> = names
-        .filter(|name| GROUPS.iter().all(|(_, group)| !group.contains(name)))
+        .map(Command::get_name)
         .collect();
+
     let mut lines = vec!["{about}\n\n{usage-heading} {usage}".to_owned()];
-    for (heading, names) in GROUPS.into_iter().chain([("Other", others.as_slice())]) {
+    for Group {
+        heading,
+        described,
+        others,
+    } in GROUPS
+    {
         lines.push(format!("\n{header}{heading}:{header:#}"));
-        lines.extend(names.iter().filter_map(|name| {
-            Some(format!(
-                "  {literal}{name:16}{literal:#} {}",
-                root.find_subcommand(name)?.get_about()?
-            ))
-        }));
+        for name in described {
+            if let Some(about) = root.find_subcommand(name).and_then(Command::get_about) {
+                lines.push(format!("  {literal}{name:10}{literal:#} {about}"));
+            }
+        }
+        lines.push(format!("  Also: {}", list(others)));
+        rest.retain(|name| !described.contains(name) && !others.contains(name));
     }
+
+    lines.push(format!("\n{header}Other:{header:#} {}", list(&rest)));
     lines.push(
         "\nRun `leasehold COMMAND --help` for a command's options, or `leasehold --version` for the version.{after-help}"
             .to_owned(),

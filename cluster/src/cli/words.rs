@@ -4,14 +4,14 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command};
+use leasehold_admin::resources::NAME_ID;
 use leasehold_proto::types::nearest;
 
 /// Terms from other DHCP servers and tools, with the equivalent command.
-const SYNONYMS: [(&str, &str); 11] = [
+const SYNONYMS: [(&str, &str); 10] = [
     ("clients", "leases"),
     ("health", "status --check"),
     ("logs", "events"),
-    ("lookup", "find"),
     ("members", "nodes"),
     ("reload", "network apply"),
     ("reservations", "hosts"),
@@ -58,11 +58,15 @@ impl<'a> Words<'a> {
 
     /// Moves the options behind the command, which then either uses or rejects them.
     pub(super) fn command_first(&self) -> Vec<OsString> {
-        let names = self
-            .path
-            .iter()
-            .map(|command| OsString::from(command.get_name()));
+        let mut names = Vec::from_iter(self.path.iter().map(|command| command.get_name()));
+        // Only without a subcommand is `frontend` the daemon.
+        if let ["frontend", _] = names[..] {
+            names[0] = "frontends";
+        }
+
         names
+            .into_iter()
+            .map(OsString::from)
             .chain(self.options.iter().copied().chain(self.rest).cloned())
             .collect()
     }
@@ -74,11 +78,11 @@ impl<'a> Words<'a> {
             .first()?
             .to_str()
             .filter(|word| !word.starts_with('-'))?;
-        if let ([parent], "show" | "get") = (&self.path[..], word)
-            && parent.get_name() == "lease"
+        if let ([parent], "get" | "ls") = (&self.path[..], word)
+            && let Some(verb) = parent.find_subcommand(if word == "ls" { "list" } else { "show" })
         {
             return Some(format!(
-                "error: unknown command `lease {word}`; did you mean `leasehold lease ADDRESS`?"
+                "error: unknown command `{parent} {word}`; did you mean `leasehold {parent} {verb}`?"
             ));
         }
         [ContextKind::InvalidSubcommand, ContextKind::InvalidArg, ContextKind::InvalidValue]
@@ -96,7 +100,7 @@ impl<'a> Words<'a> {
             }
             [parent] => (
                 format!("{parent} {word}"),
-                vec![related(root, parent.get_name(), word)?],
+                vec![related(root, parent, word)?],
             ),
             _ => return None,
         };
@@ -136,7 +140,8 @@ fn similar(root: &Command, word: &str) -> Vec<String> {
     let mut known: Vec<(&str, String)> = commands()
         .map(|command| (command.get_name(), command.to_string()))
         .collect();
-    for parent in commands() {
+    // `frontend` repeats the subcommands of `frontends`.
+    for parent in commands().filter(|parent| parent.get_name() != "frontend") {
         let children = parent
             .get_subcommands()
             .filter(|child| root.find_subcommand(child.get_name()).is_none());
@@ -151,20 +156,21 @@ fn similar(root: &Command, word: &str) -> Vec<String> {
         .collect()
 }
 
-/// Resolves mix-ups such as `frontends drain`, `lease list` and `frontend status`.
-fn related(root: &Command, parent: &str, word: &str) -> Option<String> {
-    let singular = parent.trim_end_matches('s');
+/// Resolves mix-ups such as `frontend status` and `pools lan`.
+fn related(root: &Command, parent: &Command, word: &str) -> Option<String> {
+    let singular = parent.get_name().trim_end_matches('s');
     if let Some(joined) = root.find_subcommand(format!("{singular}-{word}")) {
         return Some(joined.to_string());
     }
-    if matches!(word, "list" | "ls") {
-        let plural = root.find_subcommand(format!("{singular}s"))?;
-        return (!plural.is_subcommand_required_set()).then(|| plural.to_string());
+    if let Some(verb) = nearest(word, parent.get_subcommands().map(Command::get_name)) {
+        return Some(format!("{parent} {verb}"));
     }
-    match root.find_subcommand(singular)?.find_subcommand(word) {
-        Some(child) => Some(format!("{singular} {child}")),
-        None => {
-            (parent == "leases" && word.contains([':', '.', '-'])).then(|| format!("find {word}"))
-        }
+    if parent.get_name() == "leases" && word.contains([':', '.', '-']) {
+        return Some(format!("find {word}"));
     }
+
+    let mut arguments = parent.find_subcommand("show")?.get_arguments();
+    arguments
+        .any(|argument| argument.get_id() == NAME_ID)
+        .then(|| format!("{parent} show {word}"))
 }

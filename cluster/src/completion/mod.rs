@@ -11,6 +11,7 @@ use std::ffi::{OsStr, OsString};
 use clap::{Arg, Args, Command, ValueHint};
 use clap_complete::Shell;
 use clap_complete::engine::{ArgValueCandidates, ArgValueCompleter, CompletionCandidate, complete};
+use leasehold_admin::resources::NAME_ID;
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 
@@ -114,6 +115,13 @@ fn with_completers(command: Command, parent: &str, has_store: bool, words: &[Str
         let kind = match argument.get_id().as_str() {
             "context" => Some(NameKind::Context),
             _ if !has_store => None,
+            NAME_ID => match parent {
+                "pools" => Some(NameKind::Pool),
+                "links" => Some(NameKind::Link),
+                "frontends" | "frontend" => Some(NameKind::Frontend),
+                "nodes" => Some(NameKind::Node),
+                _ => None,
+            },
             "pool" => Some(NameKind::Pool),
             "link" => Some(NameKind::Link),
             "only" => Some(NameKind::Relationship),
@@ -176,6 +184,7 @@ mod tests {
         for (line, end, lines) in [
             ("leasehold frontend dr", "dr", "words|drain"),
             ("leasehold admin poo", "poo", "words|pools"),
+            ("leasehold pool sh", "sh", "words|show"),
             ("leasehold adm", "adm", "words|admin"),
             ("leasehold --store [::1]:7547 poo", "poo", "words|pools"),
             ("leasehold pools --outp", "--outp", "words|--output"),

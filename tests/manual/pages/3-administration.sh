@@ -19,7 +19,9 @@ poll 'leasehold status' NORMAL
 poll 'leasehold pools' lan-prefixes
 poll 'leasehold frontends' fe-b
 poll 'leasehold nodes' store-3
-poll 'leasehold lease 2001' ACTIVE
+poll 'leasehold lease show' ACTIVE
+poll 'link show' lan-prefixes
+poll 'hosts list'
 for text in 'find 5254' 'find 2001' 'find --partial' 'leases --mac'; do poll "$text" 2001:db8:1::7; done
 poll 'find printer'
 poll 'find ge-'
@@ -31,10 +33,11 @@ stop trace desk
 poll 'leasehold audit' Admin/PutHosts
 
 run 'network show'
+cp "$WORK/desk/home/edit/network.toml" "$WORK/desk/home/"
 wait_until grep '^# After editing' "$WORK/desk/home/network.toml"
 run 'config check'
 # The examples refer to versions up to 9.
-edit_network() { sed -i -E "s/2001:db8::[0-9]+/2001:db8::$1/; $2" "$WORK/desk/home/network.toml"; }
+edit_network() { sed -i -E "s/2001:db8::[0-9]+/2001:db8::$1/; $2" "$WORK"/desk/home/{,edit/}network.toml; }
 for number in 5 6 7 8 9; do
     edit_network $number ''
     wait_until admin network apply network.toml

@@ -30,6 +30,7 @@ mod options_only;
 mod process;
 mod reference;
 mod released;
+mod resources;
 mod restore;
 mod reverted;
 mod rotation;

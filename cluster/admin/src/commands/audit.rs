@@ -92,19 +92,21 @@ pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
     after: u64,
+    last: u32,
 ) -> Result<String, Failure> {
     let mut views: Vec<AuditView> = Vec::new();
     loop {
         let request = v1::ListAuditRequest {
             stale: global.stale,
             after: views.last().map_or(after, |v| v.number),
+            last: if views.is_empty() { last } else { 0 },
         };
         let response = access
             .call(async |mut store| store.list_audit(request).await)
             .await?;
         views.extend(response.records.into_iter().map(view));
         if !response.more {
-            return global.render(&global.filter.apply(views)?, |views| format_table(views));
+            return global.render_rows(views, format_table);
         }
     }
 }

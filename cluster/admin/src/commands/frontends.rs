@@ -1,25 +1,52 @@
 //! `leasehold frontends`: lists frontends and their sessions.
 
+use clap::Args;
+use comfy_table::Table;
 use leasehold_client::StoreAccess;
 use leasehold_client::model::{Frontend, FrontendState};
 use leasehold_common::exit::Failure;
-use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
+use leasehold_common::format::Output;
+use leasehold_common::table::{dash_if_empty, table, yes_no};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde_json::{Value, json};
 
+use super::frontend::{self, FrontendAction};
 use crate::options::GlobalOptions;
 
-pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
+pub(crate) const BRIEF_COLUMNS: usize = 6;
+
+#[derive(Args, Debug)]
+pub(crate) struct FrontendsCommand {
+    /// Leave out earlier sessions, also with --wide and in JSON.
+    #[arg(long)]
+    latest: bool,
+    #[command(subcommand)]
+    pub(super) action: Option<FrontendAction>,
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    command: &FrontendsCommand,
+) -> Result<String, Failure> {
+    if let Some(action) = &command.action {
+        return frontend::run(global, access, action).await;
+    }
+
+    let is_brief = global.output == Output::Table && !global.wide;
     let request = v1::ListFrontendsRequest {
         stale: global.stale,
-        latest: false,
+        // A limit must not count the sessions that a table hides.
+        latest: command.latest
+            || global.selection.name().is_some()
+            || (is_brief && global.selection.limit.is_some()),
     };
     let response = access
         .call(async |mut store| store.list_frontends(request).await)
         .await?;
     global.render_list(&response.frontends, record, |frontends| {
-        format_table(frontends, global.wide)
+        global.layout(&rows(frontends, global.wide), BRIEF_COLUMNS)
     })
 }
 
@@ -36,7 +63,7 @@ fn record(info: &v1::FrontendInfo) -> Value {
     record
 }
 
-pub(crate) fn format_table(sessions: &[v1::FrontendInfo], wide: bool) -> String {
+pub(crate) fn rows(sessions: &[v1::FrontendInfo], wide: bool) -> Table {
     let mut rows = table([
         "frontend",
         "state",
@@ -79,5 +106,5 @@ pub(crate) fn format_table(sessions: &[v1::FrontendInfo], wide: bool) -> String 
             info.acked_index.to_string(),
         ]);
     }
-    brief_text(&rows, 6, wide)
+    rows
 }

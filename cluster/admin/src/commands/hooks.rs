@@ -126,8 +126,5 @@ pub(super) async fn run(
         .call(async |mut store| store.list_hooks(request).await)
         .await?
         .hooks;
-    global.render(
-        &global.filter.apply(hooks.iter().map(HookView::new))?,
-        |views| format_table(views),
-    )
+    global.render_rows(hooks.iter().map(HookView::new), format_table)
 }

@@ -14,7 +14,7 @@ use super::lease::view::{self, LeaseRow};
 use crate::hints::{duid_hint, hint_if};
 use crate::options::GlobalOptions;
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default, PartialEq)]
 pub(crate) struct LeaseFilter {
     /// Show only this client (DUID in hex; colons or dashes are optional).
     #[arg(long, value_parser = parse_duid)]
@@ -52,7 +52,7 @@ pub(crate) enum StateFilter {
     Reset = v1::LeaseState::Reset as isize,
 }
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 enum KindFilter {
     Na = v1::IaKind::Na as isize,
     Pd = v1::IaKind::Pd as isize,

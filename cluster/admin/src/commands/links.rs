@@ -1,20 +1,19 @@
 //! `leasehold links`: lists the links with their usage and state.
 
+use comfy_table::Table;
 use leasehold_client::StoreAccess;
 use leasehold_client::links::fetch;
 use leasehold_client::model::Link;
 use leasehold_client::view::label;
 use leasehold_common::exit::Failure;
-use leasehold_common::table::{dash_if_empty, table, text};
+use leasehold_common::table::{dash_if_empty, table};
 
 use crate::options::GlobalOptions;
 
 pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<String, Failure> {
-    let mut links = global
-        .filter
-        .apply(fetch(access, global.stale).await?.into_values())?;
+    let mut links = Vec::from_iter(fetch(access, global.stale).await?.into_values());
     links.sort_by_cached_key(|link| natural_key(&link.name));
-    global.render(&links, |links| format_table(links))
+    global.render_rows(links, |links| global.layout(&rows(links), usize::MAX))
 }
 
 /// Sorts `vlan11` before `vlan109`, by putting the length of each number before it.
@@ -35,7 +34,7 @@ fn natural_key(name: &str) -> Vec<(usize, Vec<u8>)> {
     .collect()
 }
 
-fn format_table(links: &[Link]) -> String {
+fn rows(links: &[Link]) -> Table {
     let mut rows = table(["link", "state", "usage", "in use", "prefixes", "pools"]);
     for link in links {
         rows.add_row([
@@ -47,7 +46,7 @@ fn format_table(links: &[Link]) -> String {
             dash_if_empty(&link.pools.join(" ")),
         ]);
     }
-    text(&rows)
+    rows
 }
 
 #[cfg(test)]

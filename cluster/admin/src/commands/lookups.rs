@@ -242,8 +242,5 @@ pub(super) async fn run(
         .call(async |mut store| store.list_lookups(request).await)
         .await?
         .lookups;
-    global.render(
-        &global.filter.apply(lookups.iter().map(LookupView::new))?,
-        |views| format_table(views),
-    )
+    global.render_rows(lookups.iter().map(LookupView::new), format_table)
 }

@@ -1,7 +1,7 @@
 //! The admin commands, one module each with its arguments, calls and output.
 //!
 //! To add one, write its module (`ranges` is a small example), then add a variant to `Action` and an arm to
-//! `execute`. If it only reads, also list it in `Action::kind`.
+//! `execute`. If it only reads, also list it in `Action::kind`. If it lists a resource, add it to `resources`.
 
 pub mod audit;
 pub(crate) mod backup;
@@ -41,8 +41,8 @@ use leasehold_common::exit::Failure;
 
 use crate::hints::hint_if;
 use crate::options::{CommandKind, GlobalOptions};
-use frontend::FrontendAction;
-use lease::{LeaseAction, quarantine};
+use frontends::FrontendsCommand;
+use lease::LeaseAction;
 use leases::LeaseFilter;
 use network::NetworkAction;
 use registrations::RegistrationFilter;
@@ -81,19 +81,28 @@ pub(crate) enum Action {
     /// Given an address, --duid or --mac, lists the matching assignments. Given only times, lists every lease
     /// change in that period.
     History(history::HistoryArguments),
-    /// Back up a running cluster to a file.
+    /// Back up a running cluster to a file, directory or pipe.
     ///
     /// To restore a backup, use `leasehold recover FILE`.
     Backup(backup::BackupArguments),
-    /// List leases.
+    /// List, show, reserve, end or quarantine leases.
     ///
     /// ACTIVE leases are in use. EXPIRED, RELEASED and PENDING-FREE leases have ended, but cannot be
     /// reassigned yet. ABANDONED leases are quarantined after a Decline or an operator action. RESET leases
     /// are out of quarantine, but cannot be reassigned yet. FREE leases are available, and show the last
     /// client that had them. FREE-BACKUP is an RFC 8156 state that Leasehold does not use.
-    Leases(LeaseFilter),
+    Leases {
+        #[command(flatten)]
+        filter: LeaseFilter,
+        #[command(subcommand)]
+        action: Option<LeaseAction>,
+    },
     /// Show, reserve, end or quarantine a lease.
-    #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
+    #[command(
+        hide = true,
+        args_conflicts_with_subcommands = true,
+        subcommand_negates_reqs = true
+    )]
     Lease {
         /// Leased address, delegated prefix, or any address within a delegated prefix.
         #[arg(value_parser = parse_lease, required = true)]
@@ -153,7 +162,7 @@ pub(crate) enum Action {
         #[arg(long)]
         link: Option<String>,
     },
-    /// List frontends and their state.
+    /// List frontends and their state, or add, drain or remove one.
     ///
     /// `state`: normally `up`, also for a standby. A frontend that is `down` is sending no heartbeats, but may
     /// still be serving clients. It is `ended` once its autonomy can no longer be extended.
@@ -176,10 +185,10 @@ pub(crate) enum Action {
     ///
     /// `sequence`, `acked index`: the last batch of updates that the store applied, and the last log index
     /// that the frontend received.
-    Frontends,
+    Frontends(FrontendsCommand),
     /// Add, drain, retire or remove a frontend, or declare it down.
-    #[command(subcommand)]
-    Frontend(FrontendAction),
+    #[command(subcommand_required = true)]
+    Frontend(FrontendsCommand),
     /// List lease conflicts.
     ///
     /// The kind `two-clients` means that one address was assigned to two clients. The kind `two-addresses`
@@ -214,6 +223,9 @@ pub(crate) enum Action {
         /// Show only records numbered higher than N.
         #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
         after: u64,
+        /// Show only the newest N records.
+        #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+        last: u32,
     },
     /// Send Reconfigure messages to clients.
     ///
@@ -241,29 +253,42 @@ pub(crate) enum Action {
     /// twice.
     ReplaceMachine(replace_machine::ReplaceArguments),
     /// Apply, show, compare or roll back the network configuration.
-    #[command(subcommand)]
+    #[command(subcommand, alias = "networks")]
     Network(NetworkAction),
     /// Create, list or revoke tokens for `leasehold join` and the HTTP API.
-    #[command(subcommand)]
-    Token(token::TokenAction),
+    Tokens {
+        #[command(subcommand)]
+        action: Option<token::TokenAction>,
+    },
 }
 
 impl Action {
     pub(crate) fn kind(&self) -> CommandKind {
         match self {
-            Self::Leases(_)
+            Self::Leases { action: None, .. }
             | Self::Registrations(_)
             | Self::Ranges { .. }
             | Self::Pools
             | Self::Links
             | Self::Samples { .. }
-            | Self::Frontends
+            | Self::Frontends(FrontendsCommand { action: None, .. })
+            | Self::Frontend(FrontendsCommand { action: None, .. })
             | Self::Conflicts { .. }
             | Self::Events { .. }
             | Self::Nodes { action: None }
             | Self::Audit { .. }
-            | Self::Token(token::TokenAction::List)
+            | Self::Tokens {
+                action: None | Some(token::TokenAction::List),
+            }
             | Self::Network(NetworkAction::History) => CommandKind::List,
+            Self::Leases {
+                action: Some(action),
+                ..
+            }
+            | Self::Lease {
+                action: Some(action),
+                ..
+            } => action.kind(),
             Self::Hosts(hosts) => hosts.kind(),
             Self::Names(names) if names.is_list() => CommandKind::List,
             Self::Hooks(hooks) if hooks.is_list() => CommandKind::List,
@@ -272,12 +297,13 @@ impl Action {
             Self::Status { check: false }
             | Self::Find(_)
             | Self::Lease { action: None, .. }
-            | Self::Network(NetworkAction::Show { .. } | NetworkAction::Diff { .. }) => {
+            | Self::Network(NetworkAction::Show { dir: None, .. } | NetworkAction::Diff { .. }) => {
                 CommandKind::Show
             }
-            Self::Status { check: true } | Self::Backup(_) | Self::Trace(_) => {
-                CommandKind::ReadOnce
-            }
+            Self::Status { check: true }
+            | Self::Network(NetworkAction::Show { .. })
+            | Self::Backup(_)
+            | Self::Trace(_) => CommandKind::ReadOnce,
             // The safe default: new commands cannot be watched until listed above.
             _ => CommandKind::Mutation,
         }
@@ -296,32 +322,31 @@ pub(crate) async fn execute(
         Action::Backup(backup) => backup.run(global, access).await,
         Action::Status { check: true } => check::run(global, access).await,
         Action::Status { check: false } => status::run(global, access).await,
-        Action::Leases(filter) => leases::run(global, access, filter).await,
-        Action::Lease {
-            action:
-                Some(LeaseAction::Free {
-                    address,
-                    i_made_sure,
-                }),
+        Action::Leases {
+            filter,
+            action: None,
+        } => leases::run(global, access, filter).await,
+        Action::Leases { filter, .. } if *filter != LeaseFilter::default() => Err(Failure::usage(
+            "options such as --link are list filters; put them after `list`",
+        )),
+        Action::Leases {
+            action: Some(action),
             ..
-        } => lease::free(global, access, *address, *i_made_sure).await,
-        Action::Lease {
-            action: Some(LeaseAction::Quarantine(action)),
+        }
+        | Action::Lease {
+            action: Some(action),
             ..
-        } => quarantine::run(global, access, action).await,
-        Action::Lease {
-            action: Some(LeaseAction::Reserve { address, name }),
-            ..
-        } => lease::run_reserve(global, access, *address, name.clone()).await,
+        } => lease::run(global, access, action).await,
         Action::Links => links::run(global, access).await,
         Action::Samples { link } => samples::run(global, access, link.as_deref()).await,
         Action::Follow(target) => follow::run(global, access, target).await,
-        Action::Audit { after } => audit::run(global, &access.sticky(), *after).await,
+        Action::Audit { after, last } => audit::run(global, &access.sticky(), *after, *last).await,
         Action::Lease { address, .. } => lease::show(global, access, *address).await,
         Action::Registrations(filter) => registrations::run(global, access, filter).await,
         Action::Ranges { pool } => ranges::run(global, access, pool.as_deref()).await,
-        Action::Frontends => frontends::run(global, access).await,
-        Action::Frontend(action) => frontend::run(global, access, action).await,
+        Action::Frontends(command) | Action::Frontend(command) => {
+            frontends::run(global, access, command).await
+        }
         Action::Pools => pools::run(global, access).await,
         Action::Conflicts { after } => conflicts::run(global, access, *after).await,
         Action::Events { after } => events::run(global, access, *after).await,
@@ -339,7 +364,14 @@ pub(crate) async fn execute(
         Action::ReplaceMachine(arguments) => {
             replace_machine::run(global, &access.sticky(), arguments).await
         }
-        Action::Token(action) => token::run(global, access, action).await,
+        Action::Tokens { action } => {
+            token::run(
+                global,
+                access,
+                action.as_ref().unwrap_or(&token::TokenAction::List),
+            )
+            .await
+        }
         Action::Names(names) => names::run(global, &access.sticky(), names).await,
         Action::Lookups(lookups) => lookups::run(global, access, lookups).await,
         Action::Hooks(hooks) => hooks::run(global, access, hooks).await,

@@ -21,7 +21,7 @@ pub(crate) struct NamesCommand {
     #[arg(long, global = true)]
     unfinished: bool,
     /// Select only this DNS name, such as pc.example.com.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, visible_alias = "fqdn")]
     name: Option<String>,
     /// Select only the DNS name of this address.
     #[arg(long, global = true)]
@@ -148,6 +148,13 @@ pub(super) async fn run(
             .map(|address| address.octets().to_vec())
             .unwrap_or_default(),
     };
+    if let Some(name) = global.selection.name() {
+        match name.parse::<Ipv6Addr>() {
+            Ok(address) => request.address = address.octets().to_vec(),
+            Err(_) => name.clone_into(&mut request.fqdn),
+        }
+    }
+
     let mut rows = Vec::new();
     let counter = Counter::new("names read");
     let zones = loop {
@@ -168,9 +175,7 @@ pub(super) async fn run(
         )));
     }
     let Some(action) = &names.action else {
-        return global.render(&global.filter.apply(rows.iter().map(view))?, |views| {
-            format_table(views)
-        });
+        return global.render_rows(rows.iter().map(view), format_table);
     };
     let (forget, mut changed) = (matches!(action, Action::Forget), 0);
     let counter = Counter::new("names changed");

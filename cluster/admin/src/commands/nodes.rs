@@ -4,11 +4,12 @@
 //! complete, even across an election.
 
 use clap::Subcommand;
+use comfy_table::Table;
 use leasehold_client::model::Node;
 use leasehold_client::{AdminError, Poller, StoreAccess, retry_during_election};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
-use leasehold_common::table::{brief_text, dash_if_empty, table, yes_no};
+use leasehold_common::table::{dash_if_empty, table, yes_no};
 use leasehold_config::address::peer_address;
 use leasehold_proto::v1;
 use leasehold_proto_grpc::forward::StoreChannel;
@@ -20,6 +21,8 @@ use crate::confirm;
 use crate::hints::hint_if;
 use crate::options::GlobalOptions;
 use crate::view::done_label;
+
+const BRIEF_COLUMNS: usize = 5;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeAction {
@@ -254,7 +257,7 @@ pub(super) async fn run(
             "{} {}{already}\n{}",
             view.node,
             done_label(&view.done),
-            format_table(&view.nodes, global.wide)
+            global.layout(&rows(&view.nodes), BRIEF_COLUMNS)
         )
     })
 }
@@ -378,12 +381,19 @@ pub(super) async fn list(global: &GlobalOptions, access: &StoreAccess) -> Result
         resource: info.into(),
         info: info.clone(),
     };
-    global.render_list(&response.nodes, row, |nodes| {
-        format_table(nodes, global.wide)
+
+    let mut nodes = response.nodes;
+    if let Some(name) = global.selection.name() {
+        // While a node is being replaced, two have its name.
+        nodes.retain(|node| node.name.eq_ignore_ascii_case(name));
+        nodes = Vec::from_iter(nodes.into_iter().max_by_key(|node| node.reachable));
+    }
+    global.render_list(&nodes, row, |nodes| {
+        global.layout(&rows(nodes), BRIEF_COLUMNS)
     })
 }
 
-fn format_table(nodes: &[v1::StoreNodeInfo], wide: bool) -> String {
+fn rows(nodes: &[v1::StoreNodeInfo]) -> Table {
     let mut rows = table([
         "node",
         "address",
@@ -404,5 +414,5 @@ fn format_table(nodes: &[v1::StoreNodeInfo], wide: bool) -> String {
             node.matched_index.to_string(),
         ]);
     }
-    brief_text(&rows, 5, wide)
+    rows
 }

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use comfy_table::Table;
 use leasehold_client::StoreAccess;
 use leasehold_client::model::{self, Pool};
 use leasehold_client::view::non_empty;
 use leasehold_common::exit::Failure;
-use leasehold_common::table::{brief_text, dash_if_empty, or_dash, short_count, table};
+use leasehold_common::table::{dash_if_empty, or_dash, short_count, table};
 use leasehold_proto::time::format_millis;
 use leasehold_proto::v1;
 use serde::Serialize;
 
 use crate::options::GlobalOptions;
 use crate::view::{difference, finite_time, state_name};
+
+pub(crate) const BRIEF_COLUMNS: usize = 6;
 
 /// One generation of a pool, with the state of its ranges.
 #[derive(Debug, Serialize)]
@@ -113,12 +116,15 @@ pub(super) async fn run(global: &GlobalOptions, access: &StoreAccess) -> Result<
     let request = v1::ListPoolsRequest {
         stale: global.stale,
     };
-    let response = access
+    let mut response = access
         .call(async |mut store| store.list_pools(request).await)
         .await?;
-    let views = global.filter.apply(views(&response))?;
-    global.render(&views, |views| {
-        format_table(views, global.wide) + &advice(views)
+    if let Some(name) = global.selection.name() {
+        response.pools = Vec::from_iter(model::pool_named(&response.pools, name));
+    }
+
+    global.render_rows(views(&response), |views| {
+        global.layout(&rows(views, global.wide), BRIEF_COLUMNS) + &advice(views)
     })
 }
 
@@ -144,7 +150,7 @@ fn advice(views: &[PoolRow]) -> String {
     paragraphs.collect()
 }
 
-pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
+pub(crate) fn rows(views: &[PoolRow], wide: bool) -> Table {
     let mut rows = table([
         "pool",
         "usage",
@@ -210,7 +216,7 @@ pub(crate) fn format_table(views: &[PoolRow], wide: bool) -> String {
             or_dash(view.resource.addresses.as_ref()),
         ]);
     }
-    brief_text(&rows, 6, wide)
+    rows
 }
 
 pub(super) fn when(ms: Option<i64>) -> String {

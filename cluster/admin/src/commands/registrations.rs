@@ -88,7 +88,7 @@ pub(super) async fn run(
             .unwrap_or_default(),
         after: Vec::new(),
     };
-    let views = global.filter.apply(list(access, request).await?)?;
+    let views = list(access, request).await?;
     hint_if(views.is_empty(), duid_hint(filter.duid.as_ref()));
-    global.render(&views, |views| format_table(views))
+    global.render_rows(views, format_table)
 }

@@ -144,7 +144,7 @@ fn accepts_common_duid_and_lease_formats() {
         "00 01 ab 0c",
         "0001.ab0c",
     ] {
-        let Ok(Action::Leases(filter)) = parse(&["leases", "--duid", duid]) else {
+        let Ok(Action::Leases { filter, .. }) = parse(&["leases", "--duid", duid]) else {
             panic!("{duid}")
         };
         assert_eq!(filter.duid.unwrap().as_bytes(), [0, 1, 0xab, 0xc], "{duid}");

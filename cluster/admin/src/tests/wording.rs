@@ -1,5 +1,7 @@
 //! Tests of output that operators must not misread.
 
+use leasehold_common::table::brief_text;
+
 use super::*;
 use crate::commands::status::{self, StatusView};
 use crate::commands::{frontends, pools};
@@ -22,6 +24,18 @@ async fn unconfirmed_override_explains_risk() {
     }
 }
 
+fn pools_table(views: &[pools::PoolRow], wide: bool) -> String {
+    brief_text(&pools::rows(views, wide), pools::BRIEF_COLUMNS, wide)
+}
+
+fn frontends_table(sessions: &[v1::FrontendInfo], wide: bool) -> String {
+    brief_text(
+        &frontends::rows(sessions, wide),
+        frontends::BRIEF_COLUMNS,
+        wide,
+    )
+}
+
 #[test]
 fn past_times_and_uncounted_reserves_are_labelled() {
     let mut info = info();
@@ -36,10 +50,7 @@ fn past_times_and_uncounted_reserves_are_labelled() {
             pools: vec![pool],
             cluster_time_ms: 0,
         });
-        assert_eq!(
-            pools::format_table(&views, true).contains("not counted"),
-            is_shown
-        );
+        assert_eq!(pools_table(&views, true).contains("not counted"), is_shown);
     }
 }
 
@@ -75,10 +86,10 @@ fn earlier_sessions_are_listed_only_in_the_wide_table() {
         },
     ];
     assert_eq!(
-        normalized_lines(&frontends::format_table(&sessions, false))[1..],
+        normalized_lines(&frontends_table(&sessions, false))[1..],
         ["fe-a up 0 0 - -"]
     );
-    let wide = frontends::format_table(&sessions, true);
+    let wide = frontends_table(&sessions, true);
     assert!(
         wide.contains("superseded") && wide.contains("epoch"),
         "{wide}"
@@ -113,7 +124,6 @@ fn pool_shows_why_it_accepts_no_new_clients() {
         cluster_time_ms: 0,
     });
     assert!(
-        pools::format_table(&views, false)
-            .contains("no new clients (renew_only), on hold after a restore")
+        pools_table(&views, false).contains("no new clients (renew_only), on hold after a restore")
     );
 }

@@ -81,9 +81,14 @@ fn sections(command: &Command, parent: Option<&Command>) -> String {
     if let Some(after) = command.get_after_long_help().or(command.get_after_help()) {
         text += &format!("\n```text\n{after}\n```\n");
     }
+    // These would repeat the sections of `frontends`, or the options above.
+    let is_repeated = |child: &Command| {
+        command.get_name() == "frontend"
+            || (child.get_name() == "list" && !command.is_subcommand_required_set())
+    };
     let children = command
         .get_subcommands()
-        .filter(|child| !child.is_hide_set() && child.get_name() != "help");
+        .filter(|child| !child.is_hide_set() && child.get_name() != "help" && !is_repeated(child));
     text.extend(children.map(|child| sections(child, Some(command))));
     text
 }
@@ -94,7 +99,9 @@ fn the_command_line_reference_is_current() {
     command.build();
     let page = heading("Command line", "the `--help` texts")
         + "Every command and flag of `leasehold`. The first table lists the output options and, from `--config` on, the\n\
-           connection options. They can precede or follow a command that accepts them, and apply to its subcommands.\n"
+           connection options. They can precede or follow a command that accepts them, and apply to its subcommands.\n\n\
+           A resource such as `pools` can also be written in the singular. Its default subcommand is `list`, which takes\n\
+           the options shown for the resource.\n"
         + &sections(&command, None);
     expect_current("docs/reference/cli.md", &page);
 }

@@ -1,4 +1,4 @@
-//! `leasehold lease`: shows, reserves, frees or quarantines one lease.
+//! `leasehold leases`: shows, reserves, frees or quarantines one lease.
 
 pub(super) mod quarantine;
 pub(crate) mod view;
@@ -12,13 +12,22 @@ use leasehold_client::selectors::{parse_lease, parse_with_length};
 use leasehold_common::exit::Failure;
 use leasehold_proto::v1;
 
+use super::leases::{self, LeaseFilter};
 use crate::confirm;
-use crate::options::GlobalOptions;
+use crate::options::{CommandKind, GlobalOptions};
 use quarantine::QuarantineAction;
 use view::LeaseRow;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LeaseAction {
+    /// List leases (the default).
+    List(LeaseFilter),
+    /// Show one lease.
+    Show {
+        /// Leased address, delegated prefix, or any address within a delegated prefix.
+        #[arg(value_parser = parse_lease)]
+        address: Ipv6Addr,
+    },
     #[command(flatten)]
     Quarantine(QuarantineAction),
     /// Reserve an active lease for its client.
@@ -49,6 +58,35 @@ pub(crate) enum LeaseAction {
     },
 }
 
+impl LeaseAction {
+    pub(super) fn kind(&self) -> CommandKind {
+        match self {
+            Self::List(_) => CommandKind::List,
+            Self::Show { .. } => CommandKind::Show,
+            _ => CommandKind::Mutation,
+        }
+    }
+}
+
+pub(super) async fn run(
+    global: &GlobalOptions,
+    access: &StoreAccess,
+    action: &LeaseAction,
+) -> Result<String, Failure> {
+    match action {
+        LeaseAction::List(filter) => leases::run(global, access, filter).await,
+        LeaseAction::Show { address } => show(global, access, Some(*address)).await,
+        LeaseAction::Quarantine(action) => quarantine::run(global, access, action).await,
+        LeaseAction::Reserve { address, name } => {
+            run_reserve(global, access, *address, name.clone()).await
+        }
+        LeaseAction::Free {
+            address,
+            i_made_sure,
+        } => free(global, access, *address, *i_made_sure).await,
+    }
+}
+
 pub(super) async fn show(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -67,7 +105,7 @@ pub(super) async fn show(
     })
 }
 
-pub(super) async fn run_reserve(
+async fn run_reserve(
     global: &GlobalOptions,
     access: &StoreAccess,
     address: Ipv6Addr,
@@ -84,7 +122,7 @@ pub(super) async fn run_reserve(
     super::hosts::change::report(global, access, name, response).await
 }
 
-pub(super) async fn free(
+async fn free(
     global: &GlobalOptions,
     access: &StoreAccess,
     (address, prefix_length): (Ipv6Addr, u32),
