@@ -17,14 +17,26 @@ use crate::clock;
 const INTERVAL: Duration = Duration::from_secs(300);
 /// A new cluster has something to show sooner: the interval grows by this much with each sample.
 const INTERVAL_STEP: Duration = Duration::from_secs(10);
+/// Time for the frontends to report to a new leader.
+const FIRST_WAIT_MIN: Duration = Duration::from_secs(5);
 
 /// The leader's state between samples.
 #[derive(Default)]
 pub(super) struct Sampler {
-    /// When this leader took the last sample, or its term started.
-    since: Option<LocalTime>,
-    /// Each frontend's counters at that time, or when it connected.
+    /// When to take the next sample.
+    due: Option<LocalTime>,
+    /// Each frontend's counters at the last sample, or when it connected.
     counters: BTreeMap<FrontendId, FrontendActivity>,
+}
+
+fn interval(taken: usize) -> Duration {
+    let steps = u32::try_from(taken + 1).unwrap_or(u32::MAX);
+    INTERVAL.min(INTERVAL_STEP.saturating_mul(steps))
+}
+
+/// A new leader counts the `age` of the last sample. Otherwise frequent elections would prevent all samples.
+fn first_wait(taken: usize, age: Duration) -> Duration {
+    interval(taken).saturating_sub(age).max(FIRST_WAIT_MIN)
 }
 
 /// Identifies a pool of the network file in a sample.
@@ -58,11 +70,18 @@ impl Replica {
         if self.machine.format() < FORMAT_SAMPLES || self.machine.network().is_none() {
             return None;
         }
-        let taken = u32::try_from(self.machine.samples().len()).unwrap_or(u32::MAX);
-        let interval = INTERVAL.min(INTERVAL_STEP.saturating_mul(taken.saturating_add(1)));
-        if now < *self.sampler.since.get_or_insert(now) + interval {
+
+        let taken = self.machine.samples().len();
+        let due = self.sampler.due.get_or_insert_with(|| {
+            let last = self.machine.samples().next_back();
+            let age_ms = last.map_or(0, |last| clock::unix_ms().saturating_sub(last.unix_ms));
+            now + first_wait(taken, Duration::from_millis(age_ms))
+        });
+        if now < *due {
             return None;
         }
+        *due = now + interval(taken + 1);
+
         let mut sample = v1::SampleRow {
             unix_ms: clock::unix_ms(),
             ..Default::default()
@@ -88,7 +107,6 @@ impl Replica {
             }
         }
         (sample.pools, sample.in_use) = usage.into_iter().unzip();
-        self.sampler.since = Some(now);
         Some(Command::RecordSample(sample))
     }
 
@@ -98,5 +116,16 @@ impl Replica {
             .counters
             .entry(frontend.clone())
             .or_insert_with(|| activity.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_election_does_not_restart_the_interval() {
+        let wait = |taken, age| first_wait(taken, Duration::from_secs(age)).as_secs();
+        assert_eq!([wait(0, 0), wait(288, 240), wait(288, 900)], [10, 60, 5]);
     }
 }
