@@ -15,6 +15,7 @@ use crate::problem::Problem;
 use crate::route::{JSON, Route, path_parameter};
 
 type Parser = fn(&str) -> Result<String, String>;
+pub(super) type Query = BTreeMap<String, String>;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Source {
@@ -42,6 +43,7 @@ pub(super) struct Rpc {
     parameters: Vec<Parameter>,
     /// Why the caller must confirm the request.
     risk: Option<&'static str>,
+    rewrite: fn(&mut Query),
 }
 
 /// The path's parameter sets the request's first field. A POST takes the others in its body, except for `dry_run`.
@@ -76,6 +78,7 @@ pub(super) fn rpc(line: &'static str, name: &'static str) -> Rpc {
         method,
         parameters,
         risk: None,
+        rewrite: |_| {},
     }
 }
 
@@ -93,6 +96,11 @@ impl Rpc {
             risk: Some(risk),
             ..self
         }
+    }
+
+    /// Changes the query before it is read.
+    pub(super) fn rewrite_query(self, rewrite: fn(&mut Query)) -> Self {
+        Self { rewrite, ..self }
     }
 
     pub(super) fn or(mut self, name: &str, default: impl Into<Value>) -> Self {
@@ -175,7 +183,9 @@ impl Rpc {
     }
 
     fn request(&self, call: &Call) -> Result<DynamicMessage, Problem> {
-        let query: BTreeMap<String, String> = call.query()?;
+        let mut query: Query = call.query()?;
+        (self.rewrite)(&mut query);
+
         let known = Vec::from_iter(
             self.given_in(Source::Body)
                 .map(|parameter| &*parameter.field.name),

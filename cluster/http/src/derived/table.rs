@@ -4,7 +4,7 @@ use leasehold_config::address::peer_address;
 use serde_json::Value;
 
 use super::field::NEVER;
-use super::rpc::rpc;
+use super::rpc::{Query, rpc};
 use super::streams::{self, BYTES, BackupQuery, EVENTS};
 use crate::route::Route;
 
@@ -41,6 +41,7 @@ fn lists() -> Vec<Route> {
         rpc("GET /v1/hooks", "Admin/ListHooks").list(&["name"]),
         rpc("GET /v1/lookups", "Admin/ListLookups").list(&["name"]),
         rpc("GET /v1/history", "Admin/FindHoldings")
+            .rewrite_query(address_as_prefix)
             .or("until", NEVER)
             .list(&["from_unix_ms", "holder"]),
         rpc("GET /v1/history/changes", "Admin/ListChanges")
@@ -186,6 +187,15 @@ fn credentials() -> Vec<Route> {
         .confirm("The node or user loses access until it has a new certificate.")
         .unary(),
     ]
+}
+
+/// The `address` of a delegated lease has a length, and callers pass it on as it is.
+fn address_as_prefix(query: &mut Query) {
+    if let Some(address) = query.remove("address") {
+        let is_prefix = address.contains('/') && !query.contains_key("prefix");
+        let name = if is_prefix { "prefix" } else { "address" };
+        query.insert(name.to_owned(), address);
+    }
 }
 
 /// Keeps a token that is given by mistake out of the audit log.

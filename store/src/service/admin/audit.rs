@@ -27,7 +27,13 @@ impl AdminService {
             }
         }
         let replica = lock(&self.replica);
-        let mut all = replica.machine.audit_after(request.after);
+        let newer = || replica.machine.audit_after(request.after);
+        let skipped = match request.last {
+            0 => 0,
+            last => newer().count().saturating_sub(last as usize),
+        };
+
+        let mut all = newer().skip(skipped);
         let info = |(number, record): (u64, &v1::AuditRecord)| v1::AuditInfo {
             number,
             record: Some(record.clone()),

@@ -20,7 +20,7 @@ use super::{AdminService, errors};
 use crate::clock;
 use crate::history::spans::{self, span};
 use crate::history::{self, ASSIGNMENTS_MAX, Clocks, History, HistoryQuery};
-use crate::replica::{Replica, lock};
+use crate::replica::{Replica, SharedReplica, lock};
 
 /// A lease assigned during an outage is recorded within this time after it.
 const REPORT_DELAY_MS: u64 = 60_000;
@@ -38,6 +38,25 @@ pub(super) struct Subjects {
 }
 
 impl Subjects {
+    /// The history's index is hashed, so only current records can tell which addresses inside a prefix to look up.
+    fn of_prefix(prefix: Prefix, replica: &SharedReplica) -> Self {
+        let mut matches = Matches::new(replica, QUERIES_MAX + 1);
+        matches.add_overlapping(prefix);
+
+        let mut queries = BTreeMap::from([(HistoryQuery::Address(prefix.bits()), true)]);
+        for (_, record) in matches.iter() {
+            if let Some((inner, _)) = record.assignment()
+                && prefix.contains(inner)
+            {
+                queries.insert(HistoryQuery::Address(inner.bits()), true);
+            }
+        }
+        Self {
+            queries,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn of_search(needle: Needle, matches: &Matches<'_>) -> Self {
         // The history of release 0.2.0 has no index by MAC address, but a DUID-LL can be derived from one.
         let duids = [
@@ -141,6 +160,15 @@ impl AdminService {
                     .assignments_of(subjects, request.during, request.stale)
                     .await;
             }
+            Some(Of::Prefix(prefix)) => {
+                let address =
+                    convert::address(&prefix.address, "prefix").map_err(|e| invalid(&e))?;
+                let prefix = Prefix::new(address, prefix.length_bits).map_err(|e| invalid(&e))?;
+                let subjects = Subjects::of_prefix(prefix, &self.replica);
+                return self
+                    .assignments_of(subjects, request.during, request.stale)
+                    .await;
+            }
             Some(Of::Duid(bytes)) => Needle::only(
                 Field::Duid,
                 Duid::new(bytes).map_err(|e| invalid(&e))?.as_bytes(),
@@ -148,7 +176,7 @@ impl AdminService {
             Some(Of::Mac(bytes)) => mac_needle(bytes)?,
             None => {
                 return Err(Status::invalid_argument(
-                    "specify an address, a DUID or a MAC address",
+                    "specify an address, a prefix, a DUID or a MAC address",
                 ));
             }
         };

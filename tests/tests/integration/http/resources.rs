@@ -133,7 +133,7 @@ fn a_host_can_be_put_as_it_was_read(api: &Client) {
     )
     .expect(400);
     api.get("/v1/leases?link=").expect(400);
-    api.get("/v1/history?address=2001:db8:1::/64").expect(400);
+    api.get("/v1/history?address=2001:db8:1::/129").expect(400);
     api.delete("/v1/hosts/other").expect(404);
     api.delete("/v1/hosts/z1").expect(409);
 }

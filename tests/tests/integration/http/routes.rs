@@ -140,6 +140,10 @@ fn history_is_text_in_both_directions(api: &Client) {
         found(&format!("duid={DUID}&until=2020-01-01T00:00:00%2B01:00")),
         json!([])
     );
+    for name in ["address", "prefix"] {
+        let inside = found(&format!("{name}=2001:db8:1::70/124"));
+        assert_eq!(inside.as_array().unwrap().len(), 3, "{inside}");
+    }
     let changes = || api.get("/v1/history/changes").expect(200)["items"].take();
     let before = changes();
     api.post(
