@@ -28,6 +28,9 @@ pub(crate) enum TokenAction {
         /// Create an API token. Requires --name, and the role admin, operator or viewer.
         #[arg(long, requires = "name", conflicts_with_all = ["uses", "cert_lifetime"])]
         api: bool,
+        /// Do nothing if an API token with this name and role exists and has not expired.
+        #[arg(long, requires = "api")]
+        if_missing: bool,
         /// Role: store, frontend, admin, operator or viewer.
         #[arg(long)]
         role: Role,
@@ -73,7 +76,7 @@ fn parse_id(text: &str) -> Result<String, &'static str> {
 }
 
 /// The JSON form, whose field names are stable.
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct TokenView {
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
@@ -146,6 +149,22 @@ pub(super) async fn create(
         .await
 }
 
+async fn list(access: &StoreAccess, stale: bool) -> Result<Vec<v1::TokenInfo>, AdminError> {
+    let request = v1::ListTokensRequest { stale };
+    let answer = access
+        .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
+        .await?;
+    Ok(answer.tokens)
+}
+
+async fn find_existing(
+    access: &StoreAccess,
+    request: &v1::CreateTokenRequest,
+) -> Result<Option<v1::TokenInfo>, AdminError> {
+    let mut tokens = list(access, false).await?.into_iter();
+    Ok(tokens.find(|token| token.api && token.name == request.name && token.role == request.role))
+}
+
 pub(super) async fn run(
     global: &GlobalOptions,
     access: &StoreAccess,
@@ -154,6 +173,7 @@ pub(super) async fn run(
     match action {
         TokenAction::Create {
             api,
+            if_missing,
             role,
             name,
             ttl,
@@ -173,6 +193,14 @@ pub(super) async fn run(
                 certificate_secs,
                 api: *api,
             };
+            if *if_missing && let Some(existing) = find_existing(access, &request).await? {
+                output::eprint(format_args!(
+                    "Nothing was changed, because token {} has this name and role.",
+                    existing.id
+                ));
+                return global.render(&view(existing), |_| String::new());
+            }
+
             let v1::CreateTokenAnswer { token, info, note } = create(access, &request).await?;
             if !note.is_empty() {
                 output::eprint(note);
@@ -186,14 +214,9 @@ pub(super) async fn run(
             )
         }
         TokenAction::List => {
-            let request = v1::ListTokensRequest {
-                stale: global.stale,
-            };
-            let list = access
-                .call_on(async |node| CredentialsClient::new(node).list_tokens(request).await)
-                .await?;
-            let views: Vec<_> = list.tokens.into_iter().map(view).collect();
-            global.render(&global.filter.apply(views)?, |views| format_table(views))
+            let tokens = list(access, global.stale).await?;
+            let views: Vec<_> = tokens.into_iter().map(view).collect();
+            global.render_list(&views, Clone::clone, format_table)
         }
         TokenAction::Revoke { id } => {
             let request = v1::RevokeTokenRequest { id: id.clone() };

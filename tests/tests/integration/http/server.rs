@@ -8,7 +8,9 @@ use leasehold_proto_grpc::identity::Role;
 use serde_json::json;
 
 use super::site::{Client, Site};
-use crate::site::{STORES, add_metrics, admin, append_config, http_get, obtain_leases, until};
+use crate::site::{
+    STORES, add_metrics, admin, admin_json, append_config, http_get, obtain_leases, until,
+};
 
 const SESSION: &str = "/v1/session";
 
@@ -261,4 +263,14 @@ fn a_supplied_certificate_is_reloaded_and_the_rate_is_limited() {
     }
     .get("/healthz")
     .expect(200);
+}
+
+#[test]
+fn a_token_is_created_only_if_missing() {
+    let site = Site::start_with(1, |_| {});
+    for (role, is_new) in [("viewer", true), ("viewer", false), ("admin", true)] {
+        let line = format!("token create --api --if-missing --name crm --role {role}");
+        let created = admin_json(&site.cluster, &Vec::from_iter(line.split(' ')));
+        assert_eq!(created["token"].is_string(), is_new, "{created}");
+    }
 }
