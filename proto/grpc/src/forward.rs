@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use hyper::body::{Body, Bytes, Frame};
-use leasehold_proto::v1::ForwardedCaller;
+use leasehold_proto::v1::{ForwardedCaller, ProxyUser};
 use prost::Message;
 use rustls::pki_types::CertificateDer;
 use tonic::codegen::BoxFuture;
@@ -18,7 +18,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use crate::identity::Identity;
+use crate::identity::{Identity, Role};
 use crate::token::api_token_hash;
 
 const METADATA_KEY: &str = "leasehold-caller-bin";
@@ -30,6 +30,12 @@ pub enum Credential {
     Token([u8; 32]),
     /// A chain that the TLS handshake has verified, leaf first.
     Certificate(Arc<[CertificateDer<'static>]>),
+    /// The hash of a reverse proxy's API token, the user it has signed in, and the role of that user's groups.
+    Proxy {
+        token: [u8; 32],
+        user: String,
+        role: Role,
+    },
 }
 
 impl Credential {
@@ -52,6 +58,23 @@ pub struct Principal {
     pub token: Option<String>,
     /// The session's ID.
     pub session: Option<String>,
+    /// Whether `identity` is a user of the proxy that owns `token`.
+    pub is_proxy_user: bool,
+}
+
+impl Principal {
+    /// The user that this proxy has signed in. The proxy's own role caps `role`.
+    pub fn vouch_for(self, user: &str, role: Role) -> Result<Self, Status> {
+        let identity = self
+            .identity
+            .user(user, role)
+            .map_err(|error| Status::unauthenticated(error.to_string()))?;
+        Ok(Self {
+            identity,
+            is_proxy_user: true,
+            ..self
+        })
+    }
 }
 
 /// Checks a credential. Fails with `Unauthenticated`, or with `Unavailable` if the node cannot tell yet.
@@ -79,8 +102,15 @@ impl Forwarded {
                 token_hash,
                 chain,
                 address,
+                proxy_user,
             } = ForwardedCaller::decode(bytes).ok()?;
-            let credential = if chain.is_empty() {
+            let credential = if let Some(user) = proxy_user {
+                Credential::Proxy {
+                    token: user.token_hash.try_into().ok()?,
+                    user: user.name,
+                    role: user.role.parse().ok()?,
+                }
+            } else if chain.is_empty() {
                 Credential::Token(token_hash.try_into().ok()?)
             } else {
                 Credential::Certificate(chain.into_iter().map(CertificateDer::from).collect())
@@ -111,6 +141,13 @@ impl From<&Forwarded> for OnBehalfOf {
         };
         match &client.credential {
             Credential::Token(hash) => caller.token_hash = hash.to_vec(),
+            Credential::Proxy { token, user, role } => {
+                caller.proxy_user = Some(ProxyUser {
+                    token_hash: token.to_vec(),
+                    name: user.clone(),
+                    role: role.to_string(),
+                });
+            }
             Credential::Certificate(chain) => {
                 caller.chain = chain.iter().map(|der| der.to_vec()).collect()
             }

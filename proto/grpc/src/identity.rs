@@ -1,7 +1,8 @@
 //! Certificate identities (`leasehold://CLUSTER/ROLE/NAME`) and role checks for gRPC handlers (RFC 7031 §8).
 //!
-//! Names in an [`Identity`] are validated, so they are safe to log, compare and use in file names. `tls::listen`
-//! attaches the verified identity to each request. Requests that bypass it have no caller and are always refused.
+//! Names in an [`Identity`] are validated, so they are safe to log and compare, and those of certificates also to use
+//! in file names. `tls::listen` attaches the verified identity to each request. Requests that bypass it have no caller
+//! and are always refused.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -19,6 +20,9 @@ pub const STORE_HOST_NAME: &str = "leasehold-store";
 
 /// Longest cluster or node name, in bytes.
 pub const MAX_NAME_LENGTH: usize = 63;
+
+/// Longest name of a proxy's user, in bytes. Any email address fits.
+const MAX_USER_LENGTH: usize = 254;
 
 /// The permissions that a certificate grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -97,6 +101,10 @@ pub enum IdentityError {
         what: &'static str,
         given: String,
     },
+    #[error(
+        "invalid user name: use 1 to 254 bytes of letters, digits, spaces and ASCII punctuation"
+    )]
+    BadUser,
     #[error("cannot parse the certificate: {detail}")]
     Unreadable { detail: String },
     #[error("the certificate has no leasehold:// identity; issue one with `leasehold certs issue`")]
@@ -141,6 +149,25 @@ impl Identity {
             cluster,
             role,
             name,
+        })
+    }
+
+    /// A user whom this identity vouches for, with at most its own role. The name is often an email address.
+    pub(crate) fn user(&self, name: &str, role: Role) -> Result<Self, IdentityError> {
+        let is_allowed = |c: char| c.is_alphanumeric() || c.is_ascii_graphic() || c == ' ';
+        if !(1..=MAX_USER_LENGTH).contains(&name.len()) || !name.chars().all(is_allowed) {
+            return Err(IdentityError::BadUser);
+        }
+
+        let role = match (self.role, role) {
+            (Role::Admin, Role::Admin) => Role::Admin,
+            (Role::Admin | Role::Operator, Role::Admin | Role::Operator) => Role::Operator,
+            _ => Role::Viewer,
+        };
+        Ok(Self {
+            cluster: self.cluster.clone(),
+            role,
+            name: name.to_owned(),
         })
     }
 

@@ -183,6 +183,7 @@ impl AuditedCall {
         let (record, mut locked) = (record_of(request, subject), lock(replica));
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
+                && last.name == record.name
                 && (&last.certificate, &last.token, &last.call, &last.subject)
                     == (
                         &record.certificate,

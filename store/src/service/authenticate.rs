@@ -127,6 +127,9 @@ impl Authenticator {
     pub(crate) async fn check(&self, credential: &Credential) -> Result<Principal, Status> {
         match credential {
             Credential::Token(hash) => self.check_token(hash).await,
+            Credential::Proxy { token, user, role } => {
+                self.check_token(token).await?.vouch_for(user, *role)
+            }
             Credential::Certificate(chain) => self.check_certificate(chain).map_err(|why| {
                 Status::unauthenticated(format!("the client certificate is not accepted: {why}"))
             }),
@@ -166,6 +169,7 @@ impl Authenticator {
             serial: Some(info.serial),
             token: None,
             session: None,
+            is_proxy_user: false,
         })
     }
 
@@ -197,6 +201,7 @@ impl Authenticator {
             serial: None,
             token: Some(token),
             session,
+            is_proxy_user: false,
         })
     }
 

@@ -14,6 +14,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use super::limits::Permit;
+use super::proxy::{ProxyConfig, TOKEN_HEADER, refused};
 use crate::problem::Problem;
 
 /// The other end of a connection.
@@ -33,6 +34,7 @@ pub(super) enum LoginMethod {
     Session,
     Certificate,
     Profile,
+    Proxy,
 }
 
 /// The sender of a request.
@@ -73,6 +75,7 @@ pub(super) enum Callers {
     Cluster {
         name: String,
         authenticate: Authenticate,
+        proxy: Option<ProxyConfig>,
     },
     /// Whoever has the key acts as the profile. It is not a cookie, because browsers send those to every port.
     Profile { key: String, source: String },
@@ -87,21 +90,35 @@ impl Callers {
         access: &StoreAccess,
     ) -> Result<(Caller, StoreAccess), Problem> {
         match self {
-            Self::Cluster { name, authenticate } => {
-                let credential = match bearer(headers)?.or_else(|| cookie(headers, name)) {
-                    Some(token) => Credential::token(token)?,
-                    None => Credential::Certificate(peer.chain.get().cloned().ok_or_else(|| {
-                        unauthenticated(
-                            "send `Authorization: Bearer TOKEN` or a client certificate; an administrator can \
-                             create a token with `leasehold token create --api`",
-                        )
-                    })?),
+            Self::Cluster {
+                name,
+                authenticate,
+                proxy,
+            } => {
+                let (credential, principal) = if headers.contains_key(TOKEN_HEADER) {
+                    let Some(proxy) = proxy else {
+                        return Err(refused(
+                            "sign-on through a proxy is off; add [http.proxy] to this store node's file and restart it",
+                        ));
+                    };
+                    proxy.identify(headers, authenticate).await?
+                } else {
+                    let credential = own_credential(headers, peer, name)?;
+                    let principal = authenticate(credential.clone()).await?;
+                    // A proxy that is set up this way would give every visitor its own role.
+                    if proxy.as_ref().is_some_and(|proxy| proxy.owns(&principal)) {
+                        return Err(refused(&format!(
+                            "this is the proxy's token; send it in the {TOKEN_HEADER} header"
+                        )));
+                    }
+                    (credential, principal)
                 };
-                let principal = authenticate(credential.clone()).await?;
+
                 let method = match credential {
                     Credential::Certificate(_) => LoginMethod::Certificate,
                     Credential::Token(_) if principal.session.is_some() => LoginMethod::Session,
                     Credential::Token(_) => LoginMethod::Token,
+                    Credential::Proxy { .. } => LoginMethod::Proxy,
                 };
                 let expires = rfc_3339(principal.expires_unix_secs);
                 let caller = Caller {
@@ -134,6 +151,21 @@ impl Callers {
                 "open the link printed by `leasehold console`; the access key is missing or invalid",
             )),
         }
+    }
+}
+
+/// The token, session or certificate of a caller who has not signed in at a proxy.
+fn own_credential(headers: &HeaderMap, peer: &Peer, cluster: &str) -> Result<Credential, Problem> {
+    if let Some(token) = bearer(headers)?.or_else(|| cookie(headers, cluster)) {
+        return Ok(Credential::token(token)?);
+    }
+
+    match peer.chain.get() {
+        Some(chain) => Ok(Credential::Certificate(Arc::clone(chain))),
+        None => Err(unauthenticated(
+            "send `Authorization: Bearer TOKEN` or a client certificate; an administrator can create a token with \
+             `leasehold token create --api`",
+        )),
     }
 }
 

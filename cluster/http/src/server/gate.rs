@@ -98,7 +98,7 @@ impl Gate {
             .identify(request.headers(), peer, &self.access)
             .await
         {
-            Err(problem) if problem.status == StatusCode::UNAUTHORIZED => {
+            Err(problem) if problem.status.is_client_error() => {
                 self.admit_anonymous(peer).await?;
                 return Err(problem);
             }

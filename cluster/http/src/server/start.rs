@@ -16,6 +16,7 @@ use super::callers::Callers;
 use super::gate::{Gate, IsReady};
 use super::limits::Rate;
 use super::listener::{Server, Stats};
+use super::proxy::ProxyConfig;
 
 /// Handlers share code with the commands, which run on the main thread's stack.
 const STACK_BYTES: usize = 8 << 20;
@@ -29,6 +30,8 @@ pub struct HttpConfig {
     pub certificate: Option<HttpsFiles>,
     /// For each caller. Must not be 0.
     pub requests_per_second: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<ProxyConfig>,
 }
 
 /// A running store node.
@@ -60,6 +63,7 @@ impl Node {
         let callers = Callers::Cluster {
             name,
             authenticate: self.authenticate,
+            proxy: config.proxy,
         };
 
         let failed = |error| {

@@ -51,6 +51,7 @@ impl CredentialsService {
             expires_unix_secs,
             token: Some(parent),
             session: None,
+            is_proxy_user: false,
             ..
         }) = caller
         else {

@@ -45,8 +45,10 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::CreateTokenAnswer> {
         let args = request.get_ref();
         let mut call = self.audited(&request, format!("{} {}", args.role, args.name).trim_end())?;
-        let result = if principal(&request).is_some_and(|caller| caller.session.is_some()) {
-            // The new token would outlast the session.
+        let is_signed_in = principal(&request)
+            .is_some_and(|caller| caller.session.is_some() || caller.is_proxy_user);
+        let result = if is_signed_in {
+            // The new token would outlast the session, or the user's account at the proxy.
             Err(Status::permission_denied(
                 "a console session cannot create tokens: use an API token or a certificate",
             ))

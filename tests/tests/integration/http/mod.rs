@@ -7,4 +7,5 @@ mod proxies;
 mod resources;
 mod routes;
 mod server;
+mod sign_on;
 pub(crate) mod site;
