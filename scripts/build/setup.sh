@@ -54,6 +54,8 @@ case ${1:-} in interop | console | browser) need npm "command -v npm" ;; esac
 if [ "${1:-}" = browser ]; then
     need chromium 'command -v "${CHROMIUM:-chromium}"'
     need fonts-liberation "test -d /usr/share/fonts/truetype/liberation"
+    need apache2-bin "test -x /usr/sbin/apache2"
+    need libapache2-mod-auth-openidc "test -f /usr/lib/apache2/modules/mod_auth_openidc.so"
 fi
 if [ "${1:-}" = bench ]; then
     need iproute2 "command -v ip"

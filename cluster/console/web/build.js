@@ -3,9 +3,14 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { build } from "esbuild";
 
+// The forms suggest the options that the manual lists.
+const manual = readFileSync("../../../docs/reference/options.md", "utf8");
+const options = [...manual.matchAll(/^\| (\d+) \| `(\w+)`/gm)].map(([, code, name]) => ({ name, code: +code }));
+
 const { outputFiles, metafile } = await build({
   entryPoints: { console: "src/main.tsx" },
   outdir: "built",
+  define: { STANDARD_OPTIONS: JSON.stringify(options) },
   bundle: true,
   minify: true,
   lineLimit: 500,

@@ -1,4 +1,5 @@
 import { useEffect, useRef } from "react";
+import { Audit } from "./Audit";
 import { connection } from "./api";
 import { Client } from "./clients/Client";
 import { Leases } from "./clients/Leases";
@@ -27,6 +28,7 @@ const TITLES = new Map([
   ["hosts", "Hosts"],
   ["clients", "Clients"],
   ["events", "Events"],
+  ["audit", "Audit"],
   ["network", "Network"],
 ]);
 
@@ -35,6 +37,7 @@ export function App() {
   const user = useSession();
   const { page, subject } = useRoute();
   const section = page === "client" ? "clients" : TITLES.has(page) ? page : "";
+  const pages = [...TITLES].filter(([target]) => target !== "audit" || user.role === "admin");
   const main = useRef<HTMLElement>(null);
   const name = cluster?.status.cluster;
   useEffect(() => {
@@ -60,16 +63,15 @@ export function App() {
             Leasehold <span>{name}</span>
           </p>
           <nav aria-label="Pages">
-            {[...TITLES].map(([target, title]) => (
+            {pages.map(([target, title]) => (
               <a key={target} href={href(target)} aria-current={target === section ? "page" : undefined}>
                 {title}
               </a>
             ))}
           </nav>
           <SearchBox query={page === "clients" ? subject : ""} />
-          {user.name && <p className="quiet">{`${user.name} (${user.role})`}</p>}
+          {user.name && <p className="quiet user">{`${user.name} (${user.role})`}</p>}
           {["session", "token"].includes(user.method) && <Button verb="Log out" work={logOut} />}
-          <Theme />
         </header>
         <main ref={main} tabIndex={-1}>
           <Problem>{error}</Problem>
@@ -87,7 +89,7 @@ export function App() {
         <footer className="quiet">
           {user.source && `Connected using ${user.source}. `}
           {user.method === "session" && `This session ends at ${dateTime(user.expires)}. `}
-          <a href="licenses.txt">Licenses</a>
+          <a href="licenses.txt">Licenses</a> · <Theme />
         </footer>
       </ActionProvider>
     </ClusterContext>
@@ -122,10 +124,12 @@ function Page({ page, subject }: { page: string; subject: string }) {
       return <Client key={subject} duid={subject} />;
     case "events":
       return <Events />;
+    case "audit":
+      return <Audit />;
     case "network":
       return <Network />;
     case "overview":
-      return <Overview />;
+      return <Overview section={subject} />;
     case "link":
       return <Link key={subject} name={subject} />;
     default:

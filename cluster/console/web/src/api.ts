@@ -70,12 +70,14 @@ export async function send(method: string, path: string, { query, body, headers,
     },
     body: isJson ? JSON.stringify(body) : body,
     signal,
+    // Only a proxy redirects, to its sign-in page.
+    redirect: "manual",
   }).catch(() => {
     connection.isClosed ||= isLocal && !signal?.aborted;
     throw unreachable;
   });
   if (response.ok) return response;
-  const { status } = response;
+  const status = response.type === "opaqueredirect" ? 401 : response.status;
   if (status === 401) connection.onUnauthenticated();
   // A load balancer's error page is not JSON.
   const problem = await response

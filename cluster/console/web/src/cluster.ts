@@ -136,6 +136,7 @@ export interface Network {
   relationship?: ({ name: string } & Balancing)[];
   auto?: Balancing;
   options?: Record<string, unknown>;
+  option?: { name: string; code: number; enterprise?: number }[];
   zone?: unknown[];
 }
 

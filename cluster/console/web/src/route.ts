@@ -11,10 +11,11 @@ function subscribe(changed: () => void) {
 }
 
 export function useRoute() {
-  const [, page = "", ...rest] = useSyncExternalStore(subscribe, () => location.hash).split("/");
+  const [path = "", query = ""] = useSyncExternalStore(subscribe, () => location.hash).split("?");
+  const [, page = "", ...rest] = path.split("/");
   try {
-    return { page, subject: decodeURIComponent(rest.join("/")) };
+    return { page, query, subject: decodeURIComponent(rest.join("/")) };
   } catch {
-    return { page, subject: rest.join("/") };
+    return { page, query, subject: rest.join("/") };
   }
 }

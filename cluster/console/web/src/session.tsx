@@ -7,7 +7,7 @@ interface Session {
   /** Empty without TLS, where there is no access control. */
   name: string;
   role: string;
-  method: "token" | "session" | "certificate" | "profile";
+  method: "token" | "session" | "certificate" | "profile" | "proxy";
   expires: string | null;
   /** The profile of `leasehold console`. */
   source: string | null;
@@ -51,15 +51,30 @@ export async function logOut() {
 
 /** Shows its children while the user is authenticated, and otherwise the login page. */
 export function SessionProvider({ children }: { children: ReactNode }) {
-  const [state, setState] = useState<{ session?: Session; error?: string }>();
+  const [state, setState] = useState<{ session?: Session; error?: string; isBehindProxy?: boolean }>();
   useEffect(() => {
     whoAmI().then(
       (session) => setState({ session }),
-      (failure) => setState(!isLocal && problemOf(failure)?.status === 401 ? {} : { error: messageOf(failure) }),
+      (failure) => {
+        const { code, status } = problemOf(failure) ?? {};
+        if (!isLocal && code === "unauthenticated") setState({});
+        else
+          setState({
+            error: messageOf(failure),
+            isBehindProxy: !isLocal && (status === 401 || code === "permission_denied"),
+          });
+      },
     );
     if (isLocal) return;
     connection.onUnauthenticated = () =>
-      setState((old) => (old?.session ? { error: "your session has ended. Log in again to continue." } : old));
+      setState((old) =>
+        old?.session
+          ? {
+              error: "your session has ended. Log in again to continue.",
+              isBehindProxy: old.session.method === "proxy",
+            }
+          : old,
+      );
   }, []);
   if (state?.session) return <Context value={state.session}>{children}</Context>;
   const submit = (event: SubmitEvent<HTMLFormElement>) => {
@@ -74,7 +89,12 @@ export function SessionProvider({ children }: { children: ReactNode }) {
     <main className="login">
       <h1>{!state ? "Connecting…" : isLocal ? "Not connected" : "Log in to Leasehold"}</h1>
       <Problem>{state?.error}</Problem>
-      {state && !isLocal && (
+      {state?.isBehindProxy && (
+        <button type="button" className="main" onClick={() => location.reload()}>
+          Sign in again
+        </button>
+      )}
+      {state && !isLocal && !state.isBehindProxy && (
         <form className="card" onSubmit={submit}>
           <label>
             API token <input name="token" type="password" autoComplete="current-password" required />

@@ -1,5 +1,5 @@
 import { expect } from "@playwright/test";
-import { download, expectUsable, go, runAction, search, test } from "./fixtures";
+import { download, expectUsable, fill, go, press, runAction, screenshot, search, test } from "./fixtures";
 import { NETWORK } from "./site";
 import { bind, duidOf, solicit, subscriber } from "./subscriber";
 
@@ -13,7 +13,7 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
     [prefix.replace("::/56", "::7"), "address"],
     [`duid=[${colons(duidOf(client))}]`, "DUID"],
     ["0200.5e10.0011", "MAC address"],
-    ["10:00:11", "MAC address (partial)"],
+    ["10:00:11", "MAC address (partial): 02:00:5e:10:00:11"],
     ["fe80::1:11%eth0", "link-local address"],
     ["Router-17.example.org", "DNS name"],
     ["ge-0/0/17", "Interface-Id"],
@@ -23,13 +23,16 @@ test("a client can be found by any of its identifiers", async ({ page, site }) =
     await search(page, text);
     await expect(page.getByRole("row").nth(1), text).toContainText(`${colons(duidOf(client))}${by}2001:db8:`);
   }
-  await expect(page.getByRole("row")).toHaveCount(2);
+  const clients = page.getByRole("region", { name: "Table of clients" });
+  await expect(clients.getByRole("row")).toHaveCount(2);
   await search(page, "tract-17");
-  await expect(page.getByRole("table")).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial)`);
+  await expect(clients).toContainText(`${colons(duidOf(neighbour))}Subscriber-Id (partial): contract-170`);
   await site.admin("hosts", "add", "till-4", "--duid", "00030001020000000004", "--address", "2001:db8:1::4");
   for (const text of ["till", "2001:db8:1::4"]) {
     await search(page, text);
-    await expect(page.getByRole("region", { name: "host reservations" })).toContainText("till-4in effect2001:db8:1::4");
+    await expect(page.getByRole("region", { name: "host reservations" })).toContainText(
+      /till-4.*in effect2001:db8:1::4/,
+    );
   }
   await search(page, "2001:db8:1::1");
   await expect(page.getByText("50 clients and 0 host reservations found")).toContainText("Some results are not shown");
@@ -74,6 +77,53 @@ test("a client that gets no lease can be traced", async ({ page, site }) => {
   await expect(page.getByRole("log")).toContainText("fe-a is tracing");
   await solicit(site, client, "20010db8009900000000000000000001");
   await expect(page.getByRole("log")).toContainText("link-address 2001:db8:99::1");
+});
+
+test("a line can be traced, and a search explains afterwards why it got nothing", async ({ page, site }) => {
+  const client = subscriber(98);
+  await search(page, client.interfaceId);
+  await press(page, "Start trace");
+  await expect(page.getByRole("log")).toContainText("fe-a is tracing");
+  await solicit(site, client, "20010db8009800000000000000000001");
+  await expect(page.getByRole("log")).toContainText("link-address 2001:db8:98::1");
+
+  await search(page, client.subscriberId);
+  const unserved = page.getByRole("region", { name: "Not served" });
+  await expect(unserved).toContainText(/Last asked20.*Relay::1Link-address2001:db8:98::1/);
+  await screenshot(page, "unserved");
+  await expectUsable(page);
+  await unserved
+    .getByRole("link", { name: colons(duidOf(client)) })
+    .first()
+    .click();
+  await expect(page.getByText("No leases found for this client.")).toBeVisible();
+  await expect(unserved).toBeVisible();
+});
+
+test.describe(() => {
+  test.use({ timezoneId: "Pacific/Kiritimati" });
+
+  test("a search with a date shows who had a prefix or a line then", async ({ page, site }) => {
+    const client = subscriber(55);
+    const [, prefix] = await bind(site, client);
+    const [date = "", time = ""] = await page.evaluate(() => new Date().toLocaleString("sv").split(" "));
+    await site.admin("lease", "end", prefix);
+
+    await go(page, "Clients");
+    for (const text of [client.interfaceId, prefix]) {
+      await fill(page, { "Search for": text, "On date": "2020-03-03", "At time (optional)": "" });
+      await press(page, "Search");
+      await expect(page.getByText(`0 holders found for ${text}`)).toBeVisible();
+      await expect(page.getByText("Records may be missing from 2020-03-03 00:00:00")).toBeVisible();
+
+      await fill(page, { "On date": date, "At time (optional)": time.slice(0, 5) });
+      await press(page, "Search");
+      await expect(page.getByText(`1 holder found for ${text}`)).toBeVisible();
+      await expect(page.getByRole("row", { name: prefix })).toContainText(/02:00:5e:10:00:3720.*ge-0\/0\/55/);
+    }
+    await screenshot(page, "holders");
+    await expectUsable(page);
+  });
 });
 
 test("text from clients and operators is escaped", async ({ page, site }) => {

@@ -71,10 +71,16 @@ test("a lookup shows in the overview, and its answers can be refreshed", async (
   await expect(page.getByRole("row", { name: /^crm/ }).getByRole("cell")).toHaveText(["crm", "1", "0", "0", "0", ""]);
   await go(page, "Hosts");
   const row = page.getByRole("row", { name: /From a lookup/ });
+  await expect(page.getByText("No host reservations.").or(page.getByRole("table"))).toBeVisible();
+  await expect(row).toBeHidden();
+  await page.getByLabel("Source").selectOption("lookup");
+  await press(page, "Show hosts");
   await expect(row).toContainText("order 7");
+  await expect(row).not.toContainText("lookup-");
+  await screenshot(page, "answers");
   site.answer = { description: "order 8" };
   const [{ name }] = await answers();
-  await runAction(page, "Refresh", name);
+  await runAction(page, "Refresh", "02:00:5e:10:00:0e");
   await expect(row).toContainText("order 8");
   await site.admin("lookups", "forget", name);
 });

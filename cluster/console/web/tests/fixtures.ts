@@ -99,8 +99,17 @@ export async function expectUsable(page: Page) {
   }
 }
 
-/** Saves a screenshot for the manual if PICTURES is set to a directory. */
+/** Saves screenshots at desktop and phone size if PICTURES is set to a directory. */
 export async function screenshot(page: Page, name: string, fullPage = false) {
-  if (process.env.PICTURES)
-    await page.screenshot({ path: join(process.env.PICTURES, `console-${name}.png`), fullPage });
+  const before = page.viewportSize();
+  if (!process.env.PICTURES || !before) return;
+
+  for (const [kind, width, height] of [
+    ["console", 1440, 900],
+    ["phone", 375, 667],
+  ] as const) {
+    await page.setViewportSize({ width, height });
+    await page.screenshot({ path: join(process.env.PICTURES, `${kind}-${name}.png`), fullPage });
+  }
+  await page.setViewportSize(before);
 }

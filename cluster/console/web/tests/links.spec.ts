@@ -58,6 +58,9 @@ test("200 links fit a few screens, and can be sorted and filtered", async ({ pag
   }
   await expect(page.getByText("2 of 202 links")).toBeVisible();
   await expectUsable(page);
+
+  await page.getByRole("region", { name: "Needs action" }).getByRole("link", { name: "Show link vlan109" }).click();
+  await expect(page.getByRole("heading", { name: "Link vlan109" })).toBeVisible();
 });
 
 test("a link's page shows its leases, hosts and options, and edits end in a review", async ({ page, site }) => {
@@ -84,7 +87,10 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
 
   await press(page, "Edit link");
   await fill(page, { "Address pool 1": "10.0.0.0/8", "DNS servers": "2001:db8::54, 2001:db8::55" });
-  await fill(page, { "Another option": "sntp_servers", "Its value": "2001:db8::123" });
+  await expect(page.locator("datalist option[value=sntp_servers]")).toHaveText("sntp_servers (31)");
+  await page.getByLabel("Another option").fill("sntp_servers");
+  await fill(page, { "Its value": "2001:db8::123", "Valid lifetime": "6h", "Renew time (T1)": "0.4" });
+  await screenshot(page, "link-form");
   await press(page, "Review");
   await expect(page.getByRole("dialog").getByRole("alert")).toContainText(/^Pool\[1\]\.addresses: /);
   await expectUsable(page);
@@ -96,7 +102,8 @@ test("a link's page shows its leases, hosts and options, and edits end in a revi
   await page.setViewportSize({ width: 1280, height: 900 });
   await press(page, "Apply to site-a");
   await expect(page.getByText(/Network version \d+ is active/)).toBeVisible();
-  expect(await site.run("network", "show", "--source", "-c", "admin.toml")).toContain("[[link]] # floor 11\n");
+  const source = await site.run("network", "show", "--source", "-c", "admin.toml");
+  for (const text of ["[[link]] # floor 11\n", 'valid = "6h"', "t1 = 0.4"]) expect(source).toContain(text);
   await go(page, "Links");
   await go(page, "vlan11");
   await expect(page.getByRole("row", { name: /^dns_servers/ })).toContainText("2001:db8::54, 2001:db8::55this link");

@@ -1,7 +1,7 @@
 // Three store nodes, two frontends and consoles: real processes on loopback, with certificates.
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer as createHttpServer } from "node:http";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
@@ -17,6 +17,22 @@ export const FRONTENDS = ["fe-a", "fe-b"];
 /** Below the ephemeral range, so that no port is taken while its node is down. */
 const DNS_PORT = 10_000 + (process.pid % 1100) * 20;
 const HOOK_PORT = DNS_PORT + 1;
+export const PROXY_PORT = DNS_PORT + 18;
+export const PROVIDER_PORT = DNS_PORT + 19;
+
+/** With the default timeout, a busy machine causes one election after another. */
+const RAFT = `[raft]\nsilence = "3s"`;
+
+/** A code block of the sign-on guide. */
+export function signOnExample(language: string): string {
+  const guide = readFileSync(new URL("../../../../docs/guides/sign-on.md", import.meta.url), "utf8");
+  return (
+    guide
+      .split("```")
+      .find((block) => block.startsWith(language))
+      ?.slice(language.length) ?? ""
+  );
+}
 
 export const NETWORK = `[options]
 dns_servers = ["2001:db8::53"]
@@ -119,7 +135,8 @@ export class Site {
     const address = (node: string) => `"[::1]:${this.port(node)}"`;
     const store = `store = [${STORES.map(address)}]`;
     const write = async (file: string, role: string, name: string, text: string) => {
-      await this.run("certs", "issue", "--dir", "certs", "--role", role, "--name", name);
+      const host = role === "store" ? ["--host", "localhost"] : [];
+      await this.run("certs", "issue", "--dir", "certs", "--role", role, "--name", name, ...host);
       const own = `cert = "certs/${role}-${name}.pem"\nkey = "certs/${role}-${name}.key"`;
       this.write(`${file}.toml`, `${text}\n[tls]\nca = "certs/ca.pem"\ncrl = "certs/crl.pem"\n${own}\n`);
     };
@@ -128,13 +145,13 @@ export class Site {
     const hook = `[[hook]]\nname = "billing"\nurl = "http://[::1]:${HOOK_PORT}/"\nsecret_file = "${secret}"`;
     const lookup = `[[lookup]]\nname = "crm"\nurl = "http://[::1]:${HOOK_PORT}/crm"\nsecret_file = "${secret}"`;
     for (const name of STORES) {
-      const http = this.number ? "" : `[http]\nlisten = "${new URL(this.origin(name)).host}"`;
+      const http = this.number ? "" : `[http]\nlisten = "${new URL(this.origin(name)).host}"${signOnExample("toml")}`;
       const own = `name = "${name}"\ncluster = "site-a"\ndata = "${name}.data"\nlisten = ${address(name)}`;
       await write(
         name,
         "store",
         name,
-        `[store]\n${own}\n${members}[history]\nkeep = "1d"\n${http}\n${hook}\n${lookup}`,
+        `[store]\n${own}\n${members}${RAFT}\n[history]\nkeep = "1d"\n${http}\n${hook}\n${lookup}`,
       );
     }
     for (const name of FRONTENDS) {

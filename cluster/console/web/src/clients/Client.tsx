@@ -1,42 +1,29 @@
 import { call, get, getAll, messageOf, useLoad } from "../api";
 import { ActionButton } from "../components/Action";
-import { Message, Problem } from "../components/Problem";
+import { Problem } from "../components/Problem";
 import { Table } from "../components/Table";
-import { capitalize, colons, dateTime } from "../format";
-import { type ClientPath, type Lease, LeaseCard, portOf } from "./Lease";
+import { colons, dateTime } from "../format";
+import { fetchHistory, HistoryCard } from "./History";
+import { type Lease, LeaseCard } from "./Lease";
 import { Trace } from "./Trace";
-
-interface Span {
-  from: string;
-  until: string;
-}
-
-interface History {
-  problem?: string;
-  items: (Span & { end: string; holder: { prefix: string; link: string; path: ClientPath | null } })[];
-  more?: boolean;
-  recorded_from?: string | null;
-  missing?: Span[];
-  outages?: Span[];
-}
+import { Unserved, type UnservedClient } from "./Unserved";
 
 const POLL_INTERVAL_MS = 10_000;
-/** `leasehold history` does not report shorter gaps either. */
-const GAP_MIN_MS = 500;
 
 async function fetchClient(duid: string, signal: AbortSignal) {
-  const [leases, registrations, history] = await Promise.all([
+  const [leases, registrations, history, { unserved = [] }] = await Promise.all([
     getAll<Lease>("leases", { duid }, signal),
     getAll<{ link: string; registration: { address: string; valid_until: string } }>("registrations", { duid }, signal),
     // Lease history is optional, so show the leases even without it.
-    get<History>("history", { duid, limit: 10_000 }, signal).catch((failure) => ({
+    fetchHistory({ duid }, signal).catch((failure) => ({
       problem: messageOf(failure),
       items: [],
     })),
+    get<{ unserved?: UnservedClient[] }>("search", { q: duid }, signal),
   ]);
   // If the DUID looks like a hardware address, the store also returns suffix matches.
   const hex = duid.replace(/\W/g, "").toLowerCase();
-  return { leases: leases.filter((lease) => lease.duid === hex), registrations, history };
+  return { leases: leases.filter((lease) => lease.duid === hex), registrations, history, unserved };
 }
 
 export function Client({ duid }: { duid: string }) {
@@ -64,6 +51,7 @@ export function Client({ duid }: { duid: string }) {
       <Problem>{error}</Problem>
       {data && (
         <>
+          <Unserved clients={data.unserved} />
           <h2>Leases</h2>
           {data.leases.length === 0 && <p className="quiet">No leases found for this client.</p>}
           <div className="halves">
@@ -90,41 +78,5 @@ export function Client({ duid }: { duid: string }) {
         </>
       )}
     </>
-  );
-}
-
-function HistoryCard({ history }: { history: History }) {
-  const { problem, items, more, recorded_from: begins, missing = [], outages = [] } = history;
-  const gaps = [
-    ...missing.filter(({ from, until }) => Date.parse(until) - Date.parse(from || "1970") >= GAP_MIN_MS),
-    ...outages,
-  ];
-  const row = ({ from, until, end, holder }: History["items"][number]) => [
-    <code key="lease">{holder.prefix}</code>,
-    dateTime(from),
-    dateTime(until) || "no expiry",
-    end,
-    holder.link,
-    Object.entries(holder.path ? portOf(holder.path) : {})
-      .flatMap(([name, value]) => (value ? `${name} ${value}` : []))
-      .join(", "),
-  ];
-  return (
-    <section className="card" aria-labelledby="history">
-      <h2 id="history">Lease history</h2>
-      {items.length > 0 && (
-        <Table
-          what="assignments"
-          head={["Lease", "From", "Until", "Status", "Link", "Relay port"]}
-          rows={items.toReversed().map(row)}
-        />
-      )}
-      <p className="quiet">
-        {problem && <Message>{capitalize(problem)}</Message>}
-        {begins && `The lease history starts at ${dateTime(begins)}.`}
-        {gaps.map(({ from, until }) => ` Records may be missing from ${dateTime(from)} to ${dateTime(until)}.`)}
-        {more && <Message>{" The newest records are omitted; use `leasehold history --from` to list them."}</Message>}
-      </p>
-    </section>
   );
 }

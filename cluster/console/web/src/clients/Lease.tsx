@@ -40,6 +40,15 @@ export const portOf = (holder: ClientPath) => ({
   "Subscriber-Id": holder.subscriber_id,
 });
 
+export const lineOf = (holder: ClientPath) =>
+  Object.entries({ ...portOf(holder), relay: holder.relay })
+    .flatMap(([name, value]) => (value ? `${name} ${value}` : []))
+    .join(", ");
+
+/** The name of a lookup's answer is only a hash, and the lease already shows its line and MAC address. */
+export const reservationOf = ({ reserved_for }: Lease) =>
+  reserved_for?.replace(/^lookup-[0-9a-f]{24}$/, "From a lookup");
+
 /** With the DUID, the request fails if the address has been assigned to another client since the page was loaded. */
 const act = ({ address, duid }: Lease, action: string, query?: Query) =>
   call<{ warnings?: string[]; host: { name: string } }>("POST", `leases/${encodeURIComponent(address)}/${action}`, {
@@ -94,7 +103,7 @@ export function LeaseCard({ lease, onChange }: { lease: Lease; onChange: () => v
           "Updated by": lease.frontend ?? "store",
           Link: <a href={href("link", lease.link)}>{lease.link}</a>,
           Pool: lease.pool && <a href={href("pools", configuredName(lease.pool))}>{lease.pool}</a>,
-          "Host reservation": lease.reserved_for,
+          "Host reservation": reservationOf(lease),
           "DNS name": lease.fqdn,
           IA: `IA_${lease.ia.toUpperCase()} ${lease.iaid}`,
           "MAC address": lease.mac,

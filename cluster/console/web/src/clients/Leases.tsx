@@ -9,7 +9,7 @@ import { Table } from "../components/Table";
 import { colons, count, dateTime, naturally, plural } from "../format";
 import { configuredName } from "../pools/usage";
 import { href } from "../route";
-import { type Lease, LeaseState, ReserveButton } from "./Lease";
+import { type Lease, LeaseState, ReserveButton, reservationOf } from "./Lease";
 
 const STATES = ["active", "expired", "released", "abandoned", "reset", "pending_free", "free", "free_backup"];
 
@@ -78,7 +78,7 @@ export function LeaseList({ query, onReserved }: { query: Query; onReserved?: ()
     </a>,
     lease.interface_id,
     lease.state === "active" && (dateTime(lease.valid_until) || "no expiry"),
-    lease.reserved_for ?? <ReserveButton key={lease.address} lease={lease} onDone={reserved} />,
+    reservationOf(lease) ?? <ReserveButton key={lease.address} lease={lease} onDone={reserved} />,
   ];
   const head = [
     "Lease",

@@ -3,7 +3,7 @@ import { messageOf, parse, send } from "../api";
 import { Problem } from "../components/Problem";
 
 export interface TraceTarget {
-  by: "duid" | "link_layer" | "peer";
+  by: "duid" | "link_layer" | "peer" | "line";
   value: string;
 }
 
@@ -23,6 +23,7 @@ const TARGET_LABELS = {
   duid: "DUID",
   link_layer: "hardware address (from a relay option or the DUID)",
   peer: "source address",
+  line: "Interface-Id, Remote-Id or Subscriber-Id",
 };
 
 /** Yields the data of server-sent events. `EventSource` can neither POST nor send a bearer token. */

@@ -7,10 +7,13 @@ export function Theme() {
     localStorage.setItem("scheme", scheme);
   }, [scheme]);
   return (
-    <select aria-label="Theme" value={scheme} onChange={(event) => setScheme(event.target.value)}>
-      <option value="light dark">System</option>
-      <option value="light">Light</option>
-      <option value="dark">Dark</option>
-    </select>
+    <label>
+      Theme{" "}
+      <select value={scheme} onChange={(event) => setScheme(event.target.value)}>
+        <option value="light dark">System</option>
+        <option value="light">Light</option>
+        <option value="dark">Dark</option>
+      </select>
+    </label>
   );
 }

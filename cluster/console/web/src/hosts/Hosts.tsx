@@ -1,5 +1,6 @@
 import { type SubmitEvent, useState } from "react";
 import { call, type Query, queryString, send } from "../api";
+import { matchText } from "../clients/match";
 import { useCluster } from "../cluster";
 import { ActionButton, Button, useActions } from "../components/Action";
 import { Choice, Field, valuesOf } from "../components/Form";
@@ -10,7 +11,7 @@ import { Table } from "../components/Table";
 import { naturally, words } from "../format";
 import { href } from "../route";
 import { usePermissions } from "../session";
-import { type Host, hostAction, hostPath, settingsOf } from "./form";
+import { type Host, hostAction, hostPath, labelOf, settingsOf } from "./form";
 import { ImportButton } from "./Import";
 
 const STATES = {
@@ -50,6 +51,13 @@ export function Hosts({ filters }: { filters: string }) {
       </div>
       <form className="fields filters" onSubmit={filter}>
         <Choice label="On link" name="link" none="All" options={links} chosen={query.link} />
+        <Choice
+          label="Source"
+          name="source"
+          none="All but lookups"
+          options={["file", "store", "lookup"]}
+          chosen={query.source}
+        />
         <Field label="For MAC address" name="mac" defaultValue={query.mac} />
         <button type="submit" className="main">
           Show hosts
@@ -65,9 +73,9 @@ export function AddHost({ link, onDone }: { link?: string; onDone: () => void })
   return usePermissions().mayOperate && <Button verb="Add host" work={() => ask(hostAction(onDone, { link }))} />;
 }
 
-/** `query` must not change. */
+/** `query` must not change. Lookup answers are listed only on request, because they would bury the other hosts. */
 export function HostList({ query, onChange }: { query: Query; onChange?: () => void }) {
-  const { items, error, refetch, buttons } = usePage<Host>("hosts", [query]);
+  const { items, error, refetch, buttons } = usePage<Host>("hosts", [{ source: "file,store", ...query }]);
   const changed = () => {
     refetch();
     onChange?.();
@@ -91,14 +99,19 @@ export function HostTable({ hosts, onChange }: { hosts: Host[]; onChange: () => 
     ask(hostAction(onChange, await response.json(), response.headers.get("ETag")));
   };
   const row = (host: Host) => [
-    host.name,
+    <div key="name" className="wraps">
+      {labelOf(host)}
+      {host.partial && <p className="quiet">{matchText(host)}</p>}
+    </div>,
     host.state && (
       <span key="state" className={`tag ${STATES[host.state].tone}`} title={STATES[host.state].title}>
         {words(host.state)}
       </span>
     ),
     [...host.addresses, ...host.prefixes, ...host.resolved].join(", "),
-    settingsOf(host),
+    <div key="settings" className="wraps long">
+      {settingsOf(host)}
+    </div>,
     host.source === "file" ? (
       <a key="file" href={href("network")}>
         In the network file
@@ -108,7 +121,7 @@ export function HostTable({ hosts, onChange }: { hosts: Host[]; onChange: () => 
         <span className="tag">From a lookup</span>
         <ActionButton
           verb="Refresh"
-          subject={host.name}
+          subject={labelOf(host)}
           effect="The outside system is asked again. The client picks up any change when it next renews."
           run={() => call("POST", "lookups/refresh", { body: { client: host.name } })}
           onDone={onChange}

@@ -1,15 +1,18 @@
 // The dialog that adds or edits a host reservation.
 import { call, ifUnchanged } from "../api";
+import type { Matched } from "../clients/match";
 import type { Action } from "../components/Action";
 import { Field, listOf, type Values } from "../components/Form";
 
-export interface Host {
+export interface Host extends Matched {
   name: string;
   addresses: string[];
   prefixes: string[];
   /** The addresses and prefixes that suffixes stand for. */
   resolved: string[];
   source: "store" | "file" | "lookup";
+  /** The client that a lookup was asked about. Its other keys are those of a host. */
+  client: { label: string; mac: string | null } | null;
   state: "waiting" | "in_effect" | "in_use" | null;
   [key: string]: unknown;
 }
@@ -58,10 +61,15 @@ function textOf(value: unknown): string {
 }
 
 /** Everything but the name, addresses and prefixes. */
-export const settingsOf = (host: Host) =>
-  FIELDS.filter(({ key }) => key !== "addresses" && key !== "prefixes" && textOf(host[key]))
+export function settingsOf(stored: Host) {
+  const host: Host = stored.client ? { ...stored, ...stored.client, macs: stored.client.mac } : stored;
+  return FIELDS.filter(({ key }) => key !== "addresses" && key !== "prefixes" && textOf(host[key]))
     .map(({ key, label }) => `${label} ${textOf(host[key])}`)
     .join(" · ");
+}
+
+/** The name of a lookup's answer is only a hash. */
+export const labelOf = (host: Host) => host.client?.label ?? host.name;
 
 export const hostPath = (name: string) => `hosts/${encodeURIComponent(name)}`;
 

@@ -7,12 +7,14 @@ import { Choice, Field, listOf, type Values } from "../components/Form";
 import { fetchDraft, mayReplace, normalize, useDraft } from "../network/draft";
 import { href } from "../route";
 import { usePermissions } from "../session";
+import { editedLifetimes, LifetimeFields, type Lifetimes } from "./lifetimes";
 import { editedOptions, OptionFields, type Options } from "./options";
 
 /** A link as it is written. The forms keep the keys that they do not show. */
 export interface WrittenLink {
   prefixes?: string[];
   pool?: ConfiguredPool[];
+  lifetimes?: Lifetimes;
   options?: Options;
 }
 
@@ -80,12 +82,13 @@ function LinkFields({ link, isNew }: { link: WrittenLink; isNew: boolean }) {
           </Fragment>
         ),
       )}
-      <OptionFields options={link.options ?? {}} mayAdd={!isNew} />
+      <LifetimeFields lifetimes={link.lifetimes} pools={link.pool} />
+      <OptionFields options={link.options ?? {}} />
     </>
   );
 }
 
-function edited(link: WrittenLink, values: Values, isList = false): WrittenLink {
+function edited(link: WrittenLink, values: Values, isList: boolean): WrittenLink {
   const pools: ConfiguredPool[] = [];
   for (const [at, pool] of poolsOf(link).entries()) {
     const [text, length] = [values[`pool.${at}`], values[`length.${at}`]];
@@ -96,7 +99,18 @@ function edited(link: WrittenLink, values: Values, isList = false): WrittenLink 
     );
   }
   const prefixes = values.prefixes ? listOf(values.prefixes) : undefined;
-  return { ...link, prefixes, pool: pools, options: editedOptions(link.options ?? {}, values, isList) };
+  const lifetimes = editedLifetimes(link.lifetimes ?? {}, values);
+  return { ...link, prefixes, lifetimes, pool: pools, options: editedOptions(link.options ?? {}, values, isList) };
+}
+
+/** Sends the edited link, and again if the added option turns out to be a list, which only the server knows. */
+async function withEdits(link: WrittenLink, values: Values, put: (link: WrittenLink) => Promise<null>) {
+  try {
+    return await put(edited(link, values, false));
+  } catch (failure) {
+    if (!problemOf(failure)?.detail.startsWith(`options.${values.option}: must be an array`)) throw failure;
+    return put(edited(link, values, true));
+  }
 }
 
 export function AddLink() {
@@ -105,8 +119,8 @@ export function AddLink() {
   if (!usePermissions().mayApply || status.network_version === 0) return null;
   const relationships = network.relationship?.map(({ name }) => name) ?? [];
   const run = (values: Values) => {
-    const body = { ...edited({}, values), relationship: values.relationship || undefined };
-    return propose("PUT", values.name ?? "", body, ifUnchanged());
+    const relationship = values.relationship || undefined;
+    return withEdits({}, values, (link) => propose("PUT", values.name ?? "", { ...link, relationship }, ifUnchanged()));
   };
   const children = (
     <div className="fields">
@@ -139,15 +153,7 @@ export function EditLink({ name }: { name: string }) {
       if (JSON.stringify(await current.json()) !== JSON.stringify(link)) {
         throw new Error("someone else has changed this link. Cancel, and edit it again.");
       }
-      const put = (isList: boolean) =>
-        propose("PUT", name, edited(link, values, isList), ifUnchanged(current.headers.get("ETag")));
-      // Only the server knows whether the added option is a list.
-      return put(false).catch((failure) => {
-        const isAboutOption =
-          values.option && problemOf(failure)?.detail.startsWith(`options.${values.option}: must be an array`);
-        if (!isAboutOption) throw failure;
-        return put(true);
-      });
+      return withEdits(link, values, (body) => propose("PUT", name, body, ifUnchanged(current.headers.get("ETag"))));
     };
     ask({
       verb: "Review",

@@ -1,7 +1,11 @@
 // Shows and edits a link's DHCP options.
+import { useCluster } from "../cluster";
 import { Field, listOf, type Values } from "../components/Form";
 
 export type Options = Record<string, unknown>;
+
+/** Defined by build.js. */
+declare const STANDARD_OPTIONS: { name: string; code: number }[];
 
 /** These lists have an input even if they are not set. */
 const COMMON: Record<string, string> = { dns_servers: "DNS servers", domain_search: "Domain search list" };
@@ -41,7 +45,9 @@ function parse(name: string, text: string, old: unknown): unknown {
 
 const namesOf = (options: Options) => [...new Set([...Object.keys(COMMON), ...Object.keys(options)])];
 
-export function OptionFields({ options, mayAdd }: { options: Options; mayAdd: boolean }) {
+export function OptionFields({ options }: { options: Options }) {
+  const custom = useCluster().network.option?.filter(({ enterprise }) => !enterprise) ?? [];
+  const suggested = [...custom, ...STANDARD_OPTIONS].filter(({ name }) => !namesOf(options).includes(name));
   return (
     <>
       {namesOf(options).map((name) => (
@@ -53,8 +59,13 @@ export function OptionFields({ options, mayAdd }: { options: Options; mayAdd: bo
           defaultValue={optionText(options[name])}
         />
       ))}
-      {mayAdd && <Field name="option" label="Another option" placeholder="e.g. sntp_servers" />}
-      {mayAdd && <Field name="value" label="Its value" placeholder="e.g. 2001:db8::123" />}
+      <Field name="option" label="Another option" placeholder="e.g. sntp_servers" list="option-names" />
+      <Field name="value" label="Its value" placeholder="e.g. 2001:db8::123" />
+      <datalist id="option-names">
+        {suggested.map(({ name, code }) => (
+          <option key={name} value={name}>{`${name} (${code})`}</option>
+        ))}
+      </datalist>
     </>
   );
 }

@@ -1,7 +1,8 @@
+import { useState } from "react";
 import { type Finding, useCluster } from "../cluster";
 import { Message } from "../components/Problem";
 import { capitalize } from "../format";
-import { href } from "../route";
+import { targetsOf } from "./targets";
 
 export function Health() {
   const { status, problem } = useCluster();
@@ -16,33 +17,52 @@ export function Health() {
 }
 
 function Findings({ title, tone, findings }: { title: string; tone: string; findings: Finding[] }) {
+  // On a phone, a few findings would fill the screen.
+  const [startsOpen] = useState(() => matchMedia("(width >= 40rem)").matches);
   if (findings.length === 0) return null;
   return (
     <section className={`note health ${tone}`} aria-label={title}>
-      <h2>{title}</h2>
-      {findings.map(({ code, problem, details, remedy }) => (
-        <div key={code}>
-          {details.length === 1 ? (
-            <strong>
-              <Message>{problem}</Message>
-            </strong>
-          ) : (
-            <details>
-              <summary>
-                <strong>{problem}</strong>
-              </summary>
-              <Message>{details.join("\n")}</Message>
-            </details>
-          )}
-          <div>
-            {code === "no_network" ? (
-              <a href={href("network")}>Configure the network.</a>
-            ) : (
-              <Message>{remedy.split("\n").map(capitalize).join("\n")}</Message>
-            )}
-          </div>
-        </div>
-      ))}
+      <details open={startsOpen}>
+        <summary>
+          <h2>{title}</h2> ({findings.length})
+        </summary>
+        {findings.map((finding) => (
+          <Advice key={finding.code} finding={finding} />
+        ))}
+      </details>
     </section>
+  );
+}
+
+function Advice({ finding }: { finding: Finding }) {
+  const { code, problem, details, remedy } = finding;
+  const targets = targetsOf(finding, useCluster().network).filter(([, target]) => target !== location.hash);
+  return (
+    <div>
+      {details.length === 1 ? (
+        <strong>
+          <Message>{problem}</Message>
+        </strong>
+      ) : (
+        <details>
+          <summary>
+            <strong>{problem}</strong>
+          </summary>
+          <Message>{details.join("\n")}</Message>
+        </details>
+      )}
+      {code !== "no_network" && (
+        <p>
+          <Message>{remedy.split("\n").map(capitalize).join("\n")}</Message>
+        </p>
+      )}
+      <p className="row">
+        {targets.map(([label, target]) => (
+          <a key={target} href={target}>
+            {label}
+          </a>
+        ))}
+      </p>
+    </div>
   );
 }

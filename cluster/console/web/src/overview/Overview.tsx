@@ -1,3 +1,4 @@
+import { useEffect } from "react";
 import { TrafficCharts } from "../charts/TrafficCharts";
 import { UsageChart } from "../charts/UsageChart";
 import { activeIn, useCluster } from "../cluster";
@@ -14,11 +15,15 @@ import { Topology } from "./Topology";
 const POOLS_SHOWN = 6;
 const EVENTS_SHOWN = 8;
 
-export function Overview() {
+export function Overview({ section }: { section: string }) {
   const { status, network, problem, frontends, nodes, pools, events } = useCluster();
   const rates = frontends.flatMap(({ rates }) => rates?.answers ?? []);
   const of = (good: unknown[], all: unknown[]) => (problem ? "?" : `${good.length} of ${all.length}`);
   const [frontendsUp, nodesUp] = [frontends.filter(({ is_heard }) => is_heard), nodes.filter((node) => node.reachable)];
+  useEffect(() => {
+    // Waits until the navigation has scrolled to the top.
+    requestAnimationFrame(() => document.getElementById(section)?.scrollIntoView());
+  }, [section]);
   return (
     <>
       <h1>Overview</h1>

@@ -1,0 +1,35 @@
+// Edits a link's lifetimes.
+import type { ConfiguredPool } from "../cluster";
+import { Field, type Values } from "../components/Form";
+
+export type Lifetimes = Record<string, string | number>;
+
+/** `poolKey` overrides `key`. */
+const FIELDS = [
+  { key: "preferred", poolKey: "preferred_lifetime", label: "Preferred lifetime", example: "12h" },
+  { key: "valid", poolKey: "valid_lifetime", label: "Valid lifetime", example: "1d" },
+  { key: "t1", poolKey: "t1", label: "Renew time (T1)", example: "0.5" },
+  { key: "t2", poolKey: "t2", label: "Rebind time (T2)", example: "0.8" },
+];
+
+export function LifetimeFields({ lifetimes = {}, pools = [] }: { lifetimes?: Lifetimes; pools?: ConfiguredPool[] }) {
+  return FIELDS.map(({ key, poolKey, label, example }) => (
+    <Field
+      key={key}
+      name={`lifetimes.${key}`}
+      label={pools.some((pool) => poolKey in pool) ? `${label} (a pool overrides it)` : label}
+      placeholder={`Inherited, or e.g. ${example}`}
+      defaultValue={lifetimes[key]}
+    />
+  ));
+}
+
+export function editedLifetimes(old: Lifetimes, values: Values): Lifetimes | undefined {
+  const lifetimes = { ...old };
+  for (const { key } of FIELDS) {
+    const text = values[`lifetimes.${key}`];
+    if (!text) delete lifetimes[key];
+    else if (text !== `${old[key]}`) lifetimes[key] = Number.isFinite(+text) ? +text : text;
+  }
+  return Object.keys(lifetimes).length > 0 ? lifetimes : undefined;
+}
