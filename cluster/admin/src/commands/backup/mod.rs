@@ -1,5 +1,7 @@
 //! `leasehold backup FILE`: saves a running cluster's state for a later restore.
 
+mod location;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,6 +18,7 @@ use serde::Serialize;
 
 use crate::options::GlobalOptions;
 use crate::view::JsonRecord;
+use location::Location;
 
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 /// Approximate size of one request when merging history. Each adds a record to the audit log.
@@ -24,9 +27,10 @@ const MERGE_BYTES: usize = 2 << 20;
 /// Arguments of `leasehold backup`.
 #[derive(Args, Debug)]
 pub(crate) struct BackupArguments {
-    /// Backup file.
+    /// Backup file, directory, or `-` for standard output or input.
     ///
-    /// An existing backup is replaced only after the new one has been verified.
+    /// An existing backup is replaced only after the new one has been verified. In a directory, the new file is named
+    /// after the time, and --check reads the newest. To schedule backups, run `leasehold config enable-backups`.
     pub(super) file: PathBuf,
     /// Verify the backup in FILE instead of taking one (works offline).
     #[arg(long)]
@@ -83,11 +87,12 @@ impl From<HistoryReport> for HistoryView {
 
 impl BackupArguments {
     pub(crate) fn check(&self) -> Result<BackupView, Failure> {
-        let report = export::check(&self.file).map_err(Failure::other)?;
+        let from = Location::for_reading(&self.file)?;
+        let report = export::check(&from.file).map_err(Failure::other)?;
         if self.history && report.history.is_none() {
             return Err(self.no_history());
         }
-        Ok(self.view(report))
+        Ok(Self::view(&from, report))
     }
 
     pub(super) async fn run(
@@ -103,15 +108,26 @@ impl BackupArguments {
                     contents(view)
                 )
             };
-            return global.render(&self.take(access, global.stale).await?, message);
+            let to = Location::for_writing(&self.file)?;
+            let view = self.take(&to, access, global.stale).await?;
+            let summary = global.render(&view, message)?;
+            if !to.is_stream() {
+                return Ok(summary);
+            }
+
+            to.copy_to_stdout()?;
+            output::eprint(summary);
+            return Ok(String::new());
         }
-        let changes = merge_history(access, &self.file)
+
+        let from = Location::for_reading(&self.file)?;
+        let changes = merge_history(access, &from.file)
             .await?
             .ok_or_else(|| self.no_history())?;
         global.render(&JsonRecord(vec![("changes", changes.into())]), |_| {
             format!(
                 "Merged {changes} changes from {} into the lease history",
-                self.file.display()
+                from.name()
             )
         })
     }
@@ -124,8 +140,13 @@ impl BackupArguments {
     }
 
     /// Takes a backup from the first node that has applied everything committed so far.
-    async fn take(&self, access: &StoreAccess, stale: bool) -> Result<BackupView, Failure> {
-        let mut draft = Draft::for_backup(&self.file).map_err(Failure::other)?;
+    async fn take(
+        &self,
+        to: &Location,
+        access: &StoreAccess,
+        stale: bool,
+    ) -> Result<BackupView, Failure> {
+        let mut draft = Draft::for_backup(&to.file).map_err(Failure::other)?;
         let status = access
             .call(async |mut store| store.status(v1::StatusRequest { stale }).await)
             .await?;
@@ -154,8 +175,9 @@ impl BackupArguments {
             progress.inc(chunk.octets.len() as u64);
         }
         progress.set_message("received, verifying");
-        self.keep_other_cluster(status.cluster_id)?;
-        Ok(self.view(
+        Self::keep_other_cluster(&to.file, status.cluster_id)?;
+        Ok(Self::view(
+            to,
             draft
                 .verify_and_persist(self.history)
                 .map_err(Failure::other)?,
@@ -163,15 +185,15 @@ impl BackupArguments {
     }
 
     /// After a mistake in a recovery, the file that is about to be replaced may be the only copy of the leases.
-    fn keep_other_cluster(&self, cluster_id: u64) -> Result<(), Failure> {
-        let existing = Reader::open(&self.file, drop)
+    fn keep_other_cluster(file: &Path, cluster_id: u64) -> Result<(), Failure> {
+        let existing = Reader::open(file, drop)
             .ok()
             .map(|reader| reader.header.id());
         let Some(id) = existing.filter(|id| cluster_id != 0 && id.0 != cluster_id) else {
             return Ok(());
         };
-        let kept = self.file.with_added_extension(id.to_string());
-        std::fs::copy(&self.file, &kept)
+        let kept = file.with_added_extension(id.to_string());
+        std::fs::copy(file, &kept)
             .and_then(|_| std::fs::File::open(&kept)?.sync_all())
             .map_err(|error| {
                 Failure::other(format!(
@@ -186,10 +208,10 @@ impl BackupArguments {
         Ok(())
     }
 
-    fn view(&self, report: ExportReport) -> BackupView {
+    fn view(location: &Location, report: ExportReport) -> BackupView {
         BackupView {
-            file: self.file.display().to_string(),
-            bytes: std::fs::metadata(&self.file).map_or(0, |file| file.len()),
+            file: location.name(),
+            bytes: std::fs::metadata(&location.file).map_or(0, |file| file.len()),
             cluster: report.cluster,
             cluster_id: report.cluster_id.to_string(),
             incarnation: report.incarnation,
