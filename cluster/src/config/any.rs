@@ -51,7 +51,7 @@ impl AnyConfig {
     }
 
     /// Serializes the file with all defaults. Fails if a path is not UTF-8.
-    pub(super) fn to_toml(&self) -> Result<String, toml::ser::Error> {
+    pub(crate) fn to_toml(&self) -> Result<String, toml::ser::Error> {
         match self {
             Self::Store(config) => config.to_toml(),
             Self::Frontend(config) => config.to_toml(),

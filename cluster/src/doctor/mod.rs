@@ -3,6 +3,7 @@
 //! [`node`] and [`cluster`] first gather data and then evaluate it with pure functions. [`report`] collects and
 //! prints the verdicts. Nothing is modified, and no port is bound.
 
+mod bundle;
 mod certificate;
 mod cluster;
 mod node;
@@ -34,6 +35,11 @@ pub(crate) struct DoctorCommand {
     /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Table)]
     output: Output,
+    /// Also write a text file for a bug report: findings, settings, state, metrics and logs, without secrets.
+    ///
+    /// The file says which client data it contains. The exit code is 0 if it was written, whatever the findings.
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
     /// Internal: only measure the disk holding this directory.
     #[arg(long, hide = true, value_name = "DIR")]
     measure_disk: Option<PathBuf>,
@@ -81,6 +87,16 @@ pub(crate) fn run(command: &DoctorCommand) -> Result<(), Failure> {
             "Checked the cluster selected by {source}.{advice}"
         ));
     }
+
+    if let Some(target) = &command.bundle {
+        let access = command
+            .store
+            .access()
+            .ok()
+            .filter(|_| cluster_error.is_none());
+        return runtime.block_on(bundle::write(target, report, &files, access.as_ref()));
+    }
+
     match (cluster_error, report.findings.len()) {
         (Some(failure), _) => Err(failure),
         (None, 0) => Ok(()),

@@ -121,6 +121,20 @@ impl Report {
         }
     }
 
+    /// Drops the text of errors in node files, which can quote secrets.
+    pub(super) fn hide_file_errors(&mut self) {
+        for finding in &mut self.findings {
+            if let Finding::Local {
+                check: Check::File,
+                problem,
+                ..
+            } = finding
+            {
+                "not a valid node file".clone_into(problem);
+            }
+        }
+    }
+
     /// A line for each check, followed by the findings.
     pub(super) fn text(&self) -> String {
         let width = self

@@ -1,5 +1,6 @@
 //! Runs `leasehold doctor` against real injected faults. Each test prints the finding for each fault.
 
+mod bundle;
 mod cluster;
 mod links;
 mod machine;
