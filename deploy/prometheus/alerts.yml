@@ -95,6 +95,7 @@ groups:
       - alert: LeaseholdPoolNearlyFull
         expr: |
           min by (job, pool) (last_over_time(leasehold_pool_free_slots[1m]) / last_over_time(leasehold_pool_slots[1m])) < 0.1
+          unless on (job) max by (job) (last_over_time(leasehold_health_findings{code=~"pool_full|pool_nearly_full"}[1m])) == 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -102,7 +103,10 @@ groups:
           description: Enlarge the pool or shorten its lease lifetimes.
 
       - alert: LeaseholdPoolFull
-        expr: min by (job, pool) (last_over_time(leasehold_pool_free_slots[1m])) == 0
+        # There is no finding if another pool of the link can serve the same clients.
+        expr: |
+          min by (job, pool) (last_over_time(leasehold_pool_free_slots[1m])) == 0
+          unless on (job) max by (job) (last_over_time(leasehold_health_findings{code="pool_full"}[1m])) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -203,6 +207,14 @@ groups:
         annotations:
           summary: "Disk space on {{ $labels.instance }} is low ({{ $value | humanizePercentage }} free)"
           description: Free up space or reduce `keep` under [history]. The store node exits if the disk fills up.
+
+      - alert: LeaseholdBackupOverdue
+        expr: leasehold_store_backup_age_seconds > 2 * leasehold_store_backup_interval_seconds
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Store node {{ $labels.instance }} has taken no backup for {{ $value | humanizeDuration }}"
+          description: Run `leasehold status --check` for the cause. Check the space and permissions of the backup directory.
 
       - alert: LeaseholdHistoryFailing
         expr: leasehold_store_history_failing == 1

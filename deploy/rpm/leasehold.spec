@@ -82,7 +82,7 @@ if [ "$1" -eq 0 ] && [ -d /run/systemd/system ]; then
     systemctl daemon-reload || :
 fi
 
-# The lease data, the history logs and the files in /etc/leasehold are not listed, so removal leaves them alone.
+# The lease data, backups, history logs and the files in /etc/leasehold are not listed, so removal leaves them alone.
 %files
 %dir /etc/leasehold
 # Not in /etc/sysconfig, so that the units and the manual are the same on all systems.

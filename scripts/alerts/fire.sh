@@ -101,6 +101,8 @@ gradual_faults() {
 
     cause "19 clients in a pool of 20" PoolNearlyFull StatusWarns
     clients 2 "fe-a fe-b" --clients 19 --rate 10/s --duration 4s
+    cause "the backup directory of store-2 is read-only" BackupOverdue
+    mount --bind -o ro store-2.backups store-2.backups
     cause "400 leases for a hook whose receiver is down" HookLagging HookEventsDropped
     clients 6 "fe-a fe-b" --clients 400 --rate 100/s --duration 6s
     cause "3 clients for a lookup whose server is down" LookupFailing
@@ -127,7 +129,8 @@ gradual_faults() {
     echo slow >store-2.disk
     cause "the disk on store-3 has 40 of 512 MiB free" DiskFilling HistoryFailing
     fallocate -l $(($(df -B1 --output=avail store-3 | tail -1) - (40 << 20))) store-3/filler
-    expect PoolNearlyFull LinkCrowded ClockWrong DiskSlow DiskFilling HistoryFailing
+    expect PoolNearlyFull LinkCrowded ClockWrong DiskSlow DiskFilling HistoryFailing BackupOverdue
+    umount --lazy store-2.backups
     query_matches 'count(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 1
         and sum(changes(ALERTS_FOR_STATE{alertname="LeaseholdPoolNearlyFull"}[1h])) == 0' ||
         report_error "PoolNearlyFull was reset by the leader change"

@@ -49,6 +49,7 @@ write_node() {
             mkdir "$name"
             mount -t tmpfs -o size=512m,mode=700 tmpfs "$name"
             printf 'data = "%s"\nlisten = "[::1]:754%s"\n[history]\nkeep = "1d"\n' "$name" "$n"
+            printf '[backup]\nfolder = "%s.backups"\nevery = "10s"\n' "$name"
             for store in "${@:2}"; do
                 printf '[[store.node]]\nname = "%s"\naddress = "[::1]:754%s"\n' "$store" "${number[$store]}"
             done

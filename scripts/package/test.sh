@@ -4,7 +4,7 @@
 # ten minutes. Not covered: Docker Engine, the real base image, needrestart and reboots.
 #
 # Usage: scripts/package/test.sh PROGRAM [PART...]
-#   PART      one, tarball, rpm, site, join, first-release, container (default: all)
+#   PART      one, unattended, tarball, rpm, site, join, first-release, container (default: all)
 #   $BASE     the base system. If it is missing, debootstrap creates it for $CODENAME (default: this machine's release)
 #   $RELEASED the binary of the first release, instead of the one that scripts/test/released-binary.sh builds
 #   $BUILT    a directory with both packages and the tarball, prebuilt
@@ -14,7 +14,7 @@ set -euo pipefail
 program=$(realpath "$1")
 shift
 cd "$(dirname "$0")/../.."
-all_parts=(one tarball rpm site join first-release container)
+all_parts=(one unattended tarball rpm site join first-release container)
 [ $# -gt 0 ] || set -- "${all_parts[@]}"
 for part; do [[ " ${all_parts[*]} " = *" $part "* ]] || { echo "the parts are: ${all_parts[*]}" >&2; exit 2; }; done
 

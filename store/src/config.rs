@@ -12,6 +12,7 @@ use leasehold_store_hooks::{HookConfig, LookupConfig, OpenError};
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{Formation, NodeAddress, NodeConfig, OnDamage, Timing};
 
+use crate::backup::BackupConfig;
 use crate::dns::{Keys, KeysError};
 use crate::history::{HistoryConfig, HistoryError};
 use crate::restore_file::RestoreFrom;
@@ -39,6 +40,8 @@ pub struct StoreConfig {
     pub limits: DiskLimits,
     /// `None` disables the lease history.
     pub history: Option<HistoryConfig>,
+    /// `None` disables scheduled backups.
+    pub backup: Option<BackupConfig>,
     /// The file with the keys that sign DNS updates.
     pub dns_keys: Option<PathBuf>,
     pub hooks: Vec<HookConfig>,

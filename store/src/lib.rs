@@ -10,6 +10,7 @@
 //! - Every queue is bounded, and a reader that falls behind is disconnected.
 //! - Frontends receive only committed state.
 
+mod backup;
 mod bootstrap;
 mod clock;
 mod config;
@@ -35,6 +36,7 @@ mod service;
 #[cfg(test)]
 mod tests;
 
+pub use backup::{BackupConfig, BackupHealth};
 pub use config::{LookupsConfig, ReadHost, StartError, StoreConfig};
 pub use dns::KeysError;
 pub use metrics::{ClusterMetrics, NodeHealth, PartnerMetrics, StoreMetrics};

@@ -13,6 +13,7 @@ use leasehold_store_raft::rocks::Space;
 use leasehold_store_raft::{DiskMetrics, NodeMetrics, RaftNode};
 use tokio::sync::watch;
 
+use crate::backup::{BackupHealth, Schedule};
 use crate::history::{History, HistoryMetrics};
 use crate::replica::{Replica, lock};
 use crate::service::admin::{pools, status, view};
@@ -36,7 +37,7 @@ pub struct StoreMetrics {
     pub cluster: Option<ClusterMetrics>,
 }
 
-/// A node's file system, certificate and history.
+/// A node's file system, certificate, history and backups.
 #[derive(Debug, Clone, Default)]
 pub struct NodeHealth {
     /// The data directory's file system.
@@ -44,6 +45,7 @@ pub struct NodeHealth {
     /// `None` without TLS.
     pub certificate: Option<CertificateHealth>,
     pub history: Option<HistoryMetrics>,
+    pub backup: Option<BackupHealth>,
 }
 
 /// The cluster as its leader sees it.
@@ -122,6 +124,7 @@ pub(crate) struct HealthSampler {
     /// Latency above which the disk counts as slow.
     pub(crate) max_write_latency: Duration,
     pub(crate) history: Option<Arc<History>>,
+    pub(crate) backups: Arc<Schedule>,
 }
 
 impl HealthSampler {
@@ -159,6 +162,12 @@ impl HealthSampler {
         }
         let failures = history.iter().flat_map(|history| history.problems.clone());
         process.add_problems(failures.map(|text| Warning::new(WarningCode::HistoryFailing, text)));
+
+        let backup = self.backups.health();
+        if let Some(text) = backup.as_ref().and_then(|backup| backup.problem.clone()) {
+            process.add_problems([Warning::new(WarningCode::BackupFailing, text)]);
+        }
+
         {
             let replica = lock(self.node.replica());
             process.add_problems(replica.node_file_warnings());
@@ -171,6 +180,7 @@ impl HealthSampler {
             space,
             certificate: CertificateHealth::of(&self.security),
             history,
+            backup,
         }
     }
 }

@@ -37,6 +37,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tonic_health::ServingStatus;
 
+use crate::backup::Schedule;
 use crate::bootstrap;
 use crate::config::{StartError, StoreConfig};
 use crate::history::{History, HistoryConfig, HistoryError};
@@ -96,6 +97,7 @@ pub struct StoreHandle {
     leading: watch::Receiver<bool>,
     node_health: watch::Receiver<NodeHealth>,
     integrations: watch::Sender<Arc<Integrations>>,
+    backups: Arc<Schedule>,
     stop: CancellationToken,
     stopped: watch::Receiver<Option<StopReason>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -225,7 +227,9 @@ impl StoreProcess {
         let (health_sender, node_health) = watch::channel(NodeHealth::default());
         let (data_dir, max_write_latency) =
             (config.data_dir.clone(), config.timing.max_write_latency());
+        let backups = Schedule::new(node.clone(), &config, stop.clone());
         let sampler = HealthSampler {
+            backups: Arc::clone(&backups),
             node: node.clone(),
             security: security.clone(),
             data_dir,
@@ -234,6 +238,7 @@ impl StoreProcess {
         };
         let mut tasks = vec![
             tokio::spawn(sampler.run(health_sender)),
+            tokio::spawn(Arc::clone(&backups).run()),
             tokio::spawn(credentials.clone().serve_joins(joins)),
             tokio::spawn(credentials.maintain()),
             tokio::spawn(leases.follow()),
@@ -275,6 +280,7 @@ impl StoreProcess {
             leading,
             node_health,
             integrations,
+            backups,
             stop,
             stopped,
             tasks: Mutex::new(tasks),
@@ -470,13 +476,15 @@ impl StoreHandle {
         })
     }
 
-    /// Replaces the hooks and lookups with those of `config`, and reads their files again. `config` is an error if the
+    /// Replaces the hooks, lookups and backup schedule, and reads their files again. `config` is an error if the
     /// node's file could not be loaded. After a failure, the previous ones stay in use and the node reports a problem.
     pub fn reload(&self, config: Result<&StoreConfig, String>) -> Result<(), String> {
-        let opened =
-            config.and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
+        let opened = config
+            .clone()
+            .and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
         lock(&self.replica).reload_failed = opened.is_err();
         self.integrations.send_replace(opened?);
+        self.backups.reload(config?.backup.clone());
         Ok(())
     }
 

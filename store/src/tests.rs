@@ -31,6 +31,7 @@ fn replica() -> Replica {
 
 fn single_node(data_dir: &Path) -> StoreConfig {
     StoreConfig {
+        backup: None,
         dns_keys: None,
         hooks: Vec::new(),
         lookups: None,

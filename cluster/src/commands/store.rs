@@ -53,7 +53,7 @@ pub(crate) struct StoreCommand {
     same_network: bool,
 }
 
-/// Runs until SIGTERM, SIGINT or a fatal error. SIGHUP reloads hooks and lookups.
+/// Runs until SIGTERM, SIGINT or a fatal error. SIGHUP reloads hooks, lookups and the backup schedule.
 pub(crate) fn run(command: &StoreCommand) -> Result<(), Failure> {
     let file =
         StoreFile::load(&command.config).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
@@ -168,12 +168,17 @@ async fn reload_on_hangup(
             );
             continue;
         }
-        tracing::info!(event = "reloaded", "reloaded hooks and lookups");
+        tracing::info!(
+            event = "reloaded",
+            "reloaded hooks and lookups, and the backup schedule"
+        );
         if let Ok(mut file) = file {
             file.process.hooks.clone_from(&started.process.hooks);
             file.process.lookups.clone_from(&started.process.lookups);
+            file.process.backup.clone_from(&started.process.backup);
             if file != *started {
-                // Log reference: Only hooks and lookups are reloaded. Restart the node to apply the other changes.
+                // Log reference: Only hooks, lookups and the backup schedule are reloaded. Restart the node to apply the
+                // other changes.
                 tracing::warn!(
                     event = "restart_needed",
                     "the node file has other changes, which need a restart"

@@ -182,6 +182,7 @@ pub(super) fn protect(node: &mut StoreConfig, source: &Source, http_key: Option<
     paths.extend(security_text(&node.security).1.map(|tls| tls.key.clone()));
     paths.extend(http_key.map(Path::to_owned));
     paths.extend(node.dns_keys.clone());
+    paths.extend(node.backup.as_ref().map(|backup| backup.dir.clone()));
     paths.extend(node.history.as_ref().map(|history| history.dir.clone()));
     if let Some(lines) = node
         .history

@@ -3,6 +3,8 @@
 //! The parser, the network file and the admin profile are in [`leasehold_config`].
 
 mod any;
+mod backup;
+mod enable_backups;
 mod frontend;
 mod history;
 mod hooks;
@@ -52,6 +54,14 @@ enum ConfigAction {
         #[arg(long)]
         for_reload: bool,
     },
+    /// Schedule hourly backups on this machine's store node.
+    ///
+    /// Adds a `[backup]` table to the node file, unless it has one, and reloads the package's service.
+    EnableBackups {
+        /// The store node's file.
+        #[arg(default_value = "/etc/leasehold/store.toml")]
+        file: PathBuf,
+    },
     /// Print the network file's JSON Schema, for completion and help in editors.
     Schema,
 }
@@ -61,6 +71,7 @@ pub(crate) fn run(command: &ConfigCommand) -> Result<(), Failure> {
     match &command.action {
         ConfigAction::Check { file, for_reload } if *for_reload => check_for_reload(file),
         ConfigAction::Check { file, .. } => print_effective(file),
+        ConfigAction::EnableBackups { file } => enable_backups::run(file),
         ConfigAction::Schema => output::print(format_args!("{:#}", schema())),
     }
 }

@@ -16,6 +16,7 @@ use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{NodeAddress, OnDamage, Timing};
 use serde::Serialize;
 
+use super::backup::{self, BackupText};
 use super::history::{self, HistoryText};
 use super::hooks::{self, HookText};
 use super::http;
@@ -71,6 +72,7 @@ impl StoreFile {
                 silence: format_duration(process.timing.silence),
             },
             history: process.history.as_ref().map(HistoryText::new),
+            backup: process.backup.as_ref().map(BackupText::new),
             dns: process.dns_keys.as_deref().map(|keys| DnsText { keys }),
             http: self.http.as_ref(),
             hook: process.hooks.iter().map(HookText::new).collect(),
@@ -147,6 +149,12 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         problems.source,
         data.as_ref().map_or(Path::new(""), |data| &data.value),
     );
+    let backup = backup::read(
+        &mut root,
+        problems.source,
+        data.as_ref().map(|data| data.value.as_path()),
+        history.is_some(),
+    );
     let timing = read_raft(&mut root);
     let dns_keys = root.table("dns").and_then(|mut table| {
         let keys = table.required(
@@ -180,6 +188,7 @@ fn read<'d>(mut root: Table<'d>, problems: &'d Problems<'d>) -> Option<StoreFile
         on_damage: OnDamage::default(),
         limits: DiskLimits::default(),
         history,
+        backup,
         dns_keys,
         hooks,
         lookups,
@@ -315,6 +324,7 @@ struct StoreText<'c> {
     store: StoreTableText<'c>,
     raft: RaftText,
     history: Option<HistoryText<'c>>,
+    backup: Option<BackupText<'c>>,
     dns: Option<DnsText<'c>>,
     http: Option<&'c HttpConfig>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

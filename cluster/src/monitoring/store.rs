@@ -4,7 +4,7 @@ use leasehold_client::health::{Code, Severity, Snapshot, assess};
 use leasehold_model::session::UpdateRefusal;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::v1::{HookInfo, LookupInfo};
-use leasehold_store::{ClusterMetrics, StoreHandle, StoreMetrics};
+use leasehold_store::{BackupHealth, ClusterMetrics, StoreHandle, StoreMetrics};
 use leasehold_store_core::machine::{Counters, NameCounts};
 use leasehold_store_core::manager::RelationshipState;
 use leasehold_store_raft::{NodeMetrics, NodeRole};
@@ -61,6 +61,7 @@ impl Monitored for StoreHandle {
             metrics.cluster.is_some() && quorum_margin(&metrics.raft).is_some(),
         );
         disk(out, &metrics);
+        backups(out, metrics.health.backup.as_ref());
         machine(out, &metrics.counters);
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
@@ -219,6 +220,21 @@ fn disk(out: &mut MetricSet, StoreMetrics { disk, health, .. }: &StoreMetrics) {
         "1 if the lease history or its log cannot be written; absent without [history]",
         [],
         failing,
+    );
+}
+
+fn backups(out: &mut MetricSet, backup: Option<&BackupHealth>) {
+    out.gauges(
+        "store_backup_age_seconds",
+        "Age of this node's newest scheduled backup, or how long the first has been due; absent without [backup]",
+        [],
+        optional(backup.map(|backup| backup.age.as_secs())),
+    );
+    out.gauges(
+        "store_backup_interval_seconds",
+        "Time between scheduled backups; absent without [backup]",
+        [],
+        optional(backup.map(|backup| backup.every.as_secs())),
     );
 }
 
@@ -381,8 +397,7 @@ fn cluster(out: &mut MetricSet, cluster: &ClusterMetrics) {
         .map(|(name, free)| ([name.as_str()], *free));
     out.gauges(
         "pool_free_slots",
-        "Unassigned addresses or prefixes, including closed ranges. In pools larger than 65,536, reserved \
-         and registered addresses count as free. Absent if the pool accepts no new clients",
+        "Unassigned addresses or prefixes, including closed ranges. Absent if the pool accepts no new clients",
         ["pool"],
         open,
     );

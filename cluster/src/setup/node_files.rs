@@ -15,6 +15,8 @@ use super::address::{HttpListen, listen_address};
 
 const STORE_METRICS_PORT: u16 = 9547;
 const FRONTEND_METRICS_PORT: u16 = 9548;
+/// A `StateDirectory` of the store's unit.
+pub(crate) const PACKAGE_BACKUPS: &str = "/var/lib/leasehold-backups";
 
 pub(crate) struct NodeFiles<'a> {
     pub(crate) cluster: &'a str,
@@ -49,16 +51,18 @@ impl NodeFiles<'_> {
         let first_start = self.bootstrap_until.map(|time| {
             format!("# Until then, the nodes create their first cluster by themselves.\nbootstrap_until = \"{time:.0}\"\n")
         });
+        let backup = self.is_packaged.then(|| backup_table(PACKAGE_BACKUPS));
         format!(
             "[store]\nname = \"{name}\"\ncluster = \"{}\"\ndata = \"{data}\"\nlisten = \"{}\"\n\
              # An empty node waits for its cluster or for `leasehold recover`, instead of creating another.\n\
              bootstrap = false\n{}{}\n\
              # Lease history, shown by `leasehold history`. Remove this table to disable it.\n\
-             [history]\nkeep = \"90d\"\n{}{}{}",
+             [history]\nkeep = \"90d\"\n{}{}{}{}",
             self.cluster,
             listen_address(address),
             first_start.unwrap_or_default(),
             nodes.collect::<String>(),
+            backup.unwrap_or_default(),
             http.unwrap_or_default(),
             self.metrics_and_log(STORE_METRICS_PORT),
             self.tls(Role::Store)
@@ -147,6 +151,14 @@ impl NodeFiles<'_> {
                 ""
             }
     }
+}
+
+pub(crate) fn backup_table(dir: &str) -> String {
+    format!(
+        "\n# Scheduled backups. Copy them to another machine. Remove this table to disable them.\n\
+         [backup]\nfolder = {}\nevery = \"1h\"\ncopies = 24\n",
+        quote(dir)
+    )
 }
 
 fn quote(text: &str) -> toml::Value {

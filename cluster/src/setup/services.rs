@@ -40,6 +40,14 @@ pub(crate) fn enable(units: &[&str]) -> bool {
     status.is_ok_and(|status| status.success())
 }
 
+/// Reloads the store node if it is running. Returns whether that succeeded.
+pub(crate) fn reload_store() -> bool {
+    let status = Command::new("systemctl")
+        .args(["try-reload-or-restart", UNITS[0]])
+        .status();
+    status.is_ok_and(|status| status.success())
+}
+
 pub(crate) fn open_profile(file: &Path) -> Result<StoreAccess, Failure> {
     let profile = AdminProfile::load(file).map_err(|e| Failure::new(ExitKind::Configuration, e))?;
     let security = profile

@@ -103,3 +103,13 @@ tests:
         exp_samples:
           - {labels: '{alertname="LeaseholdInvariantViolated"}', value: 2}
           - {labels: '{alertname="LeaseholdLookupFailing"}', value: 1}
+
+  - name: a full pool stops firing once another pool serves its clients
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_pool_slots{job="leasehold",pool="lan"}', values: 100x12}
+      - {series: 'leasehold_pool_free_slots{job="leasehold",pool="lan"}', values: 0x12}
+      - {series: 'leasehold_health_findings{job="leasehold",code="pool_full",severity="action"}', values: 1x7 0x4}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 6m, exp_samples: [{labels: '{}', value: 2}]}
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}

@@ -6,1072 +6,1104 @@ tests:
     promql_expr_test:
       # No alerts fire for a drained frontend, a leader change or the healthy cluster.
       - expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])'
-        eval_time: 390s
+        eval_time: 375s
         exp_samples: []
       - expr: 'count_over_time(ALERTS{alertstate="firing",job!="leasehold"}[1d])'
-        eval_time: 3735s
+        eval_time: 3585s
         exp_samples: []
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 465s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockJumped",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: store-2 has a certificate that expires in 20 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing"}'
-        eval_time: 510s
+        eval_time: 465s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn30Days",alertstate="firing",instance="store-2",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-3 has a certificate that expires in 5 days
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing"}'
-        eval_time: 495s
+        eval_time: 450s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn7Days",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-a has a certificate that expires in 1 day
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing"}'
-        eval_time: 480s
+        eval_time: 450s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdCertificateExpiresIn1Day",alertstate="firing",instance="fe-a",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing"}'
-        eval_time: 810s
+        eval_time: 780s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolNearlyFull",alertstate="firing",job="leasehold",pool="guests",severity="warning"}', value: 1}
       # Before and after: 7 clients on a link limited to 8 leases
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing"}'
-        eval_time: 615s
+        eval_time: 600s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="LeaseholdLinkCrowded",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the clock on fe-b jumps a minute ahead
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 420s
+        eval_time: 390s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing"}'
-        eval_time: 795s
+        eval_time: 765s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdClockWrong",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: disk writes on store-2 take 100 ms
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 555s
+        eval_time: 510s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing"}'
-        eval_time: 1110s
+        eval_time: 1065s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskSlow",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 555s
+        eval_time: 510s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing"}'
-        eval_time: 930s
+        eval_time: 885s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskFilling",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the disk on store-3 has 40 of 512 MiB free
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 555s
+        eval_time: 510s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing"}'
-        eval_time: 945s
+        eval_time: 885s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHistoryFailing",alertstate="firing",instance="store-3",job="leasehold",severity="warning"}', value: 1}
+      # Before and after: the backup directory of store-2 is read-only
+      - expr: 'ALERTS{alertname="LeaseholdBackupOverdue",alertstate="firing"}'
+        eval_time: 375s
+        exp_samples: []
+      - expr: 'ALERTS{alertname="LeaseholdBackupOverdue",alertstate="firing"}'
+        eval_time: 1005s
+        exp_samples:
+          - {labels: 'ALERTS{alertname="LeaseholdBackupOverdue",alertstate="firing",instance="store-2",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 more clients exhaust the pool of 20
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1200s
+        eval_time: 1080s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing"}'
-        eval_time: 1425s
+        eval_time: 1305s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPoolFull",alertstate="firing",job="leasehold",pool="guests",severity="critical"}', value: 1}
       # Before and after: disk writes on store-2 hang
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1200s
+        eval_time: 1080s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing"}'
-        eval_time: 1365s
+        eval_time: 1245s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDiskHangs",alertstate="firing",instance="store-2",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 400 leases for a hook whose receiver is down
       - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing"}'
-        eval_time: 510s
+        eval_time: 495s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHookEventsDropped",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 400 leases for a hook whose receiver is down
       - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing"}'
-        eval_time: 1275s
+        eval_time: 1245s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdHookLagging",alertstate="firing",hook="billing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: 3 clients for a lookup whose server is down
       - expr: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing"}'
-        eval_time: 1005s
+        eval_time: 750s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdLookupFailing",alertstate="firing",job="leasehold",lookup="crm",severity="warning"}', value: 1}
       # Before and after: fe-a is paused half of the time at 1,000 clients/s
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 1755s
+        eval_time: 1725s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing"}'
-        eval_time: 2040s
+        eval_time: 1980s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdOverloaded",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the firewall drops responses from fe-a
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 2070s
+        eval_time: 2025s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing"}'
-        eval_time: 2325s
+        eval_time: 2280s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAnswersNotSent",alertstate="firing",instance="fe-a",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2340s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing"}'
-        eval_time: 2580s
+        eval_time: 2535s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdPartnerLost",alertstate="firing",frontend="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected by revoking its certificate
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2340s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing"}'
-        eval_time: 2595s
+        eval_time: 2550s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStoreOutOfReach",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected, with an autonomy of 40 s
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2385s
+        eval_time: 2340s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing"}'
-        eval_time: 2835s
+        eval_time: 2775s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAutonomyRunningOut",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is disconnected and the network configuration changes
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2415s
+        eval_time: 2370s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing"}'
-        eval_time: 2790s
+        eval_time: 2730s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNetworkVersionLags",alertstate="firing",instance="fe-b",job="leasehold",severity="warning"}', value: 1}
       # Before and after: fe-b is disconnected and 300 clients exhaust its reserve
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2415s
+        eval_time: 2370s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing"}'
-        eval_time: 2745s
+        eval_time: 2685s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNewClientsUnanswered",alertstate="firing",instance="fe-b",job="leasehold",severity="critical"}', value: 1}
       # Before and after: fe-b is declared down while running, and its lease is freed
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 2880s
+        eval_time: 2790s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing"}'
-        eval_time: 3090s
+        eval_time: 2955s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdAddressConflict",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: 19 clients in a pool of 20
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 405s
+        eval_time: 375s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing"}'
-        eval_time: 1365s
+        eval_time: 1350s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdStatusWarns",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: store-1 runs a different version
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 390s
+        eval_time: 360s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing"}'
-        eval_time: 2265s
+        eval_time: 2250s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdMixedVersions",alertstate="firing",job="leasehold",severity="info"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 3135s
+        eval_time: 2970s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing"}'
-        eval_time: 3330s
+        eval_time: 3165s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdProcessDown",alertstate="firing",instance="store-1",job="leasehold",severity="warning"}', value: 1}
       # Before and after: a follower is killed
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 3135s
+        eval_time: 2970s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing"}'
-        eval_time: 3345s
+        eval_time: 3195s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoQuorumMargin",alertstate="firing",job="leasehold",severity="warning"}', value: 1}
       # Before and after: the other follower is killed too
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3360s
+        eval_time: 3210s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing"}'
-        eval_time: 3480s
+        eval_time: 3330s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoLeader",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: all store nodes start with empty disks
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3495s
+        eval_time: 3345s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing"}'
-        eval_time: 3585s
+        eval_time: 3435s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdDataLost",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
       # Before and after: both frontends are killed
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3600s
+        eval_time: 3450s
         exp_samples: []
       - expr: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing"}'
-        eval_time: 3735s
+        eval_time: 3585s
         exp_samples:
           - {labels: 'ALERTS{alertname="LeaseholdNoFrontendReady",alertstate="firing",job="leasehold",severity="critical"}', value: 1}
     input_series:
+      - series: 'leasehold_health_findings{code="backup_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
+        values: 0+0x240
+      - series: 'leasehold_health_findings{code="backup_failing",instance="store-1",job="leasehold",severity="action"}'
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
+      - series: 'leasehold_health_findings{code="backup_failing",instance="store-2",job="leasehold",severity="action"}'
+        values: _x35 1+0x41 stale _x163
+      - series: 'leasehold_health_findings{code="backup_failing",instance="store-3",job="leasehold",severity="action"}'
+        values: _x77 0+0x39 1 0 0+0x105 stale _x15
       - series: 'leasehold_health_findings{code="ca_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="ca_expiring",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="ca_untrusted",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="ca_unused",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="ca_unused",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="certificate_expiring",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="clients_unanswered",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="clients_unanswered",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x118 1+0x30 stale _x15
+        values: _x77 0+0x117 1+0x29 stale _x15
       - series: 'leasehold_health_findings{code="clock_wrong",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
+        values: 0+0x25 _ 0 1 1+0x4 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_health_findings{code="clock_wrong",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 1+0x76 0+0x41 1+0x30 stale _x15
+        values: _x77 1+0x81 0+0x35 1+0x29 stale _x15
       - series: 'leasehold_health_findings{code="data_loss",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="data_loss",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 1+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 1+0x14
       - series: 'leasehold_health_findings{code="data_loss",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="data_loss",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="disk_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="disk_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="disk_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0 0 1+0x41 0+0x2 stale _x165
+        values: _x35 0 0 1+0x37 0 0 stale _x163
       - series: 'leasehold_health_findings{code="disk_full",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="disk_slow",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0 0 1+0x44 stale _x165
+        values: _x35 0 0 1+0x39 stale _x163
       - series: 'leasehold_health_findings{code="disk_slow",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x32 1 0 0+0x114 stale _x15
+        values: _x77 0+0x39 1 0 0+0x105 stale _x15
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="dns_updates_failing",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="duplicate_frontend",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="election_blocked",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="election_blocked",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="frontend_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="frontend_down",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x40 1 0 0+0x3 1 0 0+0x27 1+0x42 0+0x29 stale _x15
+        values: _x77 0+0x81 1+0x35 0+0x29 stale _x15
       - series: 'leasehold_health_findings{code="frontend_drained",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 1+0x21 0+0x12 stale _x198 0+0x14
+        values: 0 1 1+0x20 0+0x2 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="frontend_drained",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="history_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="history_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="history_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x2 1+0x40 0+0x2 stale _x165
+        values: _x35 0 0 1+0x37 0 0 stale _x163
       - series: 'leasehold_health_findings{code="history_failing",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x2 1+0x3 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_health_findings{code="hook_events_dropped",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 1+0x149 stale _x15
+        values: _x77 1+0x147 stale _x15
       - series: 'leasehold_health_findings{code="hook_lagging",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="hook_lagging",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="hook_lagging",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="hook_lagging",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="hook_misconfigured",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="link_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="link_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="link_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="link_down",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x40 1+0x18 0+0x89 stale _x15
+        values: _x77 0+0x118 1+0x4 0+0x23 stale _x15
       - series: 'leasehold_health_findings{code="link_limit",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="link_limit",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x28 2+0x5 stale _x198 0+0x14
+        values: 0+0x25 _ 0+1x2 2+0x3 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="link_limit",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 2+0x46 stale _x165
+        values: _x35 2+0x41 stale _x163
       - series: 'leasehold_health_findings{code="link_limit",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 2+0x76 1+0x43 2+0x28 stale _x15
+        values: _x77 2+0x81 1+0x36 2+0x28 stale _x15
       - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="lookup_answer_invalid",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="lookup_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="lookup_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x26 1+0x7 stale _x198 0+0x14
+        values: 0+0x25 _ 1+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="lookup_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x6 1+0x39 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_health_findings{code="lookup_failing",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x7 1+0x141 stale _x15
+        values: _x77 0+0x13 1+0x133 stale _x15
       - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="lookup_misconfigured",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="lookup_removals_held",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="lookup_removals_held",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="no_leader",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="no_leader",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="no_leader",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="no_leader",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x142 1+0x6 stale _x15
+        values: _x77 0+0x141 1+0x5 stale _x15
       - series: 'leasehold_health_findings{code="no_network",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="no_network",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="no_network",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="no_network",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1 0 0+0x44 stale _x165
+        values: _x35 1 0 0+0x39 stale _x163
       - series: 'leasehold_health_findings{code="nodes_unreachable",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 1+0x32 0+0x94 1+0x14 0+0x6 stale _x15
+        values: _x77 1+0x39 0+0x85 1+0x15 0+0x5 stale _x15
       - series: 'leasehold_health_findings{code="other",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="other",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="other",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="other",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="pool_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="pool_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="pool_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="pool_full",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 1+0x72 2+0x37 1 2 2+0x36 stale _x15
+        values: _x77 1+0x77 2+0x32 1 2 2+0x34 stale _x15
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x28 1+0x5 stale _x198 0+0x14
+        values: 0+0x25 _ 0 0 1+0x4 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_health_findings{code="pool_nearly_full",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="ranges_blocking",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x40 1 0 0+0x3 1 0 0+0x100 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="ranges_stuck",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="relationship_down",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="relationship_down",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="relay_ignored",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="relay_ignored",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="relay_ignored",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="relay_ignored",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="relays_unrestricted",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="renewal_failing",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="renewal_failing",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="restore_hold",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="restore_hold",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="shared_line",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="shared_line",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="shared_line",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="shared_line",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="unknown_leases",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="unknown_leases",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="unknown_link",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_health_findings{code="unknown_link",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="calm-store",job="leasehold-calm",severity="action"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-1",job="leasehold",severity="action"}'
-        values: 0 _ 0+0x25 1+0x8 stale _x198 0+0x14
+        values: 0+0x25 _ 1+0x6 stale _x191 0+0x14
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-2",job="leasehold",severity="action"}'
-        values: _x38 0 1 1+0x44 stale _x165
+        values: _x35 0 1 1+0x39 stale _x163
       - series: 'leasehold_health_findings{code="upgrade_incomplete",instance="store-3",job="leasehold",severity="action"}'
-        values: _x85 1+0x127 0+0x21 stale _x15
+        values: _x77 1+0x125 0+0x21 stale _x15
       - series: 'leasehold_partner_draining{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _x213
+        values: 0+0x25 _ 0+0x6 stale _x206
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_partner_draining{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 0 _ 1+0x21 0+0x12 stale _x213
+        values: 0 1 1+0x20 0+0x2 _ 0+0x6 stale _x206
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_partner_draining{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_partner_live{frontend="calm-fe",instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-1",job="leasehold"}'
-        values: 1 _ 1+0x34 stale _x213
+        values: 1+0x25 _ 1+0x6 stale _x206
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-2",job="leasehold"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_partner_live{frontend="fe-a",instance="store-3",job="leasehold"}'
-        values: _x85 1+0x40 0 1 1+0x3 0 1 1+0x100 stale _x15
+        values: _x77 1+0x147 stale _x15
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-1",job="leasehold"}'
-        values: 1 _ 0+0x21 1+0x12 stale _x213
+        values: 1 0 0+0x20 1+0x2 _ 1+0x6 stale _x206
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-2",job="leasehold"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_partner_live{frontend="fe-b",instance="store-3",job="leasehold"}'
-        values: _x85 1+0x76 0+0x42 1+0x29 stale _x15
+        values: _x77 1+0x81 0+0x35 1+0x29 stale _x15
       - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x28 22 122 187+0x3 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x2 100 187 187 187 stale _x191 0+0x14
       - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-2",job="leasehold"}'
-        values: _x38 187+0x46 stale _x165
+        values: _x35 187+0x41 stale _x163
       - series: 'leasehold_hook_events_dropped_total{hook="billing",instance="store-3",job="leasehold"}'
-        values: _x85 187+0x149 stale _x15
+        values: _x77 187+0x147 stale _x15
       - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x27 1 2 2 2 3+1x2 stale _x198 0+0x14
+        values: 0+0x25 _ 0+1x2 2 2 3 4 stale _x191 0+0x14
       - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-2",job="leasehold"}'
-        values: _x38 6+1x46 stale _x165
+        values: _x35 5+1x41 stale _x163
       - series: 'leasehold_hook_lag_seconds{hook="billing",instance="store-3",job="leasehold"}'
-        values: _x85 51+1x149 stale _x15
+        values: _x77 45+1x147 stale _x15
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 31535992+0x250
+        values: 31535991+0x240
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 31535992+0x249
+        values: 31535991+0x240
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-a",job="leasehold"}'
-        values: _ 31535991+0x28 86429+0x211 stale _x8
+        values: 31535991+0x27 86427+0x203 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="fe-b",job="leasehold"}'
-        values: 31535991+0x201 31536201+0x39 stale _x8
+        values: 31535991+0x193 31536193+0x37 stale _x8
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-1",job="leasehold"}'
-        values: 31535991 _ 31535991+0x34 stale _ 31535991+0x171 stale _x23 31535991+0x15
+        values: 31535991+0x25 _ 31535991+0x6 stale _ 31535991+0x163 stale _x24 31535991+0x15
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-2",job="leasehold"}'
-        values: 31535991+0x30 1728028+0x194 stale _x9 1728028+0x14
+        values: 31535991+0x27 1728026+0x187 stale _x9 1728026+0x14
       - series: 'leasehold_certificate_expiry_timestamp_seconds{instance="store-3",job="leasehold"}'
-        values: _ 31535991+0x29 432029+0x203 _ 432029+0x14
+        values: 31535991+0x27 432027+0x196 _ 432027+0x14
       - series: 'leasehold_certificate_renews{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_certificate_renews{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_certificate_renews{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_certificate_renews{instance="fe-b",job="leasehold"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_certificate_renews{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
+        values: 0+0x25 _ 0+0x6 stale _ 0+0x163 stale _x24 0+0x15
       - series: 'leasehold_certificate_renews{instance="store-2",job="leasehold"}'
-        values: 0+0x225 stale _x9 0+0x14
+        values: 0+0x215 stale _x9 0+0x14
       - series: 'leasehold_certificate_renews{instance="store-3",job="leasehold"}'
-        values: _ 0+0x233 _ 0+0x14
+        values: 0+0x224 _ 0+0x14
       - series: 'leasehold_frontend_clock_jumps_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_clock_jumps_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x211 stale _x8
+        values: 0+0x27 1+0x203 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_conflicts_total{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_conflicts_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x203 1+0x37 stale _x8
+        values: 0+0x193 1+0x37 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_crowded_links{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x29 1+0x210 stale _x8
+        values: 0+0x27 1+0x203 stale _x8
       - series: 'leasehold_frontend_crowded_links{instance="fe-b",job="leasehold"}'
-        values: 0+0x29 1+0x173 0 1 1+0x35 stale _x8
+        values: 0+0x28 1+0x164 0 1 1+0x35 stale _x8
       - series: 'leasehold_frontend_draining{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_draining{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_draining{instance="fe-b",job="leasehold"}'
-        values: 0 1 1+0x21 0+0x217 stale _x8
+        values: 0 1 1+0x20 0+0x208 stale _x8
       - series: 'leasehold_frontend_invariant_violations_total{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_invariant_violations_total{instance="fe-a",job="leasehold"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_invariant_violations_total{instance="fe-b",job="leasehold"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x250
+        values: 1+0x240
       - series: 'leasehold_frontend_store_in_reach{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x26 0 1 1+0x204 0+0x6 stale _x8
+        values: 1 0 1+0x223 0+0x5 stale _x8
       - series: 'leasehold_frontend_store_in_reach{instance="fe-b",job="leasehold"}'
-        values: 1 0 1+0x159 0+0x40 1+0x32 0+0x5 stale _x8
+        values: 1+0x158 0+0x34 1+0x30 0+0x6 stale _x8
       - series: 'leasehold_network_version{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x250
+        values: 1+0x240
       - series: 'leasehold_network_version{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_network_version{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x162 2+0x77 stale _x8
+        values: 1+0x159 2+0x71 stale _x8
       - series: 'leasehold_network_version{instance="fe-b",job="leasehold"}'
-        values: 1+0x202 2+0x38 stale _x8
+        values: 1+0x193 2+0x37 stale _x8
       - series: 'leasehold_network_version{instance="store-1",job="leasehold"}'
-        values: 1 _ 1+0x34 stale _ 1+0x123 2+0x47 stale _x23 0+0x15
+        values: 1+0x25 _ 1+0x6 stale _ 1+0x123 2+0x39 stale _x24 0+0x15
       - series: 'leasehold_network_version{instance="store-2",job="leasehold"}'
-        values: 1+0x163 2+0x61 stale _x9 0+0x14
+        values: 1+0x159 2+0x55 stale _x9 0+0x14
       - series: 'leasehold_network_version{instance="store-3",job="leasehold"}'
-        values: _ 1+0x162 2+0x70 _ 0+0x14
+        values: 1+0x159 2+0x64 _ 0+0x14
       - series: 'leasehold_ready{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x250
+        values: 1+0x240
       - series: 'leasehold_ready{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_ready{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x240 stale _x8
+        values: 1+0x231 stale _x8
       - series: 'leasehold_ready{instance="fe-b",job="leasehold"}'
-        values: 1 0 0+0x21 1+0x178 0 0 1+0x36 stale _x8
+        values: 1 0 0+0x20 1+0x170 0 1 1+0x35 stale _x8
       - series: 'leasehold_ready{instance="store-1",job="leasehold"}'
-        values: 1 _ 1+0x34 stale _ 1+0x171 stale _x23 0 1 1+0x13
+        values: 1+0x25 _ 1+0x6 stale _ 1+0x163 stale _x24 0 1 1+0x13
       - series: 'leasehold_ready{instance="store-2",job="leasehold"}'
-        values: 1+0x84 0+0x32 1+0x107 stale _x9 1+0x14
+        values: 1+0x76 0+0x38 1+0x99 stale _x9 1+0x14
       - series: 'leasehold_ready{instance="store-3",job="leasehold"}'
-        values: _ 1+0x226 0+0x6 _ 1+0x14
+        values: 1+0x218 0+0x5 _ 1+0x14
+      - series: 'leasehold_store_backup_age_seconds{instance="calm-store",job="leasehold-calm"}'
+        values: 5+1x5 1+1x9 1+1x9 1+1x9 1+1x9 1+1x9 1+1x8 0+1x9 0+1x9 0+1x10 1+1x7 8+1x2 1+1x9 1+1x9 1+1x9 1+1x9 1+1x9 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 1+1x9 0 2 3 4
+      - series: 'leasehold_store_backup_age_seconds{instance="store-1",job="leasehold"}'
+        values: 6+1x4 1+1x8 0+1x9 0 1 _ 3+1x6 stale _ 0 3 4+1x6 1+1x9 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x6 0+1x9 0+1x5 stale _x24 0 1 0+0x13
+      - series: 'leasehold_store_backup_age_seconds{instance="store-2",job="leasehold"}'
+        values: 6+1x4 1+1x9 1+1x9 1+1x90 32 0 1+1x9 1+1x9 0 2 3+1x7 0 2 3+1x7 0 2 3+1x5 8+1x2 0 2 3+1x7 0 2 3+1x6 0+1x9 0+1x9 0+1x7 stale _x9 0+0x9 1 1 0+0x2
+      - series: 'leasehold_store_backup_age_seconds{instance="store-3",job="leasehold"}'
+        values: 6+1x4 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 1+1x9 1+1x9 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3 4 4+1x6 0 2 3+1x7 0 2 3+1x7 0 2 3+1x7 0 2 3+1x6 0+1x9 0+1x9 0+1x9 0+1x9 0+1x9 0+1x10 1+1x8 _ 0+0x14
+      - series: 'leasehold_store_backup_interval_seconds{instance="calm-store",job="leasehold-calm"}'
+        values: 10+0x240
+      - series: 'leasehold_store_backup_interval_seconds{instance="store-1",job="leasehold"}'
+        values: 10+0x25 _ 10+0x6 stale _ 10+0x163 stale _x24 10+0x15
+      - series: 'leasehold_store_backup_interval_seconds{instance="store-2",job="leasehold"}'
+        values: 10+0x215 stale _x9 10+0x14
+      - series: 'leasehold_store_backup_interval_seconds{instance="store-3",job="leasehold"}'
+        values: 10+0x224 _ 10+0x14
       - series: 'leasehold_store_data_lost{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_data_lost{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _x198 1+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 1+0x14
       - series: 'leasehold_store_data_lost{instance="store-2",job="leasehold"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_store_data_lost{instance="store-3",job="leasehold"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_store_disk_free_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 511705088+0x249
+        values: 511705088+0x240
       - series: 'leasehold_store_disk_free_bytes{instance="store-1",job="leasehold"}'
-        values: 511705088 _ 519045120 510656512 510656512+0x23 519045120 510656512 510656512+0x6 stale _ 519045120 510656512 510656512+0x169 stale _x23 515899392 511705088 511705088+0x13
+        values: 511705088 519045120 510656512+0x23 _ 519045120 510656512 510656512+0x4 stale _ 519045120 510656512 510656512+0x161 stale _x24 515899392 511705088 511705088+0x13
       - series: 'leasehold_store_disk_free_bytes{instance="store-2",job="leasehold"}'
-        values: 511705088+0x225 stale _x9 515899392 511705088 511705088+0x12
+        values: 511705088+0x154 509607936+0x60 stale _x9 515899392 511705088 511705088+0x12
       - series: 'leasehold_store_disk_free_bytes{instance="store-3",job="leasehold"}'
-        values: _ 511705088+0x38 41943040+0x41 511705088+0x152 _ 515899392 511705088 511705088+0x12
+        values: 511705088+0x35 480247808 41943040 41943040+0x36 511705088+0x78 509607936+0x70 _ 515899392 511705088 511705088+0x12
       - series: 'leasehold_store_disk_hangs{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_disk_hangs{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
+        values: 0+0x25 _ 0+0x6 stale _ 0+0x163 stale _x24 0+0x15
       - series: 'leasehold_store_disk_hangs{instance="store-2",job="leasehold"}'
-        values: 0+0x84 1+0x32 0+0x107 stale _x9 0+0x14
+        values: 0+0x76 1+0x38 0+0x99 stale _x9 0+0x14
       - series: 'leasehold_store_disk_hangs{instance="store-3",job="leasehold"}'
-        values: _ 0+0x233 _ 0+0x14
+        values: 0+0x224 _ 0+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="calm-store",job="leasehold-calm"}'
-        values: _ 536870912+0x249
+        values: 536870912+0x240
       - series: 'leasehold_store_disk_size_bytes{instance="store-1",job="leasehold"}'
-        values: 536870912 _ 536870912+0x34 stale _ 536870912+0x171 stale _x23 536870912+0x15
+        values: 536870912+0x25 _ 536870912+0x6 stale _ 536870912+0x163 stale _x24 536870912+0x15
       - series: 'leasehold_store_disk_size_bytes{instance="store-2",job="leasehold"}'
-        values: 536870912+0x225 stale _x9 536870912+0x14
+        values: 536870912+0x215 stale _x9 536870912+0x14
       - series: 'leasehold_store_disk_size_bytes{instance="store-3",job="leasehold"}'
-        values: _ 536870912+0x233 _ 536870912+0x14
+        values: 536870912+0x224 _ 536870912+0x14
       - series: 'leasehold_store_disk_write_seconds_count{instance="calm-store",job="leasehold-calm"}'
-        values: _ 21 26 32+6x21 165+6x120 892+6x104
+        values: 21 23 29+6x40 274 281 287+6x99 888+6x59 1249+6x13 1332 1339 1345+6x3 1368 1375 1381 1386 1393+6x11
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-1",job="leasehold"}'
-        values: 36 _ 20 40 61 81 102 122 143 163 184 204 225 245 266 286 307 327 348 368 389 409 430 450 480 500 521 541 9 39 64 89 109 130 150 171 191 stale _ 17+20x3 95+20x2 156+20x3 235 254 274+20x5 391+19x2 447+18x2 502+17x2 552 567 581 594 610+15x2 653 664 683 701 715 732 747 762 776 776 780 803 824 844 866 886 907 928 948 970 990 1011 1031 1052 1072 1093 1113 1134 1154 1175 1195 1216 1236 1257 1277 1298 1318+20x2 1377+21x2 1439 1460 1480 1493 1505 1518 1534 1553 1569 1589 1610 1633 1649 1654 1669 1687 1703 1713 1731 1739 1756 1778 1801 1822 1844 1870 1885 1906 1934 1956 1985 2004 2025+20x2 2086 2106 2124 2143 2163+20x2 2231 2252 2271 2293 2314 2337 2357+20x21 2796 2817 2834 2852 2867 2888 2908 2928 2947 2969 2990+20x6 3124 3143 3161 3175 3196 3217 3237 3257 stale _x23 8 14 14 15 15 16 16 17 17 18 18 19 19 20 20 21
+        values: 36 15 35 56 76 97 117 138 158 179 199 220 240 261 281 302 322 343 363 384 404 425 445 475 495 516 _ 28 55 81+21x2 143 164 stale _ 22+20x2 81 99 116+20x5 235+20x16 574 595 613+20x2 672 691 712 732 751 766 766 778 801+21x2 863 884 906 926 947 967 988 1008 1029 1049 1070 1090 1112 1132 1153 1173 1194 1214 1235 1255 1276 1296 1317 1337 1358 1378 1399 1419 1440 1460 1481 1501 1522 1542 1563 1583 1604 1615 1636 1656 1674 1695 1714 1737 1758 1783 1806 1827 1852 1878 1902 1928 1951 1973 1997 2022 2048 2082 2112 2150 2182 2225 2248 2268 2290 2312 2332+21x2 2394 2415 2434 2458 2477 2499 2526+20x3 2607 2630 2650+20x26 3195+20x5 3319 3347 3368 3388 3409 3429 stale _x24 10 16 16 17 17 18 18 19 19 20 20 21 21 22 22 23
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-2",job="leasehold"}'
-        values: 32 32 49 69 90 110 131 151 172 192 213 233 254 274 295 315 336 356 377 397 418 438 459 479 509 529 550 570 584 607 633 659 680 701 721 742 762 783 798 812 822 831 841+10x3 880+10x6 949+10x5 1008+10x2 1037 1047 1056 1066 1075+10x3 1114+9x2 1142 1152 1161+9x2 1189 1198 1208 1218 1227+0x35 1241 1260 1270 1281 1295 1314 1330 1350 1369 1392 1413 1417 1431 1448 1466 1470 1492 1497 1516 1534 1555 1578 1600 1631 1644 1662 1685 1715 1740+21x2 1802 1821 1841 1860 1882 1900 1919 1939 1960+24x2 2028+21x3 2113+20x22 2572 2592 2610 2624 2642+20x3 2721 2743 2763+20x5 2881 2896 2916 2931 2951 2972 2992 3012 3033 3054 3074 3095 3115+20x3 3196+20x4 3297 3317 stale _x9 14 14 15 15 16 16 17 17 18 18 19 19 20 20 21
+        values: 35 41 65 85 106 126 147 167 188 208 229 249 270 290 311 331 352 372 393 413 434 454 475 504 524 545 565 583 612 638 659 680 700 721 736 760 774+10x2 803+10x11 922+10x18 1111+10x4 1152+0x40 1159 1169 1188 1210 1230 1249 1270 1291 1313 1334 1357 1383 1406 1430 1456+24x2 1526 1549 1576 1601 1633 1663 1697+38x2 1805 1824 1845 1866 1888 1908 1929 1948 1970 1990 2013 2033 2055 2078 2100+20x2 2161 2184 2204+20x26 2749+20x6 2901 2922 2942 2963 2983 3005 3025 3046 3066 3087 3107 3128 3148 3169 3189 3210 3230 3251 3271 3292 3312 stale _x9 14 14 15 15 16 16 17 17 18 18 19 19 20 20 21
       - series: 'leasehold_store_disk_write_seconds_count{instance="store-3",job="leasehold"}'
-        values: _ 33 46 66 88 108 128 149 170 190 211 230 252 272 293 313 333 354 375 395 416 436 457 477 506 526 547 567 584 602 629 655+21x2 717 738 758 778 790 812 832+20x3 910 931 951 970 990+20x2 1049 1069 1088 1109 1128 1148 1167 1185 1204 1222 1241 1261 1279 1296 1314 1331 1346 1363 1378+13x2 1420 1435 1448 1460 1476 1494 1510+16x2 1560 1575 1580 1580 1600 1622 1642 1663 1683+21x2 1744 1766 1787 1808 1828 1849 1869 1890 1910 1931 1951 1972 1991 2013 2033 2054 2074 2095 2115+20x2 2174 2194 2216 2236 2257 2277 2298 2307 2319 2333 2352 2369 2389 2408 2431 2452 2459+15x2 2509 2515 2537 2545 2562+19x2 2625 2646 2672+19x2 2734 2766 2789 2814 2835 2855 2874 2895 2914 2936 2954+20x2 3015 3042 3066+20x2 3127 3147 3171+20x23 3650 3669 3685+20x3 3764 3786 3809 3829 3848 3869 3889 3909 3928+20x2 3987+18x2 4044 4064 4085 4105 4126 4146 4167 4188 4208+21x2 4269+21x2 4331 4351 4373 4392 4413+0x8 _ 14 14 15 15 16 16 17+0x2 18 18 19 19 20 20
+        values: 34 40 60 80 101 121 142 162 183 203 224 244 265 285 306 326 347 367 388 408 429 449 470 494 519 539 560 577 606 633 655 675 696 716 735 753 774+20x3 853 870 890+20x13 1169+20x9 1367 1386 1406+20x2 1465 1485 1504 1523 1530 1530 1552 1574 1595 1616 1636 1657 1679 1699 1720 1740 1761 1781 1802 1822 1843+21x2 1905 1926 1946 1967 1987 2008 2028 2049 2069 2090 2110 2131 2151 2172 2192 2213 2233 2254 2274 2295 2315 2336 2356 2369 2386 2406 2428+20x2 2490 2516 2536 2558 2584 2607 2631 2656 2682 2707 2731 2753 2779 2806 2835 2861 2900+39x2 3010 3030 3051+21x2 3113 3134 3154 3174 3195 3218 3238 3260 3285 3307 3327 3347 3368 3391 3411+20x26 3955+20x5 4076 4106 4128 4148 4169 4189 4210 4232 4253 4273 4294 4314 4335 4355 4376 4396 4417 4437 4458 4478 4499 4519 4540 4545 4545+0x6 _ 13 13 14 14 15 15 16 16 17 17 18 18 19 19 20
       - series: 'leasehold_store_disk_write_seconds_sum{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x2 0.01+0x7 0.02+0x10 0.03+0x10 0.04+0x10 0.05+0x10 0.06+0x12 0.07+0x7 0.08+0x5 0.09+0x11 0.1+0x10 0.11+0x10 0.12+0x11 0.13+0x8 0.14+0x12 0.15+0x10 0.16+0x11 0.17+0x10 0.18+0x7 0.19+0x8 0.2+0x8 0.21+0x6 0.22+0x7 0.23+0x4 0.24+0x7 0.25+0x6 0.26+0x4
+        values: 0+0x4 0.01+0x14 0.02+0x13 0.03+0x12 0.04+0x14 0.05+0x11 0.06+0x11 0.07+0x12 0.08+0x10 0.09+0x9 0.1+0x10 0.11+0x7 0.12+0x9 0.13+0x12 0.14+0x9 0.15+0x10 0.16+0x12 0.17+0x9 0.18+0x11 0.19+0x10 0.2+0x11
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-1",job="leasehold"}'
-        values: 0 _ 0.01 0.01 0.03 0.04+0x2 0.05 0.05 0.06+0x2 0.07 0.07 0.08+0x2 0.09+0x2 0.1+0x2 0.11+0x2 0.12 0 0.01 0.02+0x2 0.03+0x2 0.04 stale _ 0.01 0.02+0x2 0.03 0.03 0.04+0x3 0.05+0x3 0.06+0x2 0.07 0.07 0.08+0x3 0.09+0x2 0.1+0x2 0.11+0x4 0.12+0x3 0.13+0x3 0.14+0x4 0.15+0x2 0.16+0x3 0.17+0x3 0.18+0x3 0.19 0.19 0.2+0x2 0.21+0x4 0.22+0x3 0.23+0x3 0.24+0x3 0.25+0x3 0.26+0x3 0.27+0x3 0.28+0x3 0.29+0x2 0.3+0x2 0.31+0x3 0.32+0x2 0.33+0x3 0.34+0x3 0.35+0x2 0.36+0x3 0.37+0x3 0.38+0x2 0.39+0x3 0.4+0x2 0.41+0x3 0.42+0x3 0.43+0x2 0.44+0x2 0.45+0x2 0.46+0x3 0.47+0x2 0.48 0.48 0.49 0.49 0.5 0.5 stale _x23 0+0x15
+        values: 0 0 0.01+0x2 0.02+0x3 0.03+0x2 0.04 0.04 0.05 0.05 0.06+0x3 0.07+0x3 0.08 0.08 _ 0 0.01+0x2 0.02+0x2 stale _ 0 0.01+0x3 0.02+0x3 0.03+0x4 0.04+0x2 0.05+0x4 0.06+0x3 0.07+0x4 0.08+0x3 0.09+0x4 0.1+0x3 0.11+0x3 0.12+0x2 0.13+0x3 0.14+0x3 0.15+0x2 0.16+0x2 0.17+0x3 0.18+0x3 0.19+0x2 0.2+0x3 0.21+0x2 0.22+0x3 0.23+0x2 0.24 0.25+0x2 0.26+0x2 0.27 0.27 0.28 0.28 0.29 0.29 0.3 0.3 0.31+0x2 0.32+0x2 0.33+0x2 0.34+0x3 0.35+0x2 0.36+0x2 0.37+0x3 0.38+0x3 0.39+0x2 0.4+0x3 0.41+0x2 0.42+0x3 0.43+0x2 0.44+0x2 0.45+0x3 0.46+0x3 0.47+0x2 0.48 stale _x24 0+0x15
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-2",job="leasehold"}'
-        values: 0.01+0x2 0.02+0x2 0.03+0x3 0.04+0x2 0.05+0x3 0.06+0x3 0.07+0x2 0.08+0x4 0.09+0x2 0.1+0x2 0.11+0x3 0.63 1.65 2.56 3.58 4.6 5.62 6.62 7.54 8.55 9.56 10.57 11.59 12.6 13.62 14.53 15.54 16.55 17.56 18.57 19.59 20.54 21.59 22.61 23.55 24.61 25.54 26.62 27.56 28.6 29.64 30.67 31.6 32.54 33.47 34.53 35.57 36.52 37.46 38.41 39.46 40.4 41.43 42.48 43.44+0x35 78.92 78.92 78.93+0x4 78.94+0x4 78.95 78.95 78.96+0x4 78.97+0x2 78.98+0x2 78.99+0x2 79+0x3 79.01+0x3 79.02+0x3 79.03+0x3 79.04+0x3 79.05+0x3 79.06+0x2 79.07+0x2 79.08+0x4 79.09+0x2 79.1+0x2 79.11 79.11 79.12+0x3 79.13+0x3 79.14+0x2 79.15+0x2 79.16+0x2 79.17+0x2 79.18+0x2 79.19+0x2 79.2+0x2 79.21 79.21 79.22 79.22 79.23+0x2 79.24 stale _x9 0+0x14
+        values: 0 0 0.01+0x4 0.02+0x4 0.03+0x4 0.04+0x4 0.05+0x5 0.06+0x3 0.07+0x3 0.58 1.59 2.6 3.51 4.51 5.52 6.52 7.54 8.54 9.55 10.56 11.57 12.57 13.58 14.58 15.49 16.49 17.5 18.5 19.5 20.51 21.52 22.52 23.52 24.53 25.53 26.54 27.54 28.55 29.55 30.55 31.56 32.57 33.57 34.48 35.49 36.49 37.5 38.5 38.61+0x40 80.41 80.42+0x3 80.43 80.43 80.44+0x2 80.45+0x3 80.46+0x2 80.47+0x2 80.48 80.48 80.49+0x2 80.5+0x2 80.51 80.51 80.52 80.52 80.53+0x2 80.54+0x2 80.55 80.55 80.56+0x3 80.57+0x3 80.58+0x3 80.59 80.59 80.6+0x3 80.61+0x2 80.62+0x3 80.63+0x3 80.64+0x2 80.65 80.65 80.66+0x2 80.67+0x3 80.68 80.68 80.69 80.69 80.7+0x3 80.71+0x3 80.72+0x3 80.73+0x2 stale _x9 0+0x14
       - series: 'leasehold_store_disk_write_seconds_sum{instance="store-3",job="leasehold"}'
-        values: _ 0 0 0.01+0x3 0.02+0x2 0.03+0x3 0.04 0.05+0x3 0.06+0x3 0.07 0.07 0.08+0x3 0.09+0x2 0.1+0x2 0.11+0x2 0.12+0x3 0.13+0x2 0.14+0x3 0.15+0x2 0.16+0x3 0.17+0x3 0.18+0x3 0.19+0x2 0.2+0x3 0.21+0x2 0.24+0x2 0.25+0x4 0.26+0x4 0.27+0x2 0.28+0x2 0.29+0x2 0.3 0.31+0x2 0.32 0.32 0.33+0x2 0.34 0.34 0.35+0x2 0.36+0x3 0.37 0.37 0.38+0x2 0.39+0x4 0.4+0x3 0.42+0x2 0.44+0x2 0.45+0x3 0.46+0x2 0.47 0.47 0.48+0x2 0.49+0x2 0.5 0.5 0.51+0x2 0.52+0x2 0.53+0x2 0.54 0.55+0x2 0.56+0x2 0.57 0.58 0.58 0.59+0x2 0.6 0.6 0.61 0.62+0x3 0.63+0x2 0.64+0x2 0.65+0x2 0.68 0.69+0x2 0.7+0x2 0.71+0x2 0.72+0x2 0.73 0.73 0.74+0x2 0.75 0.75 0.76 0.77 0.78 0.78 0.79+0x2 0.8 0.8 0.81+0x2 0.82 0.82 0.83 0.83 0.84+0x9 _ 0+0x14
+        values: 0.01+0x3 0.02 0.03+0x4 0.04+0x4 0.05+0x4 0.06+0x3 0.07+0x4 0.08+0x3 0.09+0x4 0.1+0x4 0.11+0x3 0.12+0x4 0.13+0x3 0.14+0x2 0.15+0x3 0.16+0x4 0.17+0x2 0.18+0x3 0.19+0x3 0.2+0x3 0.21+0x2 0.22+0x2 0.23+0x2 0.24+0x2 0.25+0x2 0.26 0.26 0.27+0x2 0.28+0x2 0.29+0x3 0.3+0x2 0.31+0x2 0.32+0x2 0.33 0.33 0.34+0x2 0.35 0.36 0.37 0.37 0.38+0x2 0.39 0.39 0.4+0x2 0.41 0.41 0.42 0.42 0.43 0.44+0x2 0.45+0x2 0.46 0.46 0.47+0x3 0.48 0.48 0.49+0x3 0.5 0.5 0.51+0x2 0.52+0x2 0.53+0x2 0.54+0x2 0.55+0x2 0.56+0x2 0.57+0x2 0.58+0x3 0.59 0.6+0x2 0.61+0x2 0.62 0.62 0.63+0x2 0.64 0.64 0.65+0x2 0.66+0x2 0.67+0x2 0.68+0x3 0.69 0.69 0.7+0x9 _ 0.01+0x14
       - series: 'leasehold_store_history_failing{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_history_failing{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
+        values: 0+0x25 _ 0+0x6 stale _ 0+0x163 stale _x24 0+0x15
       - series: 'leasehold_store_history_failing{instance="store-2",job="leasehold"}'
-        values: 0+0x225 stale _x9 0+0x14
+        values: 0+0x215 stale _x9 0+0x14
       - series: 'leasehold_store_history_failing{instance="store-3",job="leasehold"}'
-        values: _ 0+0x39 1+0x40 0+0x152 _ 0+0x14
+        values: 0+0x36 1+0x37 0+0x149 _ 0+0x14
       - series: 'leasehold_store_invariant_violations_total{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_invariant_violations_total{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x34 stale _ 0+0x171 stale _x23 0+0x15
+        values: 0+0x25 _ 0+0x6 stale _ 0+0x163 stale _x24 0+0x15
       - series: 'leasehold_store_invariant_violations_total{instance="store-2",job="leasehold"}'
-        values: 0+0x225 stale _x9 0+0x14
+        values: 0+0x215 stale _x9 0+0x14
       - series: 'leasehold_store_invariant_violations_total{instance="store-3",job="leasehold"}'
-        values: _ 0+0x233 _ 0+0x14
+        values: 0+0x224 _ 0+0x14
       - series: 'leasehold_store_is_leader{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_store_is_leader{instance="store-1",job="leasehold"}'
-        values: 1 _ 1+0x34 stale _ 0+0x171 stale _x23 0 1 1+0x13
+        values: 1+0x25 _ 1+0x6 stale _ 0+0x163 stale _x24 0 1 1+0x13
       - series: 'leasehold_store_is_leader{instance="store-2",job="leasehold"}'
-        values: 0+0x37 1+0x46 0+0x140 stale _x9 0+0x14
+        values: 0+0x34 1+0x41 0+0x138 stale _x9 0+0x14
       - series: 'leasehold_store_is_leader{instance="store-3",job="leasehold"}'
-        values: _ 0+0x83 1+0x142 0+0x6 _ 0+0x14
+        values: 0+0x76 1+0x141 0+0x5 _ 0+0x14
       - series: 'leasehold_store_quorum_margin{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_quorum_margin{instance="store-1",job="leasehold"}'
-        values: 1 _ 1+0x34 stale _x198 1+0x14
+        values: 1+0x25 _ 1+0x6 stale _x191 1+0x14
       - series: 'leasehold_store_quorum_margin{instance="store-2",job="leasehold"}'
-        values: _x38 0 1 1+0x44 stale _x165
+        values: _x35 0 1 1+0x39 stale _x163
       - series: 'leasehold_store_quorum_margin{instance="store-3",job="leasehold"}'
-        values: _x85 0+0x32 1+0x94 0+0x14 stale _x22
+        values: _x77 0+0x39 1+0x85 0+0x15 stale _x21
       - series: 'leasehold_store_voters{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_store_voters{instance="store-1",job="leasehold"}'
-        values: 3 _ 3+0x34 stale _ 3+0x171 stale _x23 3+0x15
+        values: 3+0x25 _ 3+0x6 stale _ 3+0x163 stale _x24 3+0x15
       - series: 'leasehold_store_voters{instance="store-2",job="leasehold"}'
-        values: 3+0x225 stale _x9 3+0x14
+        values: 3+0x215 stale _x9 3+0x14
       - series: 'leasehold_store_voters{instance="store-3",job="leasehold"}'
-        values: _ 3+0x233 _ 3+0x14
+        values: 3+0x224 _ 3+0x14
       - series: 'leasehold_time_seconds{instance="calm-fe",job="leasehold-calm"}'
-        values: 0+15x250
+        values: 0+15x240
       - series: 'leasehold_time_seconds{instance="calm-store",job="leasehold-calm"}'
-        values: _ 15+15x249
+        values: 0+15x240
       - series: 'leasehold_time_seconds{instance="fe-a",job="leasehold"}'
-        values: _ 15+15x119 1816 1830 1845+15x118 stale _x8
+        values: 0+15x231 stale _x8
       - series: 'leasehold_time_seconds{instance="fe-b",job="leasehold"}'
-        values: 0+15x29 510+15x211 stale _x8
+        values: 0+15x27 480+15x203 stale _x8
       - series: 'leasehold_time_seconds{instance="store-1",job="leasehold"}'
-        values: 0 _ 30+15x34 stale _ 585+15x171 stale _x23 3525+15x15
+        values: 0+15x25 _ 405+15x6 stale _ 540+15x163 stale _x24 3375+15x15
       - series: 'leasehold_time_seconds{instance="store-2",job="leasehold"}'
-        values: 0+15x225 stale _x9 3540+15x14
+        values: 0+15x215 stale _x9 3390+15x14
       - series: 'leasehold_time_seconds{instance="store-3",job="leasehold"}'
-        values: _ 15+15x233 _ 3540+15x14
+        values: 0+15x224 _ 3390+15x14
       - series: 'leasehold_warnings{instance="calm-store",job="leasehold-calm"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_warnings{instance="store-1",job="leasehold"}'
-        values: 0 _ 0+0x25 1 2 2 6 6+0x4 stale _x198 1+0x14
+        values: 0+0x25 _ 2 3 5 6 6+0x2 stale _x191 1+0x14
       - series: 'leasehold_warnings{instance="store-2",job="leasehold"}'
-        values: _x38 5 5 7 8 8+0x2 9+0x36 7+0x2 stale _x165
+        values: _x35 7 7 10+0x37 8 8 stale _x163
       - series: 'leasehold_warnings{instance="store-3",job="leasehold"}'
-        values: _x85 6+0x7 7+0x25 6+0x6 7+0x18 6+0x12 7+0x3 6+0x33 5 6 6+0x5 7 7 8+0x28 stale _x15
+        values: _x77 6+0x13 7+0x25 8 6 6+0x35 7+0x3 6+0x28 5 6 6+0x4 7 9 9+0x3 8+0x23 stale _x15
       - series: 'up{instance="calm-fe",job="leasehold-calm"}'
-        values: 1+0x250
+        values: 1+0x240
       - series: 'up{instance="calm-store",job="leasehold-calm"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'up{instance="fe-a",job="leasehold"}'
-        values: _ 1+0x240 0+0x8
+        values: 1+0x231 0+0x8
       - series: 'up{instance="fe-b",job="leasehold"}'
-        values: 1+0x241 0+0x8
+        values: 1+0x231 0+0x8
       - series: 'up{instance="store-1",job="leasehold"}'
-        values: 1 0 1+0x34 0 0 1+0x171 0+0x23 1+0x15
+        values: 1+0x25 0 1 1+0x5 0 0 1+0x163 0+0x24 1+0x15
       - series: 'up{instance="store-2",job="leasehold"}'
-        values: 1+0x225 0+0x9 1+0x14
+        values: 1+0x215 0+0x9 1+0x14
       - series: 'up{instance="store-3",job="leasehold"}'
-        values: _ 1+0x233 0 1 1+0x13
+        values: 1+0x224 0 1 1+0x13
       - series: 'leasehold_store_conflicts_total{instance="calm-store",job="leasehold-calm",kind="two_clients"}'
-        values: _ 0+0x249
+        values: 0+0x240
       - series: 'leasehold_store_conflicts_total{instance="store-1",job="leasehold",kind="two_clients"}'
-        values: 0 _ 0+0x34 stale _ 0+0x164 1+0x6 stale _x23 0+0x15
+        values: 0+0x25 _ 0+0x6 stale _ 0+0x157 1+0x5 stale _x24 0+0x15
       - series: 'leasehold_store_conflicts_total{instance="store-2",job="leasehold",kind="two_clients"}'
-        values: 0+0x203 1+0x21 stale _x9 0+0x14
+        values: 0+0x194 1+0x20 stale _x9 0+0x14
       - series: 'leasehold_store_conflicts_total{instance="store-3",job="leasehold",kind="two_clients"}'
-        values: _ 0+0x202 1+0x30 _ 0+0x14
+        values: 0+0x194 1+0x29 _ 0+0x14
       - series: 'leasehold_lookup_failing{instance="store-1",job="leasehold",lookup="crm"}'
-        values: 0 _ 0+0x26 1+0x7 stale _x198 0+0x14
+        values: 0+0x25 _ 1+0x6 stale _x191 0+0x14
       - series: 'leasehold_lookup_failing{instance="store-2",job="leasehold",lookup="crm"}'
-        values: _x38 0+0x6 1+0x39 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_lookup_failing{instance="store-3",job="leasehold",lookup="crm"}'
-        values: _x85 0+0x7 1+0x141 stale _x15
+        values: _x77 0+0x13 1+0x133 stale _x15
       - series: 'leasehold_lookup_removals_held{instance="store-1",job="leasehold",lookup="crm"}'
-        values: 0 _ 0+0x34 stale _x198 0+0x14
+        values: 0+0x25 _ 0+0x6 stale _x191 0+0x14
       - series: 'leasehold_lookup_removals_held{instance="store-2",job="leasehold",lookup="crm"}'
-        values: _x38 0+0x46 stale _x165
+        values: _x35 0+0x41 stale _x163
       - series: 'leasehold_lookup_removals_held{instance="store-3",job="leasehold",lookup="crm"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86395 86394 86400+0x248
+        values: 86395 86394 86400+0x238
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="cable"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="fibre"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: _ 86399 86399 86400+0x25 86399 86400 86400+0x6 86399 86400 86400+0x43 86399 86398 86400+0x33 86399 86400 86399 86399 86400+0x2 86399 86400 86400 86399 86399 86398 86399 86399 86400 86399 86399+0x3 86400+0x6 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x67 86399-1x2 86395-1x10 stale _x8
+        values: 86399 86400 86400+0x24 86399 86400 86400+0x5 86399 86400 86400+0x38 86399 86398 86400+0x64 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x59 86399-1x4 86395-1x9 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: _ 39 39 40+0x25 39 40 40+0x6 39 40 40+0x43 39 38 40+0x33 39 40 39 39 40+0x2 39 40 40 39 39 38 39 39 40 39 39+0x3 40+0x6 39 40 39 40 39 40 39 40 39 40 39 40 40+0x67 39-1x2 35-1x10 stale _x8
+        values: 39 40 40+0x24 39 40 40+0x5 39 40 40+0x38 39 38 40+0x64 39 40 39 40 39 40 39 40 39 40 39 40 39 40 40+0x59 39-1x4 35-1x9 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: _ 86399 86399 86400+0x25 86399 86400 86400+0x6 86399 86400 86400+0x43 86399 86398 86400+0x33 86399 86400 86399 86399 86400+0x2 86399 86400 86400 86399 86399 86398 86399 86399 86400 86399 86399+0x3 86400+0x6 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x67 86399-1x2 86395-1x10 stale _x8
+        values: 86399 86400 86400+0x24 86399 86400 86400+0x5 86399 86400 86400+0x38 86399 86398 86400+0x64 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86400+0x59 86399-1x4 86395-1x9 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="fibre"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86399 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x3 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x10 86399 86400 86400+0x24 86399 86398 86399-1x40 0 0 86399+0x2 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400-1x15 stale _x8
+        values: 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x36 86399 86398 86399-1x35 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 39 40 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 39 40 40 39 38 39 38 39 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x3 38 39 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38+1x2 40+0x10 39 40 40+0x24 39 38 39-1x39 0+0x2 39+0x2 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40 39 40-1x15 stale _x8
+        values: 39+0x2 38 39 38 39 38 39 38 39 38 39 38+1x2 39 40 39 40 39 40 39 40 39 40 39 38 40 40 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38-1x2 39 39 38 39 38 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 40 40+0x36 39 38 39-1x35 0 39 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39 38 39-1x6 33-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf 0 Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_left_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86399 86400 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86399 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x3 86398 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86400+0x10 86399 86400 86400+0x24 86399 86398 86399-1x40 0 0 86399+0x2 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400-1x15 stale _x8
+        values: 86399+0x2 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398+1x2 86399 86400 86399 86400 86399 86400 86399 86400 86399 86400 86399 86398 86400 86400 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398-1x2 86399 86399 86398 86399 86398 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86400 86400+0x36 86399 86398 86399-1x35 0 86399 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399 86398 86399-1x6 86393-1x8 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="calm-fe",job="leasehold-calm",pool="lan"}'
-        values: 86400+0x250
+        values: 86400+0x240
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="cable"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="fibre"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="guests"}'
-        values: _ 86400+0x240 stale _x8
+        values: 86400+0x231 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="hall"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lab"}'
-        values: _ 40+0x240 stale _x8
+        values: 40+0x231 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="lan"}'
-        values: _ Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-a",job="leasehold",pool="printer"}'
-        values: _ 86400+0x240 stale _x8
+        values: 86400+0x231 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="cable"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="fibre"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="guests"}'
-        values: 86400+0x241 stale _x8
+        values: 86400+0x231 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="hall"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lab"}'
-        values: 40+0x241 stale _x8
+        values: 40+0x231 stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="lan"}'
-        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
+        values: Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf stale _x8
       - series: 'leasehold_frontend_autonomy_seconds{instance="fe-b",job="leasehold",pool="printer"}'
-        values: 86400+0x241 stale _x8
+        values: 86400+0x231 stale _x8
       - series: 'leasehold_pool_free_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x205 18446744073709550000+0x43
+        values: 18446744073709552000+0x205 18446744073709550000+0x34
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="cable"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="fibre"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 _ 20+0x26 14 4 1+0x5 stale _x213
+        values: 20+0x25 _ 16 6 1+0x4 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 _ 256+0x34 stale _x213
+        values: 256+0x25 _ 256+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 _ 1+0x34 stale _x213
+        values: 1+0x25 _ 1+0x6 stale _x206
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="cable"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="fibre"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x38 256+0x46 stale _x165
+        values: _x35 256+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x38 18446744073709552000+0x14 18446744073709550000+0x31 stale _x165
+        values: _x35 18446744073709552000+0x16 18446744073709550000+0x24 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="cable"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="fibre"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x85 0+0x149 stale _x15
+        values: _x77 0+0x147 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="hall"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x85 256+0x118 171+0x30 stale _x15
+        values: _x77 256+0x117 169+0x29 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x85 18446744073709550000+0x35 18446744073709548000+0x14 18446744073709545000+0x4 18446744073709543000+0x49 18446744073709541000+0x43 stale _x15
+        values: _x77 18446744073709550000+0x41 18446744073709548000+0x2 18446744073709545000 18446744073709545000 18446744073709543000+0x2 18446744073709541000 18446744073709541000 18446744073709540000+0x2 18446744073709537000 18446744073709537000 18446744073709535000+0x2 18446744073709533000+0x50 18446744073709531000+0x36 stale _x15
       - series: 'leasehold_pool_free_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x85 1+0x72 0+0x37 1 0 0+0x36 stale _x15
+        values: _x77 1+0x77 0+0x32 1 0 0+0x34 stale _x15
       - series: 'leasehold_pool_slots{instance="calm-store",job="leasehold-calm",pool="lan"}'
-        values: _ 18446744073709552000+0x249
+        values: 18446744073709552000+0x240
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="cable"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="fibre"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="guests"}'
-        values: 20 _ 20+0x34 stale _x213
+        values: 20+0x25 _ 20+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="hall"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lab"}'
-        values: 256 _ 256+0x34 stale _x213
+        values: 256+0x25 _ 256+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="lan"}'
-        values: 18446744073709552000 _ 18446744073709552000+0x34 stale _x213
+        values: 18446744073709552000+0x25 _ 18446744073709552000+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-1",job="leasehold",pool="printer"}'
-        values: 1 _ 1+0x34 stale _x213
+        values: 1+0x25 _ 1+0x6 stale _x206
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="cable"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="fibre"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="guests"}'
-        values: _x38 20+0x46 stale _x165
+        values: _x35 20+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="hall"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lab"}'
-        values: _x38 256+0x46 stale _x165
+        values: _x35 256+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="lan"}'
-        values: _x38 18446744073709552000+0x46 stale _x165
+        values: _x35 18446744073709552000+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-2",job="leasehold",pool="printer"}'
-        values: _x38 1+0x46 stale _x165
+        values: _x35 1+0x41 stale _x163
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="cable"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="fibre"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="guests"}'
-        values: _x85 20+0x149 stale _x15
+        values: _x77 20+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="hall"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lab"}'
-        values: _x85 256+0x149 stale _x15
+        values: _x77 256+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="lan"}'
-        values: _x85 18446744073709552000+0x149 stale _x15
+        values: _x77 18446744073709552000+0x147 stale _x15
       - series: 'leasehold_pool_slots{instance="store-3",job="leasehold",pool="printer"}'
-        values: _x85 1+0x149 stale _x15
+        values: _x77 1+0x147 stale _x15
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="outbox_full"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="refused_by_kernel"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="send_buffer_full"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_answers_unsent_total{instance="calm-fe",job="leasehold-calm",reason="too_late"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="outbox_full"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="refused_by_kernel"}'
-        values: _ 0+0x139 476 2094 4151 5266 6305 6408 6513 6621 6744 6860 6979 7100 7224 7342 7462 7591 7729 7864 7864+0x82 stale _x8
+        values: 0+0x137 1516 2569 3708 4414 5102 5200 5301 5408 5534 5649 5766 5884 6010 6129 6249 6376 6514 6650 6650+0x75 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="send_buffer_full"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-a",job="leasehold",reason="too_late"}'
-        values: _ 0+0x125 466+0x4 1063+0x109 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="outbox_full"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="refused_by_kernel"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="send_buffer_full"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_answers_unsent_total{instance="fe-b",job="leasehold",reason="too_late"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="calm-fe",job="leasehold-calm",reason="receive_buffer_full"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-a",job="leasehold",reason="receive_buffer_full"}'
-        values: _ 0+0x119 262 1024 2178 4448 4448 4448 14873 17671 17671 22696 22696 33790 34893 34893 38946 45361 49957 54043 59743 60128 67676 69211 70527 71742 71824+0x96 stale _x8
+        values: 0+0x117 336 1020 1790 2745 3731 4812 5797 6971 8257 9689 11071 12384 13960 15467 16898 18543 20237 21947 23761 25398 25473+0x93 stale _x8
       - series: 'leasehold_frontend_datagrams_dropped_total{instance="fe-b",job="leasehold",reason="receive_buffer_full"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="autonomy_ended"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="overload"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="ranges_dry"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_discards_total{instance="calm-fe",job="leasehold-calm",reason="waited_too_long"}'
-        values: 0+0x250
+        values: 0+0x240
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="autonomy_ended"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="overload"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="ranges_dry"}'
-        values: _ 0+0x82 3 6 7+0x155 stale _x8
+        values: 0+0x75 3 6 6+0x153 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-a",job="leasehold",reason="waited_too_long"}'
-        values: _ 0+0x240 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="autonomy_ended"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="overload"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="ranges_dry"}'
-        values: 0 1 11+0x81 13 13 14 15 15+0x79 26 56 97 152 214 273 339 417 482 533 568 597 629 655 665 680 709 741 776 801 834 859 872 875 875+0x4 878 884 893+0x42 stale _x8
+        values: 0 9 9+0x73 11+0x87 26 55 98 156 221 281 347 425 484 536 568+31x2 653 663 680 708 743+30x2 836 858 868 871 871+0x4 874 882 887+0x36 stale _x8
       - series: 'leasehold_frontend_discards_total{instance="fe-b",job="leasehold",reason="waited_too_long"}'
-        values: 0+0x241 stale _x8
+        values: 0+0x231 stale _x8
       - series: 'leasehold_build_info{instance="calm-fe",job="leasehold-calm",version="0.5.0"}'
-        values: 1+0x250
+        values: 1+0x240
       - series: 'leasehold_build_info{instance="calm-store",job="leasehold-calm",version="0.5.0"}'
-        values: _ 1+0x249
+        values: 1+0x240
       - series: 'leasehold_build_info{instance="fe-a",job="leasehold",version="0.5.0"}'
-        values: _ 1+0x240 stale _x8
+        values: 1+0x231 stale _x8
       - series: 'leasehold_build_info{instance="fe-b",job="leasehold",version="0.5.0"}'
-        values: 1+0x241 stale _x8
+        values: 1+0x231 stale _x8
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.5.0"}'
-        values: 1 _ 1+0x25 stale _x206 1+0x15
+        values: 1+0x25 stale _x198 1+0x15
       - series: 'leasehold_build_info{instance="store-1",job="leasehold",version="0.5.1"}'
-        values: _x28 1+0x8 stale _ 1+0x171 stale _x39
+        values: _x27 1+0x6 stale _ 1+0x163 stale _x40
       - series: 'leasehold_build_info{instance="store-2",job="leasehold",version="0.5.0"}'
-        values: 1+0x225 stale _x9 1+0x14
+        values: 1+0x215 stale _x9 1+0x14
       - series: 'leasehold_build_info{instance="store-3",job="leasehold",version="0.5.0"}'
-        values: _ 1+0x233 _ 1+0x14
+        values: 1+0x224 _ 1+0x14

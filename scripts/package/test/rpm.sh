@@ -36,6 +36,7 @@ part_rpm() {
     cp "$program" "$work/a/root/program"
     refuse_rpm
     install_rpm
+    scheduled_backups
     upgrade_rpm
     remove_rpm
 }
@@ -107,6 +108,7 @@ remove_rpm() {
     check "nothing is left in /usr or enabled" on a "! find /usr /etc/systemd -name '*leasehold*' | grep ."
     check "/etc/leasehold is unchanged" test "$(on a "$settings")" = "$kept"
     check "the edited files are saved" on a "ls /etc/default/leasehold-store.rpmsave /etc/logrotate.d/leasehold.rpmsave"
+    check "the backups remain" on a "ls $backups/*.backup"
     check "the users and the log directory remain" on a "id leasehold-store; id leasehold-frontend; ls /var/log/leasehold"
     # Without the frontend, the lease can only come from the store's own data.
     on a "rpm --install newer/*.rpm; systemctl start leasehold-store"

@@ -97,6 +97,7 @@ impl Cluster {
         let own = self.nodes.iter().find(|n| n.name == name).unwrap();
         let small = 4 << 20;
         StoreConfig {
+            backup: None,
             dns_keys: None,
             hooks: Vec::new(),
             lookups: None,

@@ -1,16 +1,22 @@
-//! Takes a backup under load, and restores from it after losing every machine.
+//! Takes backups on request and on a schedule, and restores from them after losing every machine.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use leasehold_load::Run;
+use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{
-    active_leases, expect_clean, renewal_plan, start_serving, wait_for_renewals,
+    active_leases, binary, configure, expect_clean, lay_out, renewal_plan, start_serving,
+    wait_for_renewals,
 };
+use nix::sys::signal::Signal;
 
 use crate::site::{
-    STORES, TIMEOUT, admin, admin_json, check_contains, obtain_leases, start_restoring, until,
+    STORES, TIMEOUT, add_metrics, admin, admin_json, check_contains, http_get, obtain_leases,
+    start_restoring, until,
 };
 
 #[test]
@@ -84,4 +90,103 @@ fn fo_907_restored_backup_has_all_committed_leases_and_clients_keep_renewing() {
     renewers.finish_early();
     let renewers = renewers.join().unwrap();
     expect_clean("known clients", &renewers);
+}
+
+/// The complete backups in a directory, oldest first.
+fn backups(dir: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(dir).into_iter().flatten();
+    let mut files = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
+    files.retain(|file| file.extension().unwrap() == "backup");
+    files.sort();
+    files
+}
+
+fn wait_for_finding(cluster: &mut LocalCluster, is_expected: bool) {
+    until(cluster, "the finding to change", |cluster| {
+        let status = admin_json(cluster, &["status"]).to_string();
+        if status.contains("scheduled backup failed") == is_expected {
+            Ok(())
+        } else {
+            Err(status)
+        }
+    });
+}
+
+#[test]
+fn scheduled_backups_start_on_reload_rotate_and_report_failures() {
+    let (mut cluster, _dir) = lay_out(1, &["fe-a", "fe-b"]);
+    let metrics = add_metrics(&cluster, "store-1");
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+    obtain_leases(&mut cluster, 5, 1);
+    let has_age = || {
+        check_contains(
+            http_get(metrics, "/metrics").1,
+            "\nleasehold_store_backup_age_seconds ",
+        )
+    };
+    assert!(has_age().is_err());
+
+    let config = cluster.layout().config_file("store-1");
+    let dir = config.with_file_name("backups");
+    fs::write(&dir, "in the way").unwrap();
+    for _ in 0..2 {
+        let enabled = Command::new(binary())
+            .args(["config", "enable-backups"])
+            .arg(&config)
+            .status();
+        assert!(enabled.unwrap().success());
+    }
+    cluster.signal("store-1", Signal::SIGHUP).unwrap();
+    wait_for_finding(&mut cluster, true);
+    let health = admin(&cluster, &["status", "--check"]);
+    assert!(String::from_utf8_lossy(&health.stdout).contains("backup_failing"));
+
+    fs::remove_file(&dir).unwrap();
+    cluster.signal("store-1", Signal::SIGHUP).unwrap();
+    wait_for_finding(&mut cluster, false);
+    has_age().unwrap();
+    let checked = admin_json(&cluster, &["backup", "--check", dir.to_str().unwrap()]);
+    assert_eq!(checked["lease_records"], 5);
+
+    let first = backups(&dir).remove(0);
+    let text = fs::read_to_string(&config).unwrap();
+    fs::write(
+        &config,
+        text.replace("\"1h\"\ncopies = 24", "\"1s\"\ncopies = 2"),
+    )
+    .unwrap();
+    cluster.signal("store-1", Signal::SIGHUP).unwrap();
+    until(&mut cluster, "two newer backups", |_| match backups(&dir) {
+        files if files.len() == 2 && !files.contains(&first) => Ok(()),
+        files => Err(format!("{files:?}")),
+    });
+}
+
+#[test]
+fn backup_goes_into_a_directory_or_through_a_pipe() {
+    let (mut cluster, dir) = lay_out(1, &["fe-a", "fe-b"]);
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+
+    let new = dir.path().join("new/");
+    let existing = dir.path().join("new");
+    for target in [new, existing] {
+        let written = admin_json(&cluster, &["backup", target.to_str().unwrap()]);
+        assert_eq!(
+            written["file"].as_str(),
+            backups(&target).last().unwrap().to_str()
+        );
+    }
+
+    let piped = admin(&cluster, &["backup", "-"]).stdout;
+    let file = dir.path().join("piped");
+    for (bytes, code) in [(&piped[..], 0), (&piped[..piped.len() - 1], 1)] {
+        fs::write(&file, bytes).unwrap();
+        let checked = Command::new(binary())
+            .args(["backup", "--check", "-"])
+            .stdin(fs::File::open(&file).unwrap())
+            .status();
+        assert_eq!(checked.unwrap().code(), Some(code));
+    }
 }

@@ -167,6 +167,9 @@ codes! {
         "make [[lookup]] the same in every store node's file, and reload it with `systemctl reload leasehold-store`";
     HistoryFailing("history_failing", Action, Warnings, "problems with the lease history"):
         "fix the disk or file in the message, or correct [history] in that node's file";
+    BackupFailing("backup_failing", Action, Warnings, "store nodes have failing or overdue backups"):
+        "fix the disk or directory in the message, or correct [backup] in that node's file and run `systemctl reload \
+         leasehold-store`. The node tries again within five minutes";
     UpgradeIncomplete("upgrade_incomplete", Action, Versions, "signs of an incomplete upgrade"):
         "install the latest package on those machines and restart one process at a time, store nodes first";
     Other("other", Action, Warnings, "other warnings"): INVESTIGATE;
@@ -201,6 +204,7 @@ impl From<WarningCode> for Code {
             WarningCode::DiskFull => Self::DiskFull,
             WarningCode::DiskSlow => Self::DiskSlow,
             WarningCode::HistoryFailing => Self::HistoryFailing,
+            WarningCode::BackupFailing => Self::BackupFailing,
             WarningCode::LinkLimit => Self::LinkLimit,
             WarningCode::DataLoss => Self::DataLoss,
             WarningCode::JournalUnavailable => Self::JournalUnavailable,

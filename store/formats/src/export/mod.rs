@@ -286,6 +286,19 @@ impl Draft {
         self.persist().map(|()| report)
     }
 
+    /// Flushes what has been appended to the disk.
+    pub fn sync(&self) -> Result<(), ExportError> {
+        self.file.sync_data().map_err(|source| self.failed(source))
+    }
+
+    /// Like [`Self::verify_and_persist`], but verifies only the structure and checksums, which takes little memory.
+    pub fn reread_and_persist(self) -> Result<(), ExportError> {
+        let mut reader = Reader::open(&self.path, drop)?;
+        while reader.next_page()?.is_some() {}
+
+        self.persist()
+    }
+
     fn persist(self) -> Result<(), ExportError> {
         let dir = self
             .target

@@ -1,26 +1,21 @@
 //! Streams a running node's state, and optionally its lease history, as an export.
-//!
-//! Rows come from a consistent view of the state database, which always reflects one log entry. The machine is not
-//! locked.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::v1;
-use leasehold_store_formats::export::{Encoder, header_of};
-use leasehold_store_raft::{RaftNode, SideRecord};
+use leasehold_store_raft::RaftNode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::clock;
+use crate::backup::{BackupError, encode};
 use crate::history::History;
 use crate::replica::Replica;
 
 /// How long to wait for this node to reach the requested log index.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-const CHUNK_BYTES: usize = 256 << 10;
 const CHUNKS_IN_FLIGHT: usize = 4;
 
 type Chunk = Result<v1::BackupPiece, Status>;
@@ -66,68 +61,22 @@ impl AdminService {
     }
 }
 
-fn failed(error: &dyn std::error::Error) -> Status {
-    Status::unavailable(error.to_string())
-}
-
 fn send(
     node: &RaftNode<Replica>,
     history: Option<&History>,
     chunks: &mpsc::Sender<Chunk>,
 ) -> Result<(), Status> {
-    let mut encoder = send_state(node, history.is_some(), chunks)?;
-    if let Some(history) = history {
-        history.save();
-        for page in history.pages(clock::unix_ms()) {
-            encoder.push_page(&page.map_err(|e| failed(&e))?);
-            flush(&mut encoder, CHUNK_BYTES, chunks)?;
-        }
-        encoder.end_section();
-    }
-    flush(&mut encoder, 0, chunks)
-}
-
-fn flush(
-    encoder: &mut Encoder,
-    len_min: usize,
-    chunks: &mpsc::Sender<Chunk>,
-) -> Result<(), Status> {
-    // A page of history can exceed the message size that gRPC libraries accept by default.
-    for bytes in encoder
-        .take(len_min)
-        .unwrap_or_default()
-        .chunks(2 * CHUNK_BYTES)
-    {
+    let sent = encode(node, history, &mut |bytes| {
+        let piece = v1::BackupPiece {
+            octets: bytes.to_vec(),
+        };
         chunks
-            .blocking_send(Ok(v1::BackupPiece {
-                octets: bytes.to_vec(),
-            }))
-            .map_err(|e| failed(&e))?;
-    }
-    Ok(())
-}
+            .blocking_send(Ok(piece))
+            .map_err(|_| BackupError::Stopped)
+    });
 
-fn send_state(
-    node: &RaftNode<Replica>,
-    has_history: bool,
-    chunks: &mpsc::Sender<Chunk>,
-) -> Result<Encoder, Status> {
-    let state = node
-        .state_db()
-        .map_err(|e| failed(&e))?
-        .ok_or_else(|| errors::stopped("shutdown requested"))?;
-    let mut rows = state.rows().map_err(|e| failed(&e))?;
-    let not_joined = || Status::unavailable("this node has not joined a cluster yet");
-    let (key, value) = rows
-        .read()
-        .map_err(|e| failed(&e))?
-        .ok_or_else(not_joined)?;
-    let mut encoder = Encoder::new(&header_of(value).ok_or_else(not_joined)?, has_history);
-    encoder.push(key.into(), value.into());
-    while let Some((key, value)) = rows.read().map_err(|e| failed(&e))? {
-        encoder.push(key.into(), value.into());
-        flush(&mut encoder, CHUNK_BYTES, chunks)?;
-    }
-    encoder.end_section();
-    Ok(encoder)
+    sent.map_err(|error| match error {
+        BackupError::Stopped => errors::stopped("shutdown requested"),
+        error => Status::unavailable(error.to_string()),
+    })
 }

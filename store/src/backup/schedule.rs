@@ -1,0 +1,212 @@
+//! Takes a node's backups when they are due, and reports their age.
+//!
+//! The directory is the only record of earlier backups, so a restart neither repeats nor postpones one.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use leasehold_proto::time::format_millis;
+use leasehold_proto::types::ClusterId;
+use leasehold_store_formats::export::Draft;
+use leasehold_store_raft::RaftNode;
+use tokio_util::sync::CancellationToken;
+
+use super::directory::Directory;
+use super::{BackupConfig, BackupError, encode};
+use crate::config::StoreConfig;
+use crate::replica::{Replica, lock};
+
+const POLL: Duration = Duration::from_secs(1);
+const RETRY: Duration = Duration::from_secs(300);
+/// Syncing a whole backup at once could stall the Raft log on the same disk.
+const SYNC_BYTES: usize = 4 << 20;
+
+/// The state of a node's scheduled backups.
+#[derive(Debug, Clone)]
+pub struct BackupHealth {
+    /// The age of the newest backup, or how long the first has been due.
+    pub age: Duration,
+    pub every: Duration,
+    pub problem: Option<String>,
+}
+
+pub(crate) struct Schedule {
+    node: RaftNode<Replica>,
+    name: String,
+    stop: CancellationToken,
+    /// Never held during disk access.
+    state: Mutex<State>,
+}
+
+struct State {
+    config: Option<BackupConfig>,
+    /// Since when this process has had a schedule and something to back up.
+    since: Instant,
+    newest: Option<Timestamp>,
+    /// Why the last attempt failed.
+    error: Option<String>,
+    retry_at: Instant,
+}
+
+impl Schedule {
+    pub(crate) fn new(
+        node: RaftNode<Replica>,
+        config: &StoreConfig,
+        stop: CancellationToken,
+    ) -> Arc<Self> {
+        let state = State {
+            config: config.backup.clone(),
+            since: Instant::now(),
+            newest: None,
+            error: None,
+            retry_at: Instant::now(),
+        };
+        Arc::new(Self {
+            node,
+            name: config.name.clone(),
+            stop,
+            state: Mutex::new(state),
+        })
+    }
+
+    /// Also retries a failed backup at once.
+    pub(crate) fn reload(&self, config: Option<BackupConfig>) {
+        let mut state = self.state();
+        state.retry_at = Instant::now();
+
+        if state.config != config {
+            state.config = config;
+            state.since = Instant::now();
+            state.error = None;
+        }
+    }
+
+    /// `None` without a schedule.
+    pub(crate) fn health(&self) -> Option<BackupHealth> {
+        let state = self.state();
+        let every = state.config.as_ref()?.every;
+        let age = state.newest.map_or(state.since.elapsed(), age_of);
+
+        // A node that was off needs time to catch up.
+        let is_overdue = age / 2 > every && state.since.elapsed() > every.min(RETRY);
+        let newest = match state.newest {
+            Some(_) => format!("the newest is {} old", format_millis(age.as_secs() * 1000)),
+            None => "there is none yet".to_owned(),
+        };
+        let problem = match &state.error {
+            Some(error) => Some(format!(
+                "the scheduled backup failed, and {newest}: {error}"
+            )),
+            None if is_overdue => Some(format!("the scheduled backup is overdue: {newest}")),
+            None => None,
+        };
+
+        Some(BackupHealth {
+            age,
+            every,
+            problem,
+        })
+    }
+
+    pub(crate) async fn run(self: Arc<Self>) {
+        loop {
+            let config = self.state().config.clone();
+            if let Some(config) = config {
+                let schedule = Arc::clone(&self);
+                tokio::task::spawn_blocking(move || schedule.take_if_due(&config))
+                    .await
+                    .ok();
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    fn take_if_due(&self, config: &BackupConfig) {
+        let Some(cluster) = self.configured_cluster() else {
+            self.state().since = Instant::now();
+            return;
+        };
+
+        let dir = Directory {
+            path: &config.dir,
+            node: &self.name,
+        };
+        let newest = dir.newest(cluster);
+        self.state().newest = newest;
+
+        let is_fresh = newest.is_some_and(|taken| age_of(taken) < config.every);
+        // A node that is cut off would save old data under a new date.
+        if is_fresh
+            || Instant::now() < self.state().retry_at
+            || self.node.metrics_now().leader.is_none()
+        {
+            return;
+        }
+
+        match self.take(config, &dir, cluster) {
+            Ok(()) | Err(BackupError::Stopped) => self.state().error = None,
+            Err(error) => {
+                // Log reference: A scheduled backup failed, and is tried again within five minutes. Fix the disk or
+                // directory given in `error`.
+                tracing::warn!(event = "backup_failed", %error, "cannot take the scheduled backup");
+
+                let mut state = self.state();
+                state.error = Some(error.to_string());
+                state.retry_at = Instant::now() + config.every.min(RETRY);
+            }
+        }
+    }
+
+    /// `None` while there is nothing worth saving.
+    fn configured_cluster(&self) -> Option<ClusterId> {
+        let replica = lock(self.node.replica());
+        let machine = &replica.machine;
+        (machine.cluster().is_some() && machine.network().is_some()).then(|| machine.cluster_id())
+    }
+
+    fn take(
+        &self,
+        config: &BackupConfig,
+        dir: &Directory<'_>,
+        cluster: ClusterId,
+    ) -> Result<(), BackupError> {
+        dir.prepare()?;
+        let taken = Timestamp::now();
+        let file = dir.file(taken, cluster);
+        let mut draft = Draft::for_backup(&file)?;
+
+        let history = lock(self.node.replica()).history.clone();
+        let history = history.as_deref().filter(|_| config.history);
+        let mut unsynced = 0;
+        encode(&self.node, history, &mut |bytes| {
+            if self.stop.is_cancelled() {
+                return Err(BackupError::Stopped);
+            }
+            dir.make_room(bytes.len() as u64)?;
+            draft.append(bytes)?;
+
+            unsynced += bytes.len();
+            if unsynced >= SYNC_BYTES {
+                unsynced = 0;
+                draft.sync()?;
+            }
+            Ok(())
+        })?;
+
+        // Loading the rows, as `backup --check` does, would double the node's memory.
+        draft.reread_and_persist()?;
+        self.state().newest = Some(taken);
+        tracing::info!(event = "backup_written", file = %file.display(), "wrote and verified the scheduled backup");
+
+        dir.rotate(config.copies)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn age_of(taken: Timestamp) -> Duration {
+    Duration::try_from(Timestamp::now().duration_since(taken)).unwrap_or_default()
+}
