@@ -30,6 +30,9 @@ enum Action {
     Add {
         /// Context name (lowercase letters, digits, `-` and `.`).
         name: String,
+        /// Succeed if the context already exists with the same settings.
+        #[arg(long)]
+        if_missing: bool,
         #[command(flatten)]
         store: Box<StoreArguments>,
     },
@@ -82,7 +85,11 @@ struct ContextView {
 pub fn run(command: &ContextCommand) -> Result<(), Failure> {
     let contexts = Contexts::for_user()?;
     output::print(match &command.action {
-        Action::Add { name, store } => add(&contexts, name, store)?,
+        Action::Add {
+            name,
+            if_missing,
+            store,
+        } => add(&contexts, name, store, *if_missing)?,
         Action::Use { context, .. } => switch_to(&contexts, context.as_deref())?,
         Action::List { output } => {
             let views: Result<Vec<_>, _> = contexts
@@ -108,14 +115,25 @@ pub fn run(command: &ContextCommand) -> Result<(), Failure> {
     })
 }
 
-fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String, Failure> {
+fn add(
+    contexts: &Contexts,
+    name: &str,
+    store: &StoreArguments,
+    if_missing: bool,
+) -> Result<String, Failure> {
     let Some(source) = store.explicit_source() else {
         let message = "no cluster specified; pass a profile with -c FILE, or --store with --ca, --cert and --key";
         return Err(Failure::usage(message));
     };
     // Validate the profile and certificate now rather than on first use.
     store.access()?;
+
+    let existing = contexts.profile(name).ok().filter(|_| if_missing);
+    let unchanged = format!("Nothing was changed, because context {name} already exists.");
     if let ProfileSource::File(profile) = source {
+        if existing.is_some_and(|file| file.canonicalize().ok() == profile.canonicalize().ok()) {
+            return Ok(unchanged);
+        }
         contexts.add(name, |file| {
             std::os::unix::fs::symlink(std::path::absolute(profile)?, file)
         })?;
@@ -130,6 +148,10 @@ fn add(contexts: &Contexts, name: &str, store: &StoreArguments) -> Result<String
                 *path = std::path::absolute(&*path).map_err(|error| other(&error))?;
             }
         }
+        if existing.is_some_and(|file| AdminProfile::load(&file).is_ok_and(|old| old == profile)) {
+            return Ok(unchanged);
+        }
+
         let text = profile.to_toml().map_err(|error| other(&error))?;
         contexts.add(name, |file| {
             std::fs::File::create_new(file)?.write_all(text.as_bytes())

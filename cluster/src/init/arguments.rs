@@ -40,9 +40,12 @@ pub(crate) struct InitCommand {
     /// Keep signing keys out of the store, which disables join tokens and automatic renewal.
     #[arg(long)]
     pub(super) offline_ca: bool,
+    /// Give the store a signing key, for join tokens and automatic renewal [default without --store].
+    #[arg(long, conflicts_with = "offline_ca")]
+    pub(super) online_ca: bool,
     /// Hostname or address of a store node; specify three or five.
     ///
-    /// This writes files for you to copy to each machine, and implies --offline-ca.
+    /// This writes files for you to copy to each machine, and makes --offline-ca the default.
     #[arg(long, value_name = "HOST", value_delimiter = ',', value_parser = parse_host, requires = "frontend")]
     pub(super) store: Vec<String>,
     /// Hostname or address of a frontend; specify two or more for failover.
@@ -69,6 +72,11 @@ pub(crate) struct InitCommand {
     /// Start both services with systemd and apply the network file (not with --store).
     #[arg(long, conflicts_with_all = ["store", "dir"])]
     pub(super) start: bool,
+    /// Succeed without changing any file if the directory already has a site, whatever its settings.
+    ///
+    /// --start then starts the services, but does not apply the network file.
+    #[arg(long)]
+    pub(super) if_missing: bool,
 }
 
 /// Parses a prefix, allowing host bits as in the output of `ip address`.

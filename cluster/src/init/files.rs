@@ -22,11 +22,10 @@ use crate::setup::node_files::{NodeFiles, create_private_dir, write_error};
 /// Long enough to copy the files and start the machines. After that, the first admin command creates the cluster.
 const FIRST_START_WITHIN: SignedDuration = SignedDuration::from_hours(24);
 
-/// Every entry that may be created in the site's directory.
+/// Every entry that may be created in the site's directory. `admin.toml` comes last, and marks a complete site.
 pub(super) const TOP_LEVEL: [&str; 12] = [
     "store.toml",
     "frontend.toml",
-    "admin.toml",
     "admin.first-start",
     "viewer.toml",
     "network.toml",
@@ -36,6 +35,7 @@ pub(super) const TOP_LEVEL: [&str; 12] = [
     "store",
     "frontend",
     "machines",
+    "admin.toml",
 ];
 
 /// Writes the site into an empty directory. `packaged` means that the nodes will run as the package's services.

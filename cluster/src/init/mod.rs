@@ -28,6 +28,17 @@ use site::Site;
 /// Fails rather than overwrite a file. Invalid settings leave no files behind.
 pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     let dir = command.dir.clone().unwrap_or_else(|| PACKAGE_DIR.into());
+    if command.if_missing && has_site(&dir) {
+        if command.start {
+            start::start_existing(&dir)?;
+        }
+        return output::print(format_args!(
+            "Nothing was changed in {}, because it already has a site. To change settings, edit its files. To apply \
+             the network file, run `leasehold network apply FILE`.",
+            dir.display()
+        ));
+    }
+
     ensure_unused(&dir)?;
     if command.prefix.is_none()
         && let Some(mut terminal) = output::terminal()
@@ -45,6 +56,12 @@ pub(crate) fn run(mut command: InitCommand) -> Result<(), Failure> {
     } else {
         output::print(site.next_steps(&dir))
     }
+}
+
+/// The CA or the other machines' files may have been moved away since.
+fn has_site(dir: &Path) -> bool {
+    let has = |name| dir.join(name).exists();
+    has("admin.toml") && (has("store.toml") || has("authority") || has("machines"))
 }
 
 fn ensure_unused(dir: &Path) -> Result<(), Failure> {

@@ -108,7 +108,7 @@ impl Site {
             metrics: command.metrics.unwrap_or(Ipv6Addr::LOCALHOST.into()),
             http: command.http.unwrap_or_default(),
             address: command.address.clone(),
-            has_signer: !command.offline_ca && command.store.is_empty(),
+            has_signer: command.online_ca || (!command.offline_ca && command.store.is_empty()),
         })
     }
 

@@ -13,6 +13,20 @@ use leasehold_proto::v1;
 
 use crate::setup::services::{self, UNITS};
 
+/// Never bootstraps or applies a network, since the store may be empty because it has lost its data.
+pub(super) fn start_existing(dir: &Path) -> Result<(), Failure> {
+    services::require_systemd()?;
+
+    for (unit, file) in UNITS.into_iter().zip(["store.toml", "frontend.toml"]) {
+        if dir.join(file).exists() && !services::enable(&[unit]) {
+            return Err(Failure::other(format!(
+                "{unit} failed to start; check `journalctl -u {unit}`"
+            )));
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn start(dir: &Path) -> Result<(), Failure> {
     let network = dir.join("network.toml");
     let apply = format!(

@@ -71,6 +71,21 @@ fn each_machine_gets_files_without_a_warning_and_only_its_own_keys() {
 }
 
 #[test]
+fn copied_files_schedule_backups_and_can_have_a_signer() {
+    let dir = tempfile::tempdir().unwrap();
+    init(
+        dir.path(),
+        "--prefix 2001:db8::/64 --store a --frontend b --online-ca",
+    )
+    .unwrap();
+
+    let machine = dir.path().join("machines/a");
+    let store = crate::config::StoreFile::load(&machine.join("store.toml")).unwrap();
+    assert!(store.process.backup.is_some());
+    assert!(machine.join("store/signer.pem").exists());
+}
+
+#[test]
 fn invalid_settings_leave_no_files() {
     let dir = tempfile::tempdir().unwrap();
     for (line, expected) in [

@@ -52,7 +52,8 @@ fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
     let to = Destination::open(dir, token)?;
     let file = to.file(role);
     let is_new = !file.exists();
-    let done = if to.is_complete() {
+    let is_repeated = to.is_complete();
+    let done = if is_repeated {
         format!(
             "Nothing was changed, because this token was already used here. To change settings, edit {}. An expired \
              or revoked certificate needs a new token.",
@@ -78,7 +79,8 @@ fn run_with(command: &JoinCommand, token: &Token) -> Result<(), Failure> {
         identity.name()
     ))?;
 
-    if role == Role::Store && !local_admin::has_other_admin(&to.dir) {
+    let keeps_admin = is_repeated && to.file(Role::Admin).exists();
+    if role == Role::Store && !keeps_admin && !local_admin::has_other_admin(&to.dir) {
         // The node itself works without it.
         match local_admin::install(&to.dir) {
             Ok(message) => output::print(message)?,

@@ -6,6 +6,7 @@
 
 mod admin_hosts;
 mod import;
+mod repeated_setup;
 mod unread_output;
 mod version;
 mod warnings;

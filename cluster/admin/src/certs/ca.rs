@@ -160,12 +160,7 @@ impl CertificateAuthority {
             path: out.to_owned(),
             source,
         })?;
-        let files = TlsFiles {
-            ca: self.ca_file(),
-            cert: out.join(format!("{role}-{name}.pem")),
-            key: out.join(format!("{role}-{name}.key")),
-            crl: Some(self.crl_file()),
-        };
+        let files = self.issued_files(role, name, out);
         write_set(&[
             (&files.key, &key.serialize_pem(), SECRET),
             (&files.cert, &certificate.pem(), PUBLIC),

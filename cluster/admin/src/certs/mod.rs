@@ -7,6 +7,7 @@ mod bundle;
 mod ca;
 mod crl;
 mod error;
+mod existing;
 mod files;
 mod online;
 mod renewal;
@@ -53,6 +54,9 @@ enum CertsAction {
         /// Cluster name (lowercase letters, digits, `-` and `.`).
         #[arg(long)]
         cluster: String,
+        /// Succeed if the directory already has this cluster's CA.
+        #[arg(long)]
+        if_missing: bool,
     },
     /// Issue a certificate and key for a node or user.
     ///
@@ -77,6 +81,9 @@ enum CertsAction {
         /// Output directory [default: the CA directory].
         #[arg(long)]
         out: Option<PathBuf>,
+        /// Succeed if both files exist, and the certificate is from this CA and not revoked.
+        #[arg(long)]
+        if_missing: bool,
     },
     /// Renew certificates in place, keeping their keys.
     ///
@@ -147,7 +154,15 @@ enum CertsAction {
 /// Runs `leasehold certs`. A failure leaves no partially written files.
 pub fn run(command: CertsCommand) -> Result<(), Failure> {
     let message = match command.action {
-        CertsAction::Init { dir, cluster } => {
+        CertsAction::Init {
+            dir,
+            cluster,
+            if_missing,
+        } => {
+            if if_missing && CertificateAuthority::exists(&dir, &cluster) {
+                return output::print("Nothing was changed, because the CA already exists.");
+            }
+
             let ca = CertificateAuthority::create(&dir, &cluster)?;
             format!(
                 "Created the CA for cluster {cluster}:
@@ -169,6 +184,7 @@ Next, issue a certificate for each node and user:
             host,
             days,
             out,
+            if_missing,
         } => {
             if role != Role::Store && !host.is_empty() {
                 return Err(Failure::usage(
@@ -176,14 +192,15 @@ Next, issue a certificate for each node and user:
                 ));
             }
             let ca = CertificateAuthority::open(&dir)?;
-            let issued = ca.issue_for_hosts(
-                role,
-                &name,
-                &host,
-                Validity::days(days)?,
-                out.as_deref().unwrap_or(&dir),
-                false,
-            )?;
+            let out = out.as_deref().unwrap_or(&dir);
+            if if_missing && ca.has_issued(role, &name, out) {
+                return output::print(
+                    "Nothing was changed, because the certificate already exists.",
+                );
+            }
+
+            let issued =
+                ca.issue_for_hosts(role, &name, &host, Validity::days(days)?, out, false)?;
             let tls_table = tls_table(&issued.files)?;
             format!(
                 "{}Issued {} for {days} days. Renew it with `leasehold certs renew` before it expires.\n\
