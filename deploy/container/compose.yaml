@@ -23,24 +23,31 @@ x-frontend: &frontend
   tmpfs: ["/run/leasehold-frontend:mode=1777"]
   healthcheck: {test: [CMD, leasehold-ready, "9548"], interval: 10s, timeout: 5s, start_period: 60s}
 
+x-volumes:
+  # Each store node rotates only its own files.
+  backups: &backups "backups:/var/lib/leasehold-backups"
+  # The journal's marker must be in memory and outlive the container, whose own /dev/shm is emptied by a restart.
+  marker: &marker "/dev/shm:/dev/shm"
+
+# /etc/leasehold is writable so that the nodes can save their renewed certificates.
 services:
   store-1:
     <<: *store
-    volumes: ["./site/machines/store-1:/etc/leasehold:ro", "store-1:/var/lib/leasehold-store"]
+    volumes: ["./site/machines/store-1:/etc/leasehold", "store-1:/var/lib/leasehold-store", *backups]
   store-2:
     <<: *store
-    volumes: ["./site/machines/store-2:/etc/leasehold:ro", "store-2:/var/lib/leasehold-store"]
+    volumes: ["./site/machines/store-2:/etc/leasehold", "store-2:/var/lib/leasehold-store", *backups]
   store-3:
     <<: *store
-    volumes: ["./site/machines/store-3:/etc/leasehold:ro", "store-3:/var/lib/leasehold-store"]
+    volumes: ["./site/machines/store-3:/etc/leasehold", "store-3:/var/lib/leasehold-store", *backups]
   fe-a:
     <<: *frontend
-    volumes: ["./site/machines/fe-a:/etc/leasehold:ro", "fe-a:/var/lib/leasehold-frontend"]
+    volumes: ["./site/machines/fe-a:/etc/leasehold", "fe-a:/var/lib/leasehold-frontend", *marker]
     # Point relays at this address.
     networks: {default: {ipv6_address: "fd00:547::1:a"}}
   fe-b:
     <<: *frontend
-    volumes: ["./site/machines/fe-b:/etc/leasehold:ro", "fe-b:/var/lib/leasehold-frontend"]
+    volumes: ["./site/machines/fe-b:/etc/leasehold", "fe-b:/var/lib/leasehold-frontend", *marker]
     # Point relays at this address.
     networks: {default: {ipv6_address: "fd00:547::1:b"}}
 
@@ -50,4 +57,4 @@ networks:
     enable_ipv6: true
     ipam: {config: [{subnet: "fd00:547::/64"}]}
 
-volumes: {store-1: {}, store-2: {}, store-3: {}, fe-a: {}, fe-b: {}}
+volumes: {store-1: {}, store-2: {}, store-3: {}, fe-a: {}, fe-b: {}, backups: {}}

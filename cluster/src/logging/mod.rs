@@ -55,6 +55,8 @@ pub(crate) fn init(config: LogConfig) {
         .transpose()
     {
         Ok(journal) => journal,
+        // Without systemd, as in a container, standard output is the system log.
+        Err(_) if !sd_notify::booted().unwrap_or(true) => None,
         Err(error) => {
             output::eprint(format_args!(
                 "warning: cannot connect to journald, logging to standard output instead: {error}"

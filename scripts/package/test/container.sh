@@ -53,18 +53,41 @@ relayed_load() {
         --clients 100 --duration 3s --output json | jq -e '.passed and .clients_bound == 100'
 }
 
+inside() { podman exec "$(container_of "$1")" bash -ec "$2"; }
+
+# A certificate is renewed halfway through its lifetime, so this needs one that lasts seconds.
+renews_certificate() { # site directory
+    local run=(podman run --rm --network leasehold -v "$1:/etc/leasehold" localhost/leasehold)
+    local cert=$1/machines/fe-b/frontend/cert.pem token
+    check "the certificate from init renews" inside fe-b "leasehold doctor | grep 'frontend/fe-b .*renews automatically'"
+    # A running frontend would check only after a minute.
+    podman stop "$(container_of fe-b)" >/dev/null
+    token=$("${run[@]}" token create --role frontend --name fe-b --cert-lifetime 40s)
+    # With store-1 down, a delay on either other node makes the store ask for a retry.
+    within 120 "fe-b joins again" "${run[@]}" join "$token" --dir /etc/leasehold/machines/fe-b
+    cp "$cert" "$work/joined.pem"
+    podman start "$(container_of fe-b)" >/dev/null
+    within 90 "fe-b renews its certificate" bash -c "! cmp '$cert' '$work/joined.pem'"
+}
+
 part_container() {
     local here=$work/clone name
     mkdir -p "$here"
     cp -r --parents .dockerignore deploy/container/{Containerfile,compose.yaml,ready.sh} "$here"
     cp -r "$DIST" "$here/dist"
+    # Keep the markers out of the real /dev/shm.
+    mount -t tmpfs none /dev/shm
     start_podman
     page here getting-started Containers 1
     within 60 "fe-a is unhealthy without a network configuration" is_unhealthy fe-a
     here=$here/deploy/container page here getting-started Containers 2
     for name in store-1 store-2 store-3 fe-a fe-b; do within 60 "$name is healthy" is_healthy $name; done
     check "100 clients behind a relay get leases" relayed_load
+    within 30 "the store nodes take backups" inside store-1 "ls /var/lib/leasehold-backups/store-{1,2,3}_*.backup"
+    check "both journals' markers are outside the containers" test "$(find /dev/shm -name 'leasehold-*' | wc -l)" = 2
+    check "the log needs no journald" bash -c "podman logs $(container_of store-1) 2>&1 | grep store_up"
     podman stop "$(container_of fe-a)" "$(container_of store-1)" >/dev/null
     check "fe-a has stopped cleanly" test "$(podman inspect --format '{{.State.ExitCode}}' "$(container_of fe-a)")" = 0
     check "100 more get leases without fe-a and store-1" relayed_load
+    renews_certificate "$here/deploy/container/site"
 }
