@@ -75,9 +75,21 @@ async fn post(webhook: &Webhook, query: &v1::HostQuery) -> Result<Response, Fail
         )),
         (StatusCode::OK, Err(error)) => Err(Failure::unavailable("the response broke off", error)),
         (StatusCode::NO_CONTENT, _) => Ok(Response::Host(Box::default())),
-        (StatusCode::FORBIDDEN, _) => Ok(Response::Refused),
+        (StatusCode::FORBIDDEN, body) => {
+            let message = body.ok().and_then(|body| refusal_message(&body.to_bytes()));
+            Ok(Response::Refused(message.unwrap_or_default()))
+        }
         (StatusCode::NOT_FOUND, _) => Ok(Response::Unknown),
         _ => Err(failure(status, Duration::ZERO)),
+    }
+}
+
+/// The field `message` of a JSON body, or a body in plain text. A web server's error page would not help.
+fn refusal_message(body: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(body).ok()?.trim();
+    match serde_json::from_str::<Value>(text) {
+        Ok(json) => Some(json.get("message")?.as_str()?.to_owned()),
+        Err(_) => (!text.starts_with(['<', '{'])).then(|| text.to_owned()),
     }
 }
 

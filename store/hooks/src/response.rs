@@ -8,7 +8,8 @@ pub enum Response {
     Json(Vec<u8>),
     /// A host without a name or identifiers.
     Host(Box<v1::Host>),
-    Refused,
+    /// With the system's message, which may be empty.
+    Refused(String),
     /// The RADIUS user with this name has reached its limit of sessions.
     LoggedIn(Vec<u8>),
     Unknown,

@@ -39,8 +39,12 @@ impl Requester<'_> {
         permit: SemaphorePermit<'_>,
     ) -> LookupResult {
         let mut resolution = Resolution::new(&self.config.name, query.clone());
-        while let Some(query) = resolution.next_query() {
-            let verdict = self.ask(query).await;
+        let mut own_message = String::new();
+        while let Some(next) = resolution.next_query() {
+            let (verdict, message) = self.ask(next).await;
+            if next == query {
+                own_message = message;
+            }
 
             let replica = &mut *lock(self.replica);
             let now = replica.time();
@@ -69,18 +73,25 @@ impl Requester<'_> {
         for (other, result) in results.drain(1..) {
             self.count(&other, result);
         }
-        let (_, own) = results.remove(0);
+        let (_, mut own) = results.remove(0);
+        if own.outcome == LookupOutcome::Refused && own.reason.is_empty() {
+            own.reason = own_message;
+        }
         self.count(query, own)
     }
 
-    async fn ask(&self, query: &v1::HostQuery) -> Verdict {
+    /// Returns the verdict, and the message of a refusal.
+    async fn ask(&self, query: &v1::HostQuery) -> (Verdict, String) {
         let Some(network) = lock(self.replica).machine.network().cloned() else {
-            return Verdict::Failed("there is no network configuration".to_owned());
+            return (
+                Verdict::Failed("there is no network configuration".to_owned()),
+                String::new(),
+            );
         };
         let response = self.system.ask(&network, query).await;
         self.record_health(query, response.as_ref().err());
 
-        match response {
+        let verdict = match response {
             Ok(Response::Json(body)) => {
                 match (self.read_host)(&body, &network.to_wire().definitions) {
                     Ok(host) => Verdict::Accepted(Box::new(host)),
@@ -89,11 +100,12 @@ impl Requester<'_> {
             }
             Ok(Response::Host(host)) => Verdict::Accepted(host),
             Ok(Response::Invalid(why)) => Verdict::Invalid(why),
-            Ok(Response::Refused) => Verdict::Refused,
+            Ok(Response::Refused(message)) => return (Verdict::Refused, one_short_line(&message)),
             Ok(Response::LoggedIn(user)) => Verdict::LoggedIn(user),
             Ok(Response::Unknown) => Verdict::Unknown,
             Err(failure) => Verdict::Failed(failure.reason),
-        }
+        };
+        (verdict, String::new())
     }
 
     fn record_health(&self, query: &v1::HostQuery, failure: Option<&Failure>) {
@@ -145,12 +157,7 @@ impl Requester<'_> {
             LookupOutcome::Unknown => queue.info.unknown += 1,
             LookupOutcome::Failed | LookupOutcome::Unspecified => queue.info.failed += 1,
             LookupOutcome::Invalid => {
-                result.reason = result
-                    .reason
-                    .replace(char::is_control, " ")
-                    .chars()
-                    .take(REASON_CHARS_MAX)
-                    .collect();
+                result.reason = one_short_line(&result.reason);
                 let duid = Duid::new(&query.duid)
                     .map(|duid| duid.to_string())
                     .unwrap_or_default();
@@ -174,4 +181,12 @@ impl Requester<'_> {
         }
         result
     }
+}
+
+fn one_short_line(text: &str) -> String {
+    text.replace(char::is_control, " ")
+        .trim()
+        .chars()
+        .take(REASON_CHARS_MAX)
+        .collect()
 }

@@ -91,7 +91,9 @@ impl<'a> Request<'a> {
                 && value_of(&self.attributes, SERVICE_TYPE) != Some(service)
         });
         if code != ACCESS_ACCEPT || is_other_service {
-            return Response::Refused;
+            let messages = attributes.iter().filter(|(kind, _)| *kind == REPLY_MESSAGE);
+            let lines = Vec::from_iter(messages.map(|(_, text)| String::from_utf8_lossy(text)));
+            return Response::Refused(lines.join(" "));
         }
 
         match self.read_accept(network, attributes) {

@@ -160,10 +160,13 @@ fn rejections_are_told_apart() {
         response_to(3, 18, logged_in),
         Response::LoggedIn(b"user".into())
     );
-    assert_eq!(response_to(3, 18, b"Suspended"), Response::Refused);
+    assert_eq!(
+        response_to(3, 18, b"Suspended"),
+        Response::Refused("Suspended".into())
+    );
     assert_eq!(
         response_to(ACCESS_ACCEPT, 6, &[0, 0, 0, 6]),
-        Response::Refused,
+        Response::Refused(String::new()),
         "an administrator's login"
     );
     assert!(matches!(
