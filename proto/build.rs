@@ -91,6 +91,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".leasehold.v1.TraceEvent", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.TraceIa", "#[derive(Eq)]")
         .type_attribute(".leasehold.v1.TraceReport", "#[derive(Eq)]")
+        .type_attribute(".leasehold.v1.UnservedReport", "#[derive(Eq)]")
         // The CLI serialises these directly, to files and as JSON.
         .type_attribute(".leasehold.v1.FrontendInfo", "#[derive(serde::Serialize)]")
         .field_attribute(".leasehold.v1.FrontendInfo.activity", "#[serde(skip)]")

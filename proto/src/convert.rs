@@ -11,6 +11,8 @@ use crate::v1;
 /// A message failed validation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
+    #[error("a line must be 1 to {max} bytes long")]
+    LineLength { max: usize },
     #[error("`{0}` is missing")]
     Missing(&'static str),
     #[error("`{0}`: {1}")]

@@ -14,7 +14,7 @@ impl FrontendLevel {
     pub const THIRD: Self = Self(2);
     /// Release 0.4.0: clients identified by line, and reserved prefixes without a link.
     pub const FOURTH: Self = Self(3);
-    /// The release after 0.4.0: `urlencode()` in expressions.
+    /// The release after 0.4.0: `urlencode()` in expressions, traces of a line, and records of unserved clients.
     pub const FIFTH: Self = Self(4);
     /// The level of this binary.
     pub const CURRENT: Self = Self::FIFTH;

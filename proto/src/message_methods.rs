@@ -60,6 +60,13 @@ impl v1::HostResult {
     }
 }
 
+impl v1::UnservedClient {
+    #[must_use]
+    pub fn relay_data(&self) -> Option<RelayData<'_>> {
+        self.relay.as_ref()?.try_into().ok()
+    }
+}
+
 impl v1::HostQuery {
     #[must_use]
     pub fn relay_data(&self) -> Option<RelayData<'_>> {

@@ -4,6 +4,7 @@
 //! for a secret (SEC-07).
 
 use crate::convert::{ConvertError, address, required};
+use crate::frontend_level::FrontendLevel;
 use crate::types::Duid;
 use crate::v1;
 use crate::v1::traced_client::Client;
@@ -16,6 +17,8 @@ pub use crate::v1::TraceReport;
 pub const TRACES_MAX: usize = 8;
 /// Maximum length of a traced link-layer address, in bytes.
 pub const LINK_LAYER_LEN_MAX: usize = 32;
+/// Maximum length of the text that names a line, in bytes.
+const LINE_LEN_MAX: usize = 1000;
 
 /// Identifies the client to trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +28,16 @@ pub enum TracedClient {
     LinkLayer(Vec<u8>),
     /// The source address of a direct message, or the innermost peer-address.
     Peer(u128),
+    /// An Interface-Id, Remote-Id or Subscriber-Id, written as in a search.
+    Line(String),
+}
+
+impl TracedClient {
+    /// Whether a frontend can read this selector. One that cannot would drop its connection.
+    #[must_use]
+    pub fn is_known_at(&self, level: FrontendLevel) -> bool {
+        !matches!(self, Self::Line(_)) || level >= FrontendLevel::FIFTH
+    }
 }
 
 impl fmt::Display for TracedClient {
@@ -38,6 +51,7 @@ impl fmt::Display for TracedClient {
                 }
                 Ok(())
             }
+            Self::Line(text) => write!(f, "line {text}"),
             Self::Peer(bits) => write!(f, "address {}", std::net::Ipv6Addr::from_bits(*bits)),
         }
     }
@@ -56,6 +70,7 @@ impl From<&TracedClient> for v1::TracedClient {
         let client = match client {
             TracedClient::Duid(duid) => Client::Duid(duid.as_bytes().to_vec()),
             TracedClient::LinkLayer(bytes) => Client::LinkLayer(bytes.clone()),
+            TracedClient::Line(text) => Client::Line(text.clone()),
             TracedClient::Peer(bits) => Client::Peer(bits.to_be_bytes().to_vec()),
         };
         Self {
@@ -79,6 +94,10 @@ impl TryFrom<&v1::TracedClient> for TracedClient {
                     max: LINK_LAYER_LEN_MAX,
                 });
             }
+            Client::Line(text) if text.trim().is_empty() || text.len() > LINE_LEN_MAX => {
+                return Err(ConvertError::LineLength { max: LINE_LEN_MAX });
+            }
+            Client::Line(text) => Self::Line(text.clone()),
             Client::Peer(bytes) => Self::Peer(address(bytes, "peer")?),
         })
     }
@@ -114,6 +133,7 @@ mod tests {
             TracedClient::Duid(Duid::new(&[0, 1, 2]).unwrap()),
             TracedClient::LinkLayer(vec![2, 0, 0, 0, 0, 7]),
             TracedClient::Peer(7),
+            TracedClient::Line("port-7".into()),
         ] {
             let filter = TraceFilter { id: 3, client };
             assert_eq!(
@@ -123,6 +143,7 @@ mod tests {
         }
         let refused = |client| TracedClient::try_from(&v1::TracedClient { client }).is_err();
         assert!(refused(None));
+        assert!(refused(Some(Client::Line(" ".into()))));
         assert!(refused(Some(Client::Duid(vec![1, 2]))));
         assert!(refused(Some(Client::LinkLayer(vec![]))));
         assert!(refused(Some(Client::LinkLayer(vec![0; 33]))));

@@ -61,6 +61,7 @@ async fn scan(
                 record: Some(record),
                 matched_by,
                 partial: hit.is_partial,
+                matched_text: String::new(),
             });
         }
         !answer.more

@@ -27,6 +27,7 @@ mod renewal;
 mod retry;
 pub mod selectors;
 pub mod trace;
+pub mod unserved;
 pub mod view;
 mod watcher;
 

@@ -14,6 +14,6 @@ pub mod export;
 pub mod history;
 pub mod history_record;
 pub mod lease;
-pub mod relay_path;
-pub mod search;
 pub mod wall_clock;
+
+pub use leasehold_model::{relay_path, search};

@@ -15,6 +15,7 @@ pub(crate) mod samples;
 pub(crate) mod search;
 mod sessions;
 mod traces;
+pub(crate) mod unserved;
 mod wall_clock;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -42,6 +43,7 @@ use outbound::Outbound;
 use recent::{EntryStamp, RecentChanges};
 use samples::Sampler;
 use traces::Subscribers;
+use unserved::Searches;
 
 /// Maximum interval between evaluations of the relationship states.
 pub(crate) const STATES_INTERVAL: Duration = Duration::from_secs(1);
@@ -97,6 +99,7 @@ pub(crate) struct Replica {
     last_connection: u64,
     outputs: Vec<ManagerOutput>,
     subscribers: Subscribers,
+    searches: Searches,
     traced: Vec<TraceOutput>,
     pub(crate) wake: Arc<Notify>,
     /// When the leader task is next scheduled to wake.
@@ -157,6 +160,7 @@ impl Replica {
             last_connection: 0,
             outputs: Vec::new(),
             subscribers: Subscribers::default(),
+            searches: Searches::default(),
             traced: Vec::new(),
             wake,
             next_wake: LocalTime::NEVER,

@@ -160,6 +160,7 @@ fn records(message: &FromStore) -> usize {
         | FromStore::HeartbeatAck { .. }
         | FromStore::Liveness(_)
         | FromStore::Traces(_)
+        | FromStore::UnservedSearch(_)
         | FromStore::Inquire(_)
         | FromStore::Referral(_)
         | FromStore::Denied(_) => 1,

@@ -88,13 +88,11 @@ impl Replica {
         client: TracedClient,
         node: &str,
     ) -> Result<(TraceId, mpsc::Receiver<v1::TraceAnswer>), TraceRefusal> {
+        let mut connected = self.manager.latest_connections();
+        connected.retain(|_, (_, level)| client.is_known_at(*level));
+        let frontends = connected.keys().map(ToString::to_string).collect();
+
         let id = self.manager.start_trace(client)?;
-        let frontends = self
-            .manager
-            .connected()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
         let responses = self.subscribers.add(
             id,
             v1::TraceStarted {
@@ -127,6 +125,9 @@ impl Replica {
                 let results = self.receive_queries(id, queries);
                 self.send_results(results);
             }
+            ToStore::Unserved(report) if self.manager.has_session(id) => {
+                self.searches.deliver(id, report)
+            }
             message => {
                 self.manager
                     .receive(clock::now(), id, message, &self.machine);
@@ -138,15 +139,21 @@ impl Replica {
     /// Sends the results of lookups, except to a frontend that is behind. Its clients will retransmit.
     pub(crate) fn send_results(&mut self, results: Results) {
         for (id, results) in results {
-            if self
-                .connections
-                .get(&id)
-                .is_some_and(|outbound| !outbound.is_behind())
-            {
-                self.dispatch(ManagerOutput::Send(id, FromStore::QueryResults(results)));
-                self.dispatch_outputs();
-            }
+            self.send_unless_behind(id, FromStore::QueryResults(results));
         }
+    }
+
+    /// Sends a message that may be lost. Returns whether it was sent.
+    pub(super) fn send_unless_behind(&mut self, id: ConnectionId, message: FromStore) -> bool {
+        let has_room = self
+            .connections
+            .get(&id)
+            .is_some_and(|outbound| !outbound.is_behind());
+        if has_room {
+            self.dispatch(ManagerOutput::Send(id, message));
+            self.dispatch_outputs();
+        }
+        has_room
     }
 
     pub(crate) fn disconnected(&mut self, id: ConnectionId) {

@@ -256,6 +256,7 @@ impl Frontend {
             | FromStore::Referral(_)
             | FromStore::JournalRequest(_)
             | FromStore::QueryResults(_)
+            | FromStore::UnservedSearch(_)
             | FromStore::Denied(_) => panic!("unexpected message"),
         }
     }

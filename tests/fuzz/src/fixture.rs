@@ -336,6 +336,7 @@ impl Fixture {
                 | ToStore::JournalBatch(_)
                 | ToStore::Heartbeat(_)
                 | ToStore::Trace(_)
+                | ToStore::Unserved(_)
                 | ToStore::Inquire(_)
                 | ToStore::Referral(_)
                 | ToStore::HostQueries(_)

@@ -7,6 +7,7 @@ use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use leasehold_client::StoreAccess;
 use leasehold_client::selectors::{LinkLayer, parse_duid};
 use leasehold_client::trace::{Line, each_line, text};
@@ -43,6 +44,11 @@ struct ClientSelector {
     /// Matches the source address, or the innermost peer-address of a relayed message.
     #[arg(long, value_name = "ADDRESS")]
     peer: Option<Ipv6Addr>,
+    /// Trace every client on the line with this Interface-Id, Remote-Id or Subscriber-Id.
+    ///
+    /// Write it as for `leasehold find`. Releases up to 0.4.0 cannot trace a line.
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    line: Option<String>,
 }
 
 impl TraceArguments {
@@ -71,6 +77,7 @@ impl ClientSelector {
             .map(TracedClient::Duid)
             .or_else(link_layer)
             .or_else(peer)
+            .or_else(|| self.line.clone().map(TracedClient::Line))
     }
 }
 

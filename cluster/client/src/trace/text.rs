@@ -14,7 +14,7 @@ const INFINITY_SECS: u32 = u32::MAX;
 pub fn block(line: &Line) -> String {
     match line {
         Line::Started { node, frontends } if frontends.is_empty() => {
-            format!("-- trace started by leader {node}; no frontend is connected")
+            format!("-- trace started by leader {node}; no connected frontend can run it")
         }
         Line::Started { node, frontends } => {
             format!(

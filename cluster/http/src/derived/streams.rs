@@ -162,8 +162,9 @@ pub(super) async fn trace(
     request: DynamicMessage,
 ) -> Result<Response, Problem> {
     let v1::TraceRequest { client, span_ms } = request.transcode_to().map_err(Problem::internal)?;
-    let client = TracedClient::try_from(&client.unwrap_or_default())
-        .map_err(|_| Problem::invalid("select a client with `duid`, `link_layer` or `peer`"))?;
+    let client = TracedClient::try_from(&client.unwrap_or_default()).map_err(|_| {
+        Problem::invalid("select a client with `duid`, `link_layer`, `peer` or `line`")
+    })?;
     let (mut sender, lines) = futures::channel::mpsc::channel(16);
     let tracing = async move {
         let send = async |line: &Line| {

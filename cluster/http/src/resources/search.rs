@@ -6,6 +6,7 @@ use axum::Json;
 use leasehold_client::find;
 use leasehold_client::model::HostReservation;
 use leasehold_client::registration::RegistrationView;
+use leasehold_client::unserved::{self, UnservedClient};
 use leasehold_proto::v1;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_store_formats::history::{ClientView, format_timestamp};
@@ -20,7 +21,7 @@ use crate::problem::Problem;
 use crate::route::Route;
 
 pub(super) fn routes() -> Vec<Route> {
-    let summary = "Searches leases, registrations, host reservations and the lease history.";
+    let summary = "Searches leases, registrations, host reservations, unserved clients and the lease history.";
     vec![
         Route::new("GET /v1/search", summary, search)
             .calls(&["Admin/Search"])
@@ -46,9 +47,14 @@ struct SearchQuery {
 
 #[derive(Default, Serialize, JsonSchema)]
 struct SearchResults {
+    unserved: Vec<UnservedClient>,
+    /// Why `unserved` may be incomplete.
+    unserved_error: Option<String>,
     leases: Vec<LeaseMatch>,
     registrations: Vec<RegistrationMatch>,
     hosts: Vec<HostReservation>,
+    /// How each of `hosts` matched, in the same order.
+    host_matches: Vec<Matched>,
     history: Vec<HistoryMatch>,
     /// Why the lease history could not be searched.
     history_error: Option<String>,
@@ -60,8 +66,18 @@ struct SearchResults {
 struct LeaseMatch {
     #[serde(flatten)]
     lease: ClientLease,
-    matched_by: String,
+    #[serde(flatten)]
+    matched: Matched,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Matched {
+    #[serde(rename = "matched_by")]
+    by: String,
     partial: bool,
+    /// The whole identifier of a partial match.
+    #[serde(rename = "matched_text")]
+    text: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -72,6 +88,8 @@ struct RegistrationMatch {
     since: Option<String>,
     valid_until: Option<String>,
     frontend: Option<String>,
+    #[serde(flatten)]
+    matched: Matched,
 }
 
 /// A period in which a client had an address. `/v1/history` has the details.
@@ -130,28 +148,38 @@ async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
             text,
             partial,
             limit,
+            unserved: true,
         },
     )
     .await?;
     let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
-    let (history, mut hosts) = (answer.history.unwrap_or_default(), Vec::new());
+    let (unserved, unserved_error) = unserved::of_search(&answer);
+    let history = answer.history.unwrap_or_default();
+    let mut hosts = Vec::new();
     let mut results = SearchResults {
         history: history.holdings.into_iter().map(Into::into).collect(),
         history_error: Some(answer.history_error).filter(|why| !why.is_empty()),
-        more: answer.more || history.more,
+        more: answer.more || history.more || answer.unserved.is_some_and(|found| found.more),
+        unserved,
+        unserved_error,
         ..Default::default()
     };
     for v1::SearchResult {
         record,
         matched_by,
         partial,
+        matched_text,
     } in answer.results
     {
+        let matched = Matched {
+            by: matched_by,
+            partial,
+            text: Some(matched_text).filter(|text| !text.is_empty()),
+        };
         match record {
             Some(Record::Lease(info)) => results.leases.push(LeaseMatch {
                 lease: ClientLease::from(&*info),
-                matched_by,
-                partial,
+                matched,
             }),
             Some(Record::Registration(info)) => {
                 let RegistrationView {
@@ -170,12 +198,17 @@ async fn search(call: Call) -> Result<Json<SearchResults>, Problem> {
                     since,
                     valid_until,
                     frontend,
+                    matched,
                 });
             }
-            Some(Record::Host(info)) => hosts.push(*info),
+            Some(Record::Host(info)) => {
+                hosts.push(*info);
+                results.host_matches.push(matched);
+            }
             None => {}
         }
     }
+
     results.hosts = super::hosts::resources(&call.access, stale, hosts).await?;
     Ok(Json(results))
 }

@@ -66,3 +66,11 @@ pub fn decode(bytes: &[u8]) -> Result<Decoded<'_>, Discard> {
         relay: Some(chain),
     })
 }
+
+/// Decodes only the relay levels of a datagram, whose client message may be malformed.
+pub(crate) fn decode_relays(bytes: &[u8]) -> Option<RelayChain<'_>> {
+    if bytes.first() != Some(&wire::msg::RELAY_FORWARD) {
+        return None;
+    }
+    RelayChain::decode(bytes, &mut OptionBudget::new()).ok()
+}

@@ -146,6 +146,9 @@ impl Engine {
         if let FromStore::QueryResults(results) = message {
             return self.handler(now, replies).on_query_results(results);
         }
+        if let FromStore::UnservedSearch(search) = &message {
+            return self.exchange.unserved.start_search(search);
+        }
         let mut notifications = std::mem::take(&mut self.notifications);
         if let FromStore::Traces(filters) = &message {
             self.set_traces(filters.clone());
@@ -262,6 +265,7 @@ impl Engine {
         // Discard the stale counts collected while disconnected.
         self.exchange.take_link_reports();
         self.trace.clear();
+        self.exchange.unserved.cancel_searches();
     }
 
     /// Handles the loss of the store connection. The frontend keeps serving (FO-904).
@@ -269,6 +273,7 @@ impl Engine {
         self.leases.disconnected(now);
         self.update_reachability(now);
         self.trace.clear();
+        self.exchange.unserved.cancel_searches();
     }
 
     /// Starts a graceful shutdown: stops making promises, sends pending updates and returns ranges.
@@ -310,6 +315,7 @@ impl Engine {
         self.exchange
             .drain_queries(now, self.leases.session().is_connected(), out);
         self.trace.drain(out);
+        self.exchange.unserved.drain(now, out);
     }
 
     /// When [`Engine::tick`] and [`Engine::drain`] must next be called, or `None` if no timer is set.

@@ -214,6 +214,7 @@ impl Ledger {
                 ToStore::HostQueries(_)
                 | ToStore::HostRequest { .. }
                 | ToStore::Trace(_)
+                | ToStore::Unserved(_)
                 | ToStore::Inquire(_)
                 | ToStore::Referral(_)
                 | ToStore::Denied(_)

@@ -56,6 +56,8 @@ pub enum ToStore {
     HostQueries(Vec<v1::TaggedQuery>),
     /// Events for traced clients.
     Trace(TraceReport),
+    /// Answers [`FromStore::UnservedSearch`].
+    Unserved(v1::UnservedReport),
     /// Queries a claimed lease that has no record (R7).
     Inquire(Inquiry),
     /// Negative response to a forwarded inquiry. A positive response is the lease record itself.
@@ -268,6 +270,8 @@ pub enum FromStore {
     },
     /// Answers [`ToStore::HostQueries`], in any order. A result may be lost.
     QueryResults(Vec<v1::QueryResult>),
+    /// Requests the matching records of clients that got no lease.
+    UnservedSearch(v1::UnservedSearch),
     /// Replaces the set of active traces on this connection.
     Traces(Vec<TraceFilter>),
     /// Another session's inquiry about a lease in a range that this session owns.

@@ -165,6 +165,7 @@ impl From<&ToStore> for v1::FrontendMessage {
             ToStore::HostQueries(queries) => frontend_message::Body::HostQueries(v1::HostQueries {
                 queries: queries.clone(),
             }),
+            ToStore::Unserved(report) => frontend_message::Body::Unserved(report.clone()),
             ToStore::Trace(report) => frontend_message::Body::Trace(report.clone()),
             ToStore::Inquire(inquiry) => {
                 frontend_message::Body::Lookup(inquiry_as_lookup(inquiry, false))
@@ -376,6 +377,7 @@ impl TryFrom<&v1::FrontendMessage> for ToStore {
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },
+            frontend_message::Body::Unserved(report) => Self::Unserved(report.clone()),
             frontend_message::Body::Trace(report) => Self::Trace(report.clone()),
         })
     }
@@ -625,6 +627,9 @@ impl From<&FromStore> for v1::StoreMessage {
             FromStore::Denied(inquiry) => {
                 store_message::Body::Lookup(inquiry_as_lookup_answer(inquiry, true))
             }
+            FromStore::UnservedSearch(search) => {
+                store_message::Body::UnservedSearch(search.clone())
+            }
             FromStore::Traces(traces) => store_message::Body::Traces(v1::Traces {
                 traces: traces.iter().map(Into::into).collect(),
             }),
@@ -726,6 +731,7 @@ impl TryFrom<&v1::StoreMessage> for FromStore {
                 Some(inquiry) if inquiry.denied => Self::Denied(inquiry.try_into()?),
                 Some(inquiry) => Self::Inquire(inquiry.try_into()?),
             },
+            store_message::Body::UnservedSearch(search) => Self::UnservedSearch(search.clone()),
             store_message::Body::Traces(t) => Self::Traces(
                 t.traces
                     .iter()

@@ -10,6 +10,7 @@ use super::traces::Traces;
 use crate::machine::Command;
 use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, Heartbeat, RefusalReason, Refused};
+use leasehold_proto::frontend_level::FrontendLevel;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{Epoch, FrontendId, LinkId, LogIndex, RelationshipId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -242,6 +243,18 @@ impl SessionManager {
     #[must_use]
     pub fn session_count(&self) -> usize {
         self.by_epoch.len()
+    }
+
+    /// The connection and level of each frontend's newest connected session.
+    #[must_use]
+    pub fn latest_connections(&self) -> BTreeMap<FrontendId, (ConnectionId, FrontendLevel)> {
+        let mut latest = BTreeMap::new();
+        for id in self.by_epoch.values() {
+            if let Some(connection) = self.connections.get(id) {
+                latest.insert(connection.frontend.clone(), (*id, connection.level));
+            }
+        }
+        latest
     }
 
     /// The frontends that have a connected session.

@@ -47,17 +47,21 @@ impl SessionManager {
     /// Sends the trace list to one session if its copy is stale.
     pub(super) fn send_traces(&mut self, id: ConnectionId) {
         let active = self.traces.ids();
-        let stream = self
-            .connections
-            .get_mut(&id)
-            .and_then(|c| c.stream.as_mut());
-        let Some(stream) = stream.filter(|s| s.sent_traces != active) else {
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return;
+        };
+        let Some(stream) = connection
+            .stream
+            .as_mut()
+            .filter(|s| s.sent_traces != active)
+        else {
             return;
         };
         stream.sent_traces = active;
-        self.out.push(ManagerOutput::Send(
-            id,
-            FromStore::Traces(self.traces.filters()),
-        ));
+
+        let mut filters = self.traces.filters();
+        filters.retain(|filter| filter.client.is_known_at(connection.level));
+        self.out
+            .push(ManagerOutput::Send(id, FromStore::Traces(filters)));
     }
 }

@@ -1,6 +1,6 @@
 //! Collects the leases, registrations and hosts that match a search.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_model::host::HostName;
 use leasehold_model::host::{Host, KeyField};
@@ -57,6 +57,18 @@ impl<'r> Matches<'r> {
     pub(super) async fn add_partial(&mut self, needle: &Needle) {
         self.scan(None, |record| needle.best_match(&record.identifiers()))
             .await;
+    }
+
+    /// Adds the leases and registrations of these clients.
+    pub(super) async fn add_clients(&mut self, duids: &BTreeSet<&[u8]>) {
+        let terms = Vec::from_iter(duids.iter().copied());
+        let test = |record: &Record| {
+            let (_, duid) = record.assignment()?;
+            duids
+                .contains(duid.as_bytes())
+                .then_some(Match::exact(Field::Duid))
+        };
+        self.scan(Some(terms.as_slice()), test).await;
     }
 
     /// Adds the records that overlap an address or prefix.

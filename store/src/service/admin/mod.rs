@@ -37,6 +37,7 @@ mod scan;
 mod search;
 pub(crate) mod status;
 mod trace;
+mod unserved;
 pub(crate) mod view;
 mod warnings;
 mod watches;

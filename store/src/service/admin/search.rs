@@ -1,7 +1,8 @@
-//! The `Search` RPC: current records and lease history by any identifier.
+//! The `Search` RPC: current records, unserved clients and lease history by any identifier.
 
 use leasehold_proto::v1::{self, search_result};
-use leasehold_store_formats::search::{Match, Needle};
+use leasehold_store_formats::history::text_or_hex;
+use leasehold_store_formats::search::{Field, Match, Needle};
 use tonic::Status;
 
 use super::history::Subjects;
@@ -47,7 +48,7 @@ impl AdminService {
         let mut answer = v1::SearchAnswer {
             results: matches
                 .iter()
-                .map(|(hit, record)| result(&lock(&self.replica), *hit, record))
+                .map(|(hit, record)| result(&lock(&self.replica), &needle, *hit, record))
                 .collect(),
             more: matches.more,
             ..Default::default()
@@ -55,6 +56,15 @@ impl AdminService {
         answer.results.sort_by_key(|result| result.partial);
         answer.cluster_time_ms = lock(&self.replica).time().as_millis();
         answer.clock = lock(&self.replica).wall_clock.readings().to_vec();
+        if request.unserved {
+            let search = v1::UnservedSearch {
+                id: 0,
+                text: needle.text().to_owned(),
+                partial: request.partial,
+                limit: u32::try_from(limit).unwrap_or(u32::MAX),
+            };
+            answer.unserved = Some(self.find_unserved(search, &matches).await);
+        }
         if !is_link && !matches.more && self.history(request.stale).is_ok() {
             match self
                 .assignments_of(Subjects::of_search(needle, &matches), None, request.stale)
@@ -73,7 +83,8 @@ impl AdminService {
     }
 }
 
-fn result(replica: &Replica, hit: Match, record: &Record) -> v1::SearchResult {
+fn result(replica: &Replica, needle: &Needle, hit: Match, record: &Record) -> v1::SearchResult {
+    let matched_text = matched_text(needle, hit, record).unwrap_or_default();
     let record = match record {
         Record::Lease(lease) => search_result::Record::Lease(view::lease(replica, lease).into()),
         Record::Registration(record) => {
@@ -87,5 +98,27 @@ fn result(replica: &Replica, hit: Match, record: &Record) -> v1::SearchResult {
         record: Some(record),
         matched_by: hit.by.name().to_owned(),
         partial: hit.is_partial,
+        matched_text,
     }
+}
+
+/// The whole identifier of a partial match, as other commands show it.
+fn matched_text(needle: &Needle, hit: Match, record: &Record) -> Option<String> {
+    if !hit.is_partial {
+        return None;
+    }
+
+    let identifiers = record.identifiers();
+    let value = needle.matched_value(&identifiers, hit.by)?;
+    let digits = || Vec::from_iter(value.iter().map(|byte| format!("{byte:02x}")));
+    Some(match hit.by {
+        Field::Mac => digits().join(":"),
+        Field::Duid => digits().concat(),
+        Field::Description => String::from_utf8_lossy(value).into_owned(),
+        Field::RemoteId => {
+            let (enterprise, id) = value.split_first_chunk()?;
+            format!("{}:{}", u32::from_be_bytes(*enterprise), text_or_hex(id))
+        }
+        _ => text_or_hex(value),
+    })
 }

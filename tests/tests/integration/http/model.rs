@@ -93,7 +93,7 @@ fn a_lease_has_one_shape(site: &mut Site, api: &Client, endpoint: &Endpoint) -> 
     found
         .as_object_mut()
         .unwrap()
-        .retain(|key, _| !["matched_by", "partial"].contains(&key.as_str()));
+        .retain(|key, _| !["matched_by", "matched_text", "partial"].contains(&key.as_str()));
     assert_eq!(found, listed);
     assert_eq!(
         admin_json(

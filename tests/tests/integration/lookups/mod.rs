@@ -11,4 +11,5 @@ mod router;
 mod settings;
 mod sql;
 mod system;
+mod unserved;
 mod views;

@@ -9,7 +9,7 @@
 //! 5. `reply` encodes it.
 //!
 //! The steps read the indexes in `config`. `reconfigure` holds the keys and timers for Reconfigure messages. Ranges,
-//! batches and the store are hidden behind `leases`.
+//! batches and the store are hidden behind `leases`. `unserved` remembers why clients got no lease.
 //!
 //! Invariants:
 //!
@@ -28,6 +28,7 @@ mod relay_data;
 mod reply;
 mod responder;
 mod state;
+mod unserved;
 
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use super::responder::attempt::Unanswered;
 use super::responder::hold_queue::{HoldQueue, Wakeup};
 use super::responder::offers::PartnerOffers;
 use super::responder::partial::DeferredClients;
+use super::unserved::Unserved;
 use leasehold_model::session::{LinkReport, ToStore};
 use leasehold_proto::reconfigure::ReconfigureSecret;
 use leasehold_proto::time::LocalTime;
@@ -33,6 +34,7 @@ pub(crate) struct Exchange {
     pub(super) rates: RateLimiter,
     pub(super) queries: Queries,
     pub(super) reconfigures: Reconfigures,
+    pub(in crate::engine) unserved: Unserved,
 }
 
 impl Exchange {
@@ -49,6 +51,7 @@ impl Exchange {
             rates: RateLimiter::default(),
             queries: Queries::default(),
             reconfigures: Reconfigures::default(),
+            unserved: Unserved::new(hash_key),
         }
     }
 
@@ -89,7 +92,7 @@ impl Exchange {
 
     /// When `Handler::tick` next has work to do.
     pub(crate) fn next_deadline(&self) -> Option<LocalTime> {
-        if !self.wakeups.is_empty() {
+        if !self.wakeups.is_empty() || self.unserved.is_searching() {
             return Some(LocalTime::ZERO);
         }
         [

@@ -1,12 +1,15 @@
 //! Matches datagrams against trace filters and copies their contents into events.
 //!
-//! An undecodable datagram is matched only by its sender's address. Client-controlled values stay raw bytes,
+//! An undecodable datagram is matched only by its sender's address or line. Client-controlled values stay raw bytes,
 //! truncated to [`VALUE_LEN_MAX`].
 
 use crate::codec::wire::CLIENT_HEADER_LEN;
-use crate::codec::{Decoded, MessageKind, RelayChain, RelayHeader, RelayLevel, decode};
+use crate::codec::{
+    Decoded, MessageKind, RelayChain, RelayHeader, RelayLevel, decode, decode_relays,
+};
 use crate::engine::overload::peek;
 use crate::engine::packet::Packet;
+use leasehold_model::search::{Field, Needle};
 use leasehold_proto::trace::{TraceFilter, TracedClient};
 use leasehold_proto::v1;
 use std::net::Ipv6Addr;
@@ -39,19 +42,34 @@ impl ClientIds<'_> {
                 [in_duid, self.link_layer].contains(&Some(bytes.as_slice()))
             }
             TracedClient::Peer(bits) => self.address.to_bits() == *bits,
+            // See `is_on_line`.
+            TracedClient::Line(_) => false,
         }
     }
 }
 
 /// The event for a datagram; `None` if its client is not traced.
-pub(super) fn event(filters: &[TraceFilter], packet: &Packet<'_>) -> Option<v1::TraceEvent> {
+pub(super) fn event(
+    filters: &[TraceFilter],
+    lines: &[(u64, Needle)],
+    packet: &Packet<'_>,
+) -> Option<v1::TraceEvent> {
     let decoded = decode(packet.bytes).ok();
     let ids = client_ids(packet, decoded.as_ref());
-    let traces: Vec<u64> = filters
+    let mut traces: Vec<u64> = filters
         .iter()
         .filter(|f| ids.matches(&f.client))
         .map(|f| f.id)
         .collect();
+    if !lines.is_empty()
+        && let Some(chain) = decode_relays(packet.bytes)
+    {
+        for (id, line) in lines {
+            if is_on_line(&chain, line) {
+                traces.push(*id);
+            }
+        }
+    }
     if traces.is_empty() {
         return None;
     }
@@ -67,6 +85,15 @@ pub(super) fn event(filters: &[TraceFilter], packet: &Packet<'_>) -> Option<v1::
         None => describe_header(packet, &mut event),
     }
     Some(event)
+}
+
+fn is_on_line(chain: &RelayChain<'_>, line: &Needle) -> bool {
+    let equals = |field, id: Option<&[u8]>| id.is_some_and(|id| line.equals(field, id));
+    chain.levels().iter().any(|level| {
+        equals(Field::InterfaceId, level.interface_id)
+            || equals(Field::RemoteId, level.remote_id)
+            || equals(Field::SubscriberId, level.subscriber_id)
+    })
 }
 
 fn client_ids<'a>(packet: &'a Packet<'a>, decoded: Option<&Decoded<'a>>) -> ClientIds<'a> {

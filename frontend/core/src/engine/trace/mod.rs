@@ -6,7 +6,7 @@
 //! (SEC-07).
 //!
 //! Traces omit messages dropped under overload, Replies discarded after a pause, and the replacement of a held
-//! message by a retransmission. Malformed messages match by source address only.
+//! message by a retransmission. Malformed messages match by source address or line only.
 
 mod capture;
 
@@ -14,9 +14,10 @@ use super::counters::Cause;
 use super::packet::{Interface, Packet};
 use crate::codec::Discard;
 use crate::codec::wire::msg;
+use leasehold_model::search::Needle;
 use leasehold_model::session::ToStore;
 use leasehold_proto::time::{ClusterTime, LocalTime};
-use leasehold_proto::trace::{TRACES_MAX, TraceFilter, TraceReport};
+use leasehold_proto::trace::{TRACES_MAX, TraceFilter, TraceReport, TracedClient};
 use leasehold_proto::v1;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -63,6 +64,8 @@ impl WaitingMessage {
 #[derive(Debug, Default)]
 pub(in crate::engine) struct TraceLog {
     filters: Vec<TraceFilter>,
+    /// The parsed text of each filter that selects a line, with its trace ID.
+    lines: Vec<(u64, Needle)>,
     /// Whether the filters have changed since the last report.
     filters_changed: bool,
     /// The event of the message that is being handled, if its client is traced.
@@ -80,6 +83,12 @@ impl TraceLog {
     /// Replaces the list of traced clients. Those beyond [`TRACES_MAX`] are dropped.
     pub(in crate::engine) fn set(&mut self, mut filters: Vec<TraceFilter>) {
         filters.truncate(TRACES_MAX);
+        self.lines.clear();
+        for filter in &filters {
+            if let TracedClient::Line(text) = &filter.client {
+                self.lines.push((filter.id, Needle::new(text)));
+            }
+        }
         self.filters = filters;
         self.filters_changed = true;
         self.rate_window.1 = 0;
@@ -105,7 +114,7 @@ impl TraceLog {
     /// Starts an event for a message, if its client is traced.
     pub(in crate::engine) fn begin(&mut self, message: TracedMessage<'_, '_>) {
         self.current = None;
-        let Some(mut event) = capture::event(&self.filters, message.packet) else {
+        let Some(mut event) = capture::event(&self.filters, &self.lines, message.packet) else {
             return;
         };
         let Some(number) = self.next_number(message.now) else {

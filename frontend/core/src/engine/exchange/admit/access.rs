@@ -156,6 +156,11 @@ pub(crate) struct RateLimiter {
 }
 
 impl RateLimiter {
+    /// Like [`Self::try_acquire`], for work without priorities.
+    pub(crate) fn allows(&mut self, now: LocalTime, owner: u64, per_window: u32) -> bool {
+        self.try_acquire(now, owner, per_window, Work::Leases)
+    }
+
     /// Charges one message to `owner`, a keyed hash. Returns false if that exceeds `per_window` messages in 20 s;
     /// `u32::MAX` means no limit.
     fn try_acquire(&mut self, now: LocalTime, owner: u64, per_window: u32, work: Work) -> bool {

@@ -311,6 +311,7 @@ impl<'e> Handler<'e> {
             computed = self.compute_options(cx, plan, classes, &options);
             options = computed.iter().collect();
         }
+        self.record_response(cx, plan);
         let out = self.replies.begin();
         let written = encode::write_truncated(plan, cx, &options, out);
         let omitted = written.map_err(|_| Discard::ReplyTooLong)?;

@@ -4,6 +4,7 @@
 
 mod answer;
 mod reconfigure;
+mod refusal;
 mod select;
 mod starting;
 mod steps;

@@ -1,4 +1,4 @@
-//! Turns a datagram into at most one reply. `try_process` lists the steps: the first two are here, `select` chooses
+//! Turns a datagram into at most one reply. `run_steps` lists the steps: the first two are here, `select` chooses
 //! the responder, and `answer` allocates and replies.
 
 use super::trigger::{Disposition, Trigger};
@@ -17,6 +17,7 @@ use crate::engine::exchange::responder::selection::ClientIdentity;
 use crate::engine::packet::Packet;
 use crate::engine::relays;
 use leasehold_model::host::Host;
+use leasehold_proto::v1::{LookupOutcome, UnservedReason};
 use std::sync::Arc;
 
 impl<'e> Handler<'e> {
@@ -65,22 +66,12 @@ impl<'e> Handler<'e> {
         packet: &Packet<'_>,
         trigger: Trigger<'_>,
     ) -> Result<Disposition, Discard> {
-        let decoded = decode(packet.bytes)?;
+        let decoded =
+            decode(packet.bytes).inspect_err(|discard| self.record_malformed(packet, *discard))?;
         if trigger == Trigger::Arrived {
             self.counters.record_received(&decoded);
         }
         let (message, relay) = (&decoded.message, decoded.relay.as_ref());
-
-        let has_only_saved_network =
-            self.leases.network().is_none() && self.local.topology().is_some();
-        if has_only_saved_network
-            && !matches!(
-                message.kind,
-                MessageKind::InformationRequest | MessageKind::Confirm
-            )
-        {
-            return Err(Discard::NoConfiguration);
-        }
 
         let packet = match (relay, packet.link_layer) {
             (None, None) => &Packet {
@@ -94,6 +85,34 @@ impl<'e> Handler<'e> {
             relay,
             packet,
         };
+
+        self.exchange.unserved.current.reason = UnservedReason::Unspecified;
+        let outcome = self.run_steps(sender, trigger);
+        self.record_silence(sender, trigger, outcome);
+        outcome
+    }
+
+    fn run_steps(
+        &mut self,
+        sender: Sender<'_, '_>,
+        trigger: Trigger<'_>,
+    ) -> Result<Disposition, Discard> {
+        let Sender {
+            message,
+            relay,
+            packet,
+        } = sender;
+        let has_only_saved_network =
+            self.leases.network().is_none() && self.local.topology().is_some();
+        if has_only_saved_network
+            && !matches!(
+                message.kind,
+                MessageKind::InformationRequest | MessageKind::Confirm
+            )
+        {
+            return Err(Discard::NoConfiguration);
+        }
+
         if relay.is_none() && !packet.destination.is_multicast() {
             return self.answer_unicast(sender, trigger);
         }
@@ -226,7 +245,8 @@ impl<'e> Handler<'e> {
             .update(|event| trace_event::classes(event, network, &classes));
         // The answer may add the class that the link requires.
         if query.is_none() {
-            access::check_client(topology, location.link, &classes, sender.message)?;
+            access::check_client(topology, location.link, &classes, sender.message)
+                .inspect_err(|_| self.note_not_allowed(location, &classes))?;
         }
         if trigger == Trigger::Arrived {
             let exchange = &mut *self.exchange;
@@ -246,6 +266,13 @@ impl<'e> Handler<'e> {
             return if is_held {
                 Ok(None)
             } else {
+                let name = link.lookup.as_ref().map_or("", |lookup| &lookup.name);
+                self.exchange.unserved.current.set_lookup(
+                    name,
+                    tag.message,
+                    LookupOutcome::Unspecified,
+                    "",
+                );
                 Err(Discard::LookupPending)
             };
         }
@@ -294,6 +321,10 @@ impl<'e> Handler<'e> {
         self.exchange
             .queries
             .admit(self.now, self.leases, lookup, &client, |outcome, reason| {
+                self.exchange
+                    .unserved
+                    .current
+                    .set_lookup(&lookup.name, key, outcome, reason);
                 self.trace
                     .note(|| trace_event::lookup_note(&lookup.name, outcome, reason));
             })

@@ -72,6 +72,9 @@ pub(super) fn lookup_note(name: &str, outcome: LookupOutcome, reason: &str) -> S
     match outcome {
         LookupOutcome::Unspecified => format!("lookup {name} has not answered yet"),
         LookupOutcome::Accepted => format!("lookup {name} accepts the client"),
+        LookupOutcome::Refused if !reason.is_empty() => {
+            format!("lookup {name} refuses the client: {reason}")
+        }
         LookupOutcome::Refused => format!("lookup {name} refuses the client"),
         LookupOutcome::Unknown => format!("lookup {name} does not know the client"),
         LookupOutcome::Invalid => format!("lookup {name} gave an invalid answer: {reason}"),

@@ -52,6 +52,7 @@ impl Handler<'_> {
                     .wakeups
                     .push_back((Wakeup::Answers, serial..serial + 1));
             }
+            self.exchange.unserved.on_query_result(self.now, &result);
             self.exchange.queries.record(self.now, result);
         }
         if was_idle {

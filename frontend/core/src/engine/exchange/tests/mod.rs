@@ -60,6 +60,7 @@ mod successors;
 mod trace;
 mod two_relationships;
 mod unconfirmed;
+mod unserved;
 mod validation;
 
 use fixture::Fixture;

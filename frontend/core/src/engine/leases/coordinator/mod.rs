@@ -210,6 +210,16 @@ impl Leases {
         self.scanner.lease_rate(self.table.ranges(), now, pool)
     }
 
+    /// The number of leases on an IA's link, and the number of its client's active ones.
+    pub(crate) fn counts_for_limits(&self, ia: IaRef<'_>) -> (u32, u32) {
+        let records = self.table.records();
+        let of_link = records.counts_of_link(ia.link).leases;
+        match records.counts_of_client(ia) {
+            Some(client) => (of_link, client.active()),
+            None => (of_link, 0),
+        }
+    }
+
     /// Records a refusal for the log if the client's own limit may be the cause. Keeps one client per link.
     #[cold]
     pub(crate) fn record_refusal(&mut self, ia: IaRef<'_>) {

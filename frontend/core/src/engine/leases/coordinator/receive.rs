@@ -91,7 +91,7 @@ impl Leases {
                 self.session
                     .check_session_over(now, self.is_fully_synced(), notifications);
             }
-            FromStore::Traces(_) | FromStore::QueryResults(_) => {}
+            FromStore::Traces(_) | FromStore::QueryResults(_) | FromStore::UnservedSearch(_) => {}
             FromStore::Liveness(liveness) => {
                 self.session.apply_liveness(now, liveness, notifications)
             }

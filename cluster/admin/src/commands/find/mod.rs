@@ -1,4 +1,6 @@
-//! `leasehold find`: searches leases, registrations, hosts and the lease history by any identifier.
+//! `leasehold find`: searches leases, registrations, hosts, unserved clients and the lease history by any identifier.
+
+mod unserved;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -7,6 +9,7 @@ use leasehold_client::find::search;
 use leasehold_client::hosts::notation;
 use leasehold_client::model::HostReservation;
 use leasehold_client::registration::RegistrationView;
+use leasehold_client::unserved::{UnservedClient, of_search};
 use leasehold_common::exit::Failure;
 use leasehold_common::output;
 use leasehold_common::table::{or_dash, table, text};
@@ -17,7 +20,7 @@ use serde::Serialize;
 
 use super::history::{self, AssignmentView};
 use super::hosts::{self, HostRow};
-use super::lease::view::{LeaseRow, valid};
+use super::lease::view::{LeaseRow, name, valid};
 use super::registrations;
 use crate::options::GlobalOptions;
 
@@ -40,6 +43,12 @@ pub(crate) struct FindArguments {
 /// The JSON output. Field names are stable.
 #[derive(Default, Serialize)]
 struct ResultsView {
+    unserved: Vec<UnservedClient>,
+    /// Why `unserved` may be incomplete.
+    unserved_error: Option<String>,
+    /// The identifiers of which only a part matched.
+    #[serde(skip)]
+    partial_matches: Vec<String>,
     leases: Vec<LeaseMatch>,
     registrations: Vec<RegistrationView>,
     hosts: Vec<HostRow>,
@@ -66,6 +75,7 @@ pub(super) async fn run(
         text: args.text.clone(),
         partial: args.partial,
         limit: args.limit,
+        unserved: true,
     };
     let answer = search(access, &request).await?;
     let (mut view, mut found_hosts) = (
@@ -76,13 +86,20 @@ pub(super) async fn run(
         Vec::new(),
     );
     let clock = WallClock::of_response(&answer.clock, answer.cluster_time_ms, 0);
-    let mut is_empty = answer.results.is_empty();
+    (view.unserved, view.unserved_error) = of_search(&answer);
+    view.more |= answer.unserved.is_some_and(|found| found.more);
+    let mut is_empty = answer.results.is_empty() && view.unserved.is_empty();
     for v1::SearchResult {
         record,
         matched_by,
         partial,
+        matched_text,
     } in answer.results
     {
+        let partial_match = format!("{matched_by}: {}", output::sanitize(&matched_text));
+        if !matched_text.is_empty() && !view.partial_matches.contains(&partial_match) {
+            view.partial_matches.push(partial_match);
+        }
         match record {
             Some(Record::Lease(info)) => view.leases.push(LeaseMatch {
                 row: LeaseRow::new(&info),
@@ -118,6 +135,11 @@ pub(super) async fn run(
             answer.history_error
         ));
     }
+    if let Some(why) = &view.unserved_error {
+        output::eprint(format_args!(
+            "warning: unserved clients may be missing: {why}"
+        ));
+    }
     if view.more {
         output::eprint(
             "warning: some results are omitted; raise --limit, or use `leasehold leases` or `leasehold history`",
@@ -133,6 +155,11 @@ pub(super) async fn run(
 fn format_sections(view: &ResultsView) -> String {
     let assignments = view.history.as_deref().unwrap_or_default();
     let sections = [
+        (
+            "Not served",
+            view.unserved.len(),
+            unserved::format(&view.unserved),
+        ),
         ("Leases", view.leases.len(), format_leases(&view.leases)),
         (
             "Registered addresses",
@@ -148,6 +175,11 @@ fn format_sections(view: &ResultsView) -> String {
             "Lease history",
             assignments.len(),
             history::format_table(assignments),
+        ),
+        (
+            "Partial matches",
+            view.partial_matches.len(),
+            view.partial_matches.join("\n"),
         ),
     ];
     let shown = sections.into_iter().filter(|(_, len, _)| *len > 0);
@@ -182,7 +214,7 @@ fn format_leases(leases: &[LeaseMatch]) -> String {
             valid(row),
             lease.link.clone(),
             or_dash(lease.mac.as_ref()),
-            or_dash(lease.fqdn.as_ref().or(lease.host.as_ref())),
+            or_dash(name(lease)),
             or_dash(lease.interface_id.as_ref().or(lease.remote_id.as_ref())),
             lease.duid.clone(),
             format!("{matched_by}{}", if *partial { " (partial)" } else { "" }),

@@ -153,6 +153,21 @@ impl Needle {
             .is_some_and(|found| !found.is_partial)
     }
 
+    /// Whether the text names this value of a field.
+    #[must_use]
+    pub fn equals(&self, field: Field, value: &[u8]) -> bool {
+        self.compare(field, value) == Some(true)
+    }
+
+    /// The first identifier of this kind that contains the text.
+    #[must_use]
+    pub fn matched_value<'i>(&self, identifiers: &'i Identifiers, by: Field) -> Option<&'i [u8]> {
+        let (_, value) = identifiers
+            .iter()
+            .find(|(field, value)| *field == by && self.compare(by, value).is_some())?;
+        Some(value)
+    }
+
     fn name(&self) -> &[u8] {
         self.text().trim_end_matches('.').as_bytes()
     }
@@ -238,10 +253,10 @@ fn compare(value: &[u8], wanted: &[u8], is_equal: impl Fn(&[u8], &[u8]) -> bool)
 
 #[cfg(test)]
 mod tests {
-    use leasehold_model::host::Host;
     use leasehold_proto::v1;
 
     use super::*;
+    use crate::host::Host;
 
     #[test]
     fn common_formats_match_and_exact_matches_share_a_term() {

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use leasehold_model::host::Host;
-use leasehold_proto::lease::{Lease, LeaseExtra};
+use leasehold_proto::lease::{Lease, LeaseExtra, RelayData};
 use leasehold_proto::v1;
 use prost::Message;
 
+use crate::host::Host;
 use crate::relay_path::{self, INTERFACE_ID, RELAY_ID, REMOTE_ID, SUBSCRIBER_ID};
 
 /// A kind of identifier. If several match, the first is reported.
@@ -84,14 +84,33 @@ impl Identifiers {
     #[must_use]
     pub fn of_client(duid: &[u8], extra: Option<&LeaseExtra>) -> Self {
         let relay = extra.and_then(LeaseExtra::relay);
+        let mut all = Self::of_message(duid, relay, &[], LeaseExtra::interface(extra));
+        if let Some(name) = extra.and_then(LeaseExtra::name) {
+            all.add_name(Field::Name, &name.fqdn);
+        }
+        all
+    }
+
+    #[must_use]
+    pub fn of_unserved(client: &v1::UnservedClient) -> Self {
+        Self::of_message(&client.duid, client.relay_data(), &client.mac, 0)
+    }
+
+    fn of_message(
+        duid: &[u8],
+        relay: Option<RelayData<'_>>,
+        direct_mac: &[u8],
+        interface: u64,
+    ) -> Self {
         let direct = || v1::RelayPath {
+            link_layer: direct_mac.to_vec(),
             peer_address: relay
                 .map(|relay| relay.peer_address.octets().to_vec())
                 .unwrap_or_default(),
             ..Default::default()
         };
         let path = relay.and_then(relay_path::parse).unwrap_or_else(direct);
-        let mut all = Self::of_sender(duid, &path, LeaseExtra::interface(extra));
+        let mut all = Self::of_sender(duid, &path, interface);
         for (code, value) in relay
             .iter()
             .flat_map(|relay| relay_path::options(relay.relay_chain))
@@ -104,9 +123,6 @@ impl Identifiers {
                 _ => Field::RelayOptions,
             };
             all.add(field, value);
-        }
-        if let Some(name) = extra.and_then(LeaseExtra::name) {
-            all.add_name(Field::Name, &name.fqdn);
         }
         all
     }
