@@ -39,8 +39,8 @@ pub(super) enum Proposal {
 pub(super) struct Connection {
     pub(super) frontend: FrontendId,
     pub(super) level: FrontendLevel,
-    /// The process has had no session, or only one without a network, before this connection.
-    pub(super) is_new_process: bool,
+    /// Its proposals are held during the head start of a new leader (R11).
+    pub(super) awaits_survivors: bool,
     /// The process has the state of a cluster that this one replaces.
     pub(super) has_handover: bool,
     /// The Hello, until the session that it requests is proposed.

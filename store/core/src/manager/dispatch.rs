@@ -34,6 +34,7 @@ impl SessionManager {
         self.survivors = Survivors {
             wait_until,
             inherited: machine.applied(),
+            has_inherited_sessions: machine.sessions().next().is_some(),
             ..Survivors::default()
         };
         self.history.init_floor(machine.applied());

@@ -31,10 +31,7 @@ impl SessionManager {
         let connection = Connection {
             frontend: frontend.clone(),
             level: hello.level,
-            // A session of a cluster without a network shows no loss either.
-            is_new_process: evidence
-                .as_ref()
-                .is_none_or(|old| !old.cluster.is_none() && old.network_version == 0),
+            awaits_survivors: self.survivors.must_precede(evidence.as_ref(), machine),
             has_handover: evidence.as_ref().is_some_and(|session| {
                 [session.cluster, session.handover_from]
                     .iter()
@@ -188,7 +185,7 @@ impl SessionManager {
         self.tokens.insert(token, (id, proposal));
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.record_proposal(now);
-            if connection.is_new_process && !is_report {
+            if connection.awaits_survivors && !is_report {
                 return self.survivors.held.push((token, command));
             }
         }
@@ -414,8 +411,8 @@ impl SessionManager {
                     FromStore::Load(hosts::requested(machine, tag, &keys)),
                 ));
             }
-            // The shell asks the outside system.
-            ToStore::HostQueries(_) => {}
+            // The shell asks the outside system, and runs searches.
+            ToStore::HostQueries(_) | ToStore::Unserved(_) => {}
             ToStore::Trace(report) => self.traces.record_report(&frontend, report),
             ToStore::Inquire(inquiry) => self.queue_inquiry(id, inquiry),
             ToStore::Referral(referral) => self.forward_referral(id, referral, machine),

@@ -4,7 +4,8 @@
 //! first range that it is granted. Its proposals are therefore held briefly, until the others have connected.
 
 use super::connection::Token;
-use crate::machine::Command;
+use crate::machine::{Command, Machine};
+use leasehold_model::session::PreviousSession;
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::{FrontendId, LogIndex};
 use std::collections::BTreeSet;
@@ -16,6 +17,8 @@ pub(super) struct Survivors {
     pub(super) wait_until: Option<LocalTime>,
     /// The last entry of the earlier leaders.
     pub(super) inherited: LogIndex,
+    /// False for the first leader of a new or restored cluster.
+    pub(super) has_inherited_sessions: bool,
     /// The frontends that have sent a Hello during the head start.
     pub(super) seen: BTreeSet<FrontendId>,
     pub(super) welcomed: BTreeSet<FrontendId>,
@@ -23,6 +26,26 @@ pub(super) struct Survivors {
 }
 
 impl Survivors {
+    /// Whether a frontend with this earlier session must wait, because it would not notice that the store has lost data.
+    pub(super) fn must_precede(
+        &self,
+        session: Option<&PreviousSession>,
+        machine: &Machine,
+    ) -> bool {
+        let Some(session) = session else {
+            return true;
+        };
+        // Frontends of release 0.2.0 report neither their cluster nor its network.
+        if session.cluster.is_none() {
+            return false;
+        }
+
+        // A frontend of a replaced cluster knows nothing of this one's log. Right after the restore it goes first all the
+        // same, because the others are waiting for its handover.
+        let is_latecomer = session.cluster != machine.cluster_id() && self.has_inherited_sessions;
+        session.network_version == 0 || is_latecomer
+    }
+
     pub(super) fn next_deadline(&self) -> Option<LocalTime> {
         if self.held.is_empty() {
             None

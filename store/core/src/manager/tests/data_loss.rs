@@ -1,7 +1,7 @@
 //! Tests for R11: sessions that the store cannot account for.
 
 use super::world::{World, events, id, name, network};
-use crate::machine::{Command, Machine};
+use crate::machine::{Bootstrap, Command, Machine, OldRows};
 use crate::manager::ManagerSettings;
 use leasehold_model::host::Access;
 use leasehold_model::session::{
@@ -324,6 +324,48 @@ fn r11_new_process_waits_briefly_for_its_partner() {
         (refusal(&mut w, 1), w.machine.sessions().count()),
         (Some(RefusalReason::Forbidden), 0)
     );
+}
+
+#[test]
+fn r11_a_frontend_of_the_replaced_cluster_waits_only_at_a_later_leader() {
+    let wait = ManagerSettings::default().survivor_wait;
+    for is_first_leader in [true, false] {
+        let mut w = World::new();
+        let rows = OldRows(w.machine.rows().collect());
+        w.machine = Machine::default();
+        w.apply(vec![
+            Command::RestoreRows { first: true, rows },
+            Command::Bootstrap(Bootstrap {
+                id: ClusterId(2),
+                cluster: "berlin".into(),
+                incarnation: 2,
+                server_duid_seed: [7; 16],
+                restored: Some(Default::default()),
+            }),
+        ]);
+        if !is_first_leader {
+            w.hello(id(1), "fe-a", None);
+            w.commit();
+        }
+        w.hub.settings.survivor_wait = wait;
+        w.lead();
+
+        let hello = Hello {
+            frontend: name("fe-b"),
+            resume_epoch: Epoch::default(),
+            resume_index: LogIndex(0),
+            loaded: false,
+            level: FrontendLevel::CURRENT,
+            host: None,
+            previous: Some(Box::new(own(Epoch::new(1, 1)))),
+            predecessor: Default::default(),
+        };
+        w.send(id(2), ToStore::Hello(hello));
+        assert_eq!(w.pending.len(), usize::from(is_first_leader));
+
+        w.advance(wait);
+        assert_eq!(w.pending.len(), 1);
+    }
 }
 
 #[test]
