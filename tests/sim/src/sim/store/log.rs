@@ -29,6 +29,12 @@ impl World {
         batch
     }
 
+    /// The stamp that an entry would get now.
+    pub(in crate::sim) fn leader_time(&self) -> Option<ClusterTime> {
+        let leader = &self.store.nodes[self.store.leader?];
+        Some(leader.leader_clock?.stamp(leader.clock.local(self.now)))
+    }
+
     /// Appends the leader's queued proposals as one entry.
     pub(in crate::sim) fn flush(&mut self, node: usize, generation: u64) {
         let state = &mut self.store.nodes[node];

@@ -45,7 +45,6 @@ pub(super) struct Observed {
     replies: BTreeMap<(Prefix, Vec<u8>), (ClusterTime, ClusterTime)>,
 
     pub(super) accepted: Vec<Accepted>,
-    pub(super) last_entry_at: Nanos,
 }
 
 impl World {
@@ -94,18 +93,15 @@ impl World {
             return;
         };
 
-        // An idle store commits nothing for seconds. Without faults, its time runs on meanwhile.
-        let idle = if self.plan.access.is_calm {
-            self.now - self.subscribers.observed.last_entry_at
-        } else {
-            0
-        };
+        // An idle store commits nothing for seconds, while its leader's clock runs on.
+        let at = self.store.reference.time();
+        let idle = self.leader_time().unwrap_or(at).saturating_since(at);
         self.subscribers.observed.accepted.push(Accepted {
             prefix,
             router,
             line,
-            at: self.store.reference.time(),
-            idle: Duration::from_nanos(idle),
+            at,
+            idle,
         });
 
         let access = self.plan.access;

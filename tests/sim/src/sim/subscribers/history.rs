@@ -21,8 +21,6 @@ const RENEWAL_STEP_MS: u64 = 600_000;
 impl World {
     /// Records an entry's changes. Cluster time stands in for the wall clock.
     pub(in crate::sim) fn record_history(&mut self, changes: &[Change]) {
-        self.subscribers.observed.last_entry_at = self.now;
-
         let machine = &self.store.reference;
         let clocks = Clocks {
             time: machine.time(),
