@@ -63,8 +63,7 @@ renews_certificate() { # site directory
     # A running frontend would check only after a minute.
     podman stop "$(container_of fe-b)" >/dev/null
     token=$("${run[@]}" token create --role frontend --name fe-b --cert-lifetime 40s)
-    # With store-1 down, a delay on either other node makes the store ask for a retry.
-    within 120 "fe-b joins again" "${run[@]}" join "$token" --dir /etc/leasehold/machines/fe-b
+    check "fe-b joins again" "${run[@]}" join "$token" --dir /etc/leasehold/machines/fe-b
     cp "$cert" "$work/joined.pem"
     podman start "$(container_of fe-b)" >/dev/null
     within 90 "fe-b renews its certificate" bash -c "! cmp '$cert' '$work/joined.pem'"

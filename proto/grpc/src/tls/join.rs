@@ -91,7 +91,7 @@ pub(super) async fn serve(
 /// `Unavailable` if no node could handle the request. Any other code is a refusal.
 pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Status> {
     request.secret = token.secret.to_vec();
-    let start = Instant::now();
+    let mut retrying_since = None;
     loop {
         let mut next: VecDeque<String> = token.store.iter().cloned().collect();
         let (mut tried, mut may_recover) = (BTreeMap::new(), false);
@@ -137,7 +137,10 @@ pub async fn join(token: &Token, mut request: JoinRequest) -> Result<Joined, Sta
             };
             tried.insert(address, why);
         }
-        if !may_recover || start.elapsed() > RETRY_TIMEOUT {
+
+        // Counted from the end of the first round, in which one dead node can use up all the time.
+        let since = retrying_since.get_or_insert_with(Instant::now);
+        if !may_recover || since.elapsed() > RETRY_TIMEOUT {
             let lines: String = tried
                 .iter()
                 .map(|(address, why)| format!("\n  {address}: {why}"))
