@@ -20,6 +20,8 @@ interface Found {
   registrations: Omit<Match, "state">[];
   history: Assignment[];
   hosts: Host[];
+  /** In the order of `hosts`. */
+  host_matches?: Matched[];
   /** Absent if a load balancer picks a node that is not upgraded yet. */
   unserved?: UnservedClient[];
   history_error: string | null;
@@ -61,7 +63,7 @@ export async function find(q: string, signal: AbortSignal) {
   if (found.unserved_error) problems.push(`clients that were not served may be missing: ${found.unserved_error}`);
   return {
     clients: clients.slice(0, CLIENTS_MAX),
-    hosts: found.hosts,
+    hosts: found.hosts.map((host, at) => ({ ...host, ...found.host_matches?.[at] })),
     unserved: found.unserved,
     history,
     more: found.more || clients.length > CLIENTS_MAX,
