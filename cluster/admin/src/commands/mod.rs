@@ -74,7 +74,8 @@ pub(crate) enum Action {
     },
     /// Find a client by address, MAC address, DUID, name, link or port.
     ///
-    /// Shows the matching leases, registered addresses, host reservations and lease history.
+    /// Shows the matching leases, registered addresses, host reservations and lease history. For a client that was not
+    /// served, it shows why, and what to do.
     Find(find::FindArguments),
     /// Search the lease history by address, client or time.
     ///
