@@ -1,10 +1,10 @@
 //! Sends a search to the store.
 
 use leasehold_model::host::Host;
+use leasehold_model::search::{Field, Identifiers, Match, Needle};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1::search_result::Record;
 use leasehold_proto::{convert, v1};
-use leasehold_store_formats::search::{Field, Identifiers, Match, Needle};
 use tonic::{Code, Response};
 
 use crate::hosts;

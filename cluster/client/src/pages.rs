@@ -1,7 +1,7 @@
 //! Reads leases page by page, all at one revision.
 
+use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::v1;
-use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::{Code, Response};
 
 use super::access::StoreAccess;

@@ -17,6 +17,10 @@ use super::store::StoreFile;
 
 /// A checked file of any kind.
 #[derive(Clone, Debug, PartialEq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a command loads only a few files"
+)]
 pub(crate) enum AnyConfig {
     Store(StoreFile),
     Frontend(FrontendFile),

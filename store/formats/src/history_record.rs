@@ -1,8 +1,8 @@
 //! Converts a state machine change into a history record, with names and wall-clock times.
 
-use crate::relay_path;
 use crate::wall_clock::WallClock;
 use leasehold_model::network::Network;
+use leasehold_model::relay_path;
 use leasehold_proto::lease::LeaseExtra;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::time::ClusterTime;

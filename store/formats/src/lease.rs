@@ -8,9 +8,9 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::history::{ClientView, hex, non_empty};
-use crate::relay_path;
-use crate::search::Identifiers;
 use crate::wall_clock::{WallClock, whole_seconds};
+use leasehold_model::relay_path;
+use leasehold_model::search::Identifiers;
 
 /// A lease. Times are in RFC 3339 format. Relay identifiers are text if printable, otherwise hex prefixed with `0x`.
 #[derive(Debug, Default, Serialize, JsonSchema)]

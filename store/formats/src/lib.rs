@@ -5,8 +5,6 @@
 //! - [`history`]: lease history records as they appear in logs and command output.
 //! - [`history_record`]: the record that the lease history keeps of a change.
 //! - [`lease`]: a lease as the HTTP API, the commands and hooks show it.
-//! - [`relay_path`]: the line identifiers in a lease's relay data.
-//! - [`search`]: how a search text matches a client's identifiers.
 //! - [`wall_clock`]: the conversion of cluster time to wall-clock time.
 
 pub mod assignments;
@@ -15,5 +13,3 @@ pub mod history;
 pub mod history_record;
 pub mod lease;
 pub mod wall_clock;
-
-pub use leasehold_model::{relay_path, search};

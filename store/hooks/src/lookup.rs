@@ -8,8 +8,8 @@ use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::StatusCode;
 use leasehold_model::network::Network;
 use leasehold_model::options::format_bytes;
+use leasehold_model::relay_path;
 use leasehold_proto::v1;
-use leasehold_store_formats::relay_path;
 use serde_json::{Value, json};
 
 use crate::config::{LookupConfig, LookupTarget};

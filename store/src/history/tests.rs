@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ChangeKind::{Expired, Leased, Released, Renewed};
+use leasehold_model::relay_path;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState, RelayData};
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{
@@ -14,7 +15,6 @@ use leasehold_proto::types::{
 use leasehold_proto::v1::{ChangeKind, HistoryPage, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_formats::history::ChangeView;
-use leasehold_store_formats::relay_path;
 use leasehold_store_raft::SideRecord;
 
 use super::spans::span;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use leasehold_model::search::Identifiers;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::Prefix;
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Machine;
-use leasehold_store_formats::search::Identifiers;
 use leasehold_store_hooks::{Accounting, Receiver};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -4,11 +4,11 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use leasehold_model::host::Host;
+use leasehold_model::search::Identifiers;
 use leasehold_proto::lease::Lease;
 use leasehold_proto::registration::Registration;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_store_core::machine::{Machine, RecordKey};
-use leasehold_store_formats::search::Identifiers;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Record {

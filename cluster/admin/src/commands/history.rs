@@ -9,12 +9,12 @@ use leasehold_common::exit::Failure;
 use leasehold_common::format::Output;
 use leasehold_common::output;
 use leasehold_common::table::{dash_if_empty, table, text};
+use leasehold_model::search::Identifiers;
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, TimeSpan};
 use leasehold_store_formats::history::{ChangeView, ClientView, format_timestamp};
 use leasehold_store_formats::lease::{ClientLease, mac_text};
-use leasehold_store_formats::search::Identifiers;
 use serde::Serialize;
 
 use crate::datetime;

@@ -3,9 +3,9 @@
 use leasehold_config::{HostNotation, host_cell};
 use leasehold_model::line::label_of;
 use leasehold_model::lookup::{device_label, line_of_answer};
+use leasehold_model::relay_path;
 use leasehold_proto::v1;
 use leasehold_store_formats::history::ClientView;
-use leasehold_store_formats::relay_path;
 use prost::Message;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

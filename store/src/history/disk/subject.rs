@@ -1,7 +1,7 @@
 //! The identifiers by which changes can be found.
 
+use leasehold_model::search::{Field, Identifiers};
 use leasehold_proto::v1::{Change, ChangeKind, Prefix};
-use leasehold_store_formats::search::{Field, Identifiers};
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Subject<'a> {

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::convert;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::{Duid, Prefix};
 use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, ChangeKind, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
-use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use leasehold_store_raft::SideRecord;
 use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;

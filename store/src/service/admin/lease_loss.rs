@@ -7,12 +7,12 @@ use std::sync::Arc;
 use leasehold_model::host::{Host, HostKey};
 use leasehold_model::identity::Identity;
 use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::relay_path;
+use leasehold_model::search::Identifiers;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
-use leasehold_store_formats::relay_path;
-use leasehold_store_formats::search::Identifiers;
 
 /// The active leases that end if `new` replaces `old`: the responsible host and a description of each.
 pub(super) fn displaced<'a>(

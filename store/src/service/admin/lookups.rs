@@ -7,13 +7,13 @@ use std::time::Duration;
 use leasehold_model::host::{Host, HostKey};
 use leasehold_model::lookup::{AnswerKeys, describe_client};
 use leasehold_model::network::{Link, Network};
+use leasehold_model::search::Needle;
 use leasehold_proto::lease::{Lease, LeaseExtra, LeaseState};
 use leasehold_proto::reconfigure::{ReconfigureMessage, ReconfigureScope};
 use leasehold_proto::types::Duid;
 use leasehold_proto::v1::{self, LookupOutcome, Warning, WarningCode};
 use leasehold_store_core::lookups::{LookupResult, answer};
 use leasehold_store_core::machine::{Command, Machine, Outcome};
-use leasehold_store_formats::search::Needle;
 use tokio::sync::oneshot;
 use tonic::Status;
 

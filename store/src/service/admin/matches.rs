@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_model::host::HostName;
 use leasehold_model::host::{Host, KeyField};
+use leasehold_model::search::{Field, Match, Needle};
 use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::Machine;
-use leasehold_store_formats::search::{Field, Match, Needle};
 
 use super::scan::{SCAN_LIMIT, lease_covering};
 use crate::replica::{SharedReplica, lock};

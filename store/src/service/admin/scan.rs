@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::trace::LINK_LAYER_LEN_MAX;
 use leasehold_proto::types::{Duid, LinkId, Prefix};
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::{Machine, RecordKey};
-use leasehold_store_formats::search::{Field, Identifiers, Needle};
 use tonic::Status;
 
 use super::{errors, view};

@@ -1,8 +1,8 @@
 //! The `Search` RPC: current records, unserved clients and lease history by any identifier.
 
+use leasehold_model::search::{Field, Match, Needle};
 use leasehold_proto::v1::{self, search_result};
 use leasehold_store_formats::history::text_or_hex;
-use leasehold_store_formats::search::{Field, Match, Needle};
 use tonic::Status;
 
 use super::history::Subjects;

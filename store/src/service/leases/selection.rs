@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use leasehold_model::network::Network;
+use leasehold_model::relay_path::{self, RELAY_ID, REMOTE_ID};
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::{ClusterTime, Lifetime};
 use leasehold_proto::types::{BindingKey, IaKind, LinkId, Prefix};
 use leasehold_proto::v1::lease_selection::By;
 use leasehold_proto::{convert, v1};
 use leasehold_store_core::machine::Machine;
-use leasehold_store_formats::relay_path::{self, RELAY_ID, REMOTE_ID};
 use tonic::Status;
 
 use crate::replica::recent::EntryStamp;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_model::host::HostKey;
 use leasehold_model::lookup::AnswerKeys;
+use leasehold_model::relay_path;
 use leasehold_model::session::FromStore;
 use leasehold_proto::v1::{self, LookupOutcome};
 use leasehold_store_core::lookups::{
     LookupResult, RecentResults, Removals, Resolution, Verdict, answer,
 };
 use leasehold_store_core::machine::{Command, Outcome};
-use leasehold_store_formats::relay_path;
 use rand::Rng;
 
 use super::changes::Source;

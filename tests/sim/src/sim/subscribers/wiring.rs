@@ -6,10 +6,10 @@ use std::time::Duration;
 use leasehold_frontend_core::codec::relay_encode::ForwardLevel;
 use leasehold_frontend_core::codec::wire::opt;
 use leasehold_frontend_core::codec::{RawOption, RelayHeader, Writer, encode_relay_forward};
+use leasehold_model::relay_path;
 use leasehold_proto::lease::{Lease, LeaseExtra};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::v1;
-use leasehold_store_formats::relay_path;
 use rand::Rng;
 
 use crate::sim::client::ClientState;

@@ -46,12 +46,13 @@ impl<'e> Handler<'e> {
         outcome: Result<Disposition, Discard>,
     ) {
         match outcome {
-            Ok(Disposition::MessageHeld) | Err(Discard::NotOurs | Discard::OtherServer) => {
-                // The client has had an offer. If its Request fails, the frontend that handles it says why.
-                if sender.message.kind == MessageKind::Request && trigger == Trigger::Arrived {
-                    self.exchange.unserved.forget(origin_of(sender));
-                }
+            // The client has had an offer. If its Request fails, the frontend that handles it says why.
+            Ok(Disposition::MessageHeld) | Err(Discard::NotOurs | Discard::OtherServer)
+                if sender.message.kind == MessageKind::Request && trigger == Trigger::Arrived =>
+            {
+                self.exchange.unserved.forget(origin_of(sender));
             }
+            Err(Discard::NotOurs | Discard::OtherServer) => {}
             Err(discard) if asks_for_leases(sender.message) => {
                 self.record_discard(origin_of(sender), discard)
             }
