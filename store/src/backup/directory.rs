@@ -1,10 +1,10 @@
 //! Names and rotates one node's scheduled backups, `NODE_TIME_CLUSTER-ID.backup`. Other files are left alone.
 //!
-//! The newest backup of each cluster ID is never deleted. After data loss, backups of a new, empty cluster would
-//! otherwise displace the only copy of the leases.
+//! Each cluster ID is rotated separately, and its newest backup is never deleted. After data loss, backups of a new,
+//! empty cluster would otherwise displace the only copies of the leases.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
@@ -76,7 +76,7 @@ impl Directory<'_> {
                 break;
             }
 
-            let Some(oldest) = self.expendable(0)?.pop() else {
+            let Some(oldest) = self.expendable(1)?.pop() else {
                 return Err(BackupError::NoSpace {
                     dir: self.path.to_owned(),
                     reserve,
@@ -87,14 +87,15 @@ impl Directory<'_> {
         Ok(())
     }
 
-    /// The files that may be deleted if `copies` are to be kept, newest first.
+    /// The files that may be deleted if `copies` of each cluster are to be kept, newest first.
     fn expendable(&self, copies: usize) -> Result<Vec<PathBuf>, BackupError> {
-        let mut clusters = BTreeSet::new();
+        let mut counts = BTreeMap::new();
         let mut files = Vec::new();
 
-        for (newer, entry) in self.list(EXTENSION)?.into_iter().enumerate() {
-            let is_newest_of_cluster = clusters.insert(entry.cluster);
-            if newer >= copies && !is_newest_of_cluster {
+        for entry in self.list(EXTENSION)? {
+            let count = counts.entry(entry.cluster).or_insert(0);
+            *count += 1;
+            if *count > copies {
                 files.push(entry.path);
             }
         }
@@ -165,14 +166,14 @@ mod tests {
             neighbour.file(at(1), current),
             temp.path().join("store-1_before_upgrade.backup"),
         ];
-        let second = dir.file(at(4), current);
+        let second = [dir.file(at(1), lost), dir.file(at(4), current)];
         let surplus = [
-            dir.file(at(1), lost),
+            dir.file(at(0), lost),
             dir.file(at(3), current),
             dir.file(at(1 << 35), current),
             dir.file(at(6), current).with_added_extension("part"),
         ];
-        for file in permanent.iter().chain(&surplus).chain([&second]) {
+        for file in permanent.iter().chain(&surplus).chain(&second) {
             fs::write(file, "").unwrap();
         }
         assert_eq!(dir.newest(current), Some(at(5)));
@@ -180,11 +181,11 @@ mod tests {
         dir.prepare().unwrap();
         dir.rotate(2).unwrap();
         assert!(surplus.iter().all(|file| !file.exists()));
-        assert!(second.exists());
+        assert!(second.iter().all(|file| file.exists()));
 
         let refused = dir.make_room(u64::MAX / 2);
         assert!(matches!(refused, Err(BackupError::NoSpace { .. })));
-        assert!(!second.exists());
+        assert!(second.iter().all(|file| !file.exists()));
         assert!(permanent.iter().all(|file| file.exists()));
     }
 }

@@ -92,7 +92,7 @@ impl Schedule {
         let is_overdue = age / 2 > every && state.since.elapsed() > every.min(RETRY);
         let newest = match state.newest {
             Some(_) => format!("the newest is {} old", format_millis(age.as_secs() * 1000)),
-            None => "there is none yet".to_owned(),
+            None => "no earlier one can be found".to_owned(),
         };
         let problem = match &state.error {
             Some(error) => Some(format!(

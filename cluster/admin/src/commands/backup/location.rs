@@ -29,7 +29,8 @@ impl Location {
                 .mode(0o700)
                 .create(argument)
                 .map_err(failed(argument))?;
-            let time = Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+            // Two scheduled jobs often start in the same second.
+            let time = Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ");
             file.push(format!("leasehold-{time}.backup"));
         }
         Ok(Self { file, spool: None })
