@@ -43,6 +43,16 @@ pub async fn add(
     })
 }
 
+/// Whether [`add`] would leave the network configuration unchanged.
+pub async fn is_added(
+    access: &StoreAccess,
+    name: &str,
+    relationships: &[String],
+) -> Result<bool, Failure> {
+    let (_, old) = fetch_active(access).await?;
+    Ok(with_frontend(old.clone(), name, relationships).map_err(refused)? == old)
+}
+
 /// Fails if the frontend cannot be retired. Returns false if it has been retired already.
 pub async fn check_retirement(access: &StoreAccess, name: &str) -> Result<bool, Failure> {
     let ((_, old), all) = (fetch_active(access).await?, sessions(access).await?);

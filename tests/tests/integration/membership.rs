@@ -234,6 +234,12 @@ fn a_frontend_is_added_and_the_first_one_retired() {
             site.admin_json(&["frontend", "add", "fe-b"])["done"],
             "was added already"
         );
+        site.admin_json(&["frontend", "drain", "fe-b"]);
+        site.admin_json(&["frontend", "add", "fe-b", "--if-missing"]);
+        assert_eq!(
+            site.admin_json(&["frontend", "add", "fe-b"])["done"],
+            "serves again"
+        );
         site.expect_refusal(
             &["frontend", "add", "fe-c", "--relationship", "main"],
             5,

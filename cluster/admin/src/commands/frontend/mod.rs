@@ -27,6 +27,9 @@ pub(crate) enum FrontendAction {
         /// Add the frontend as the secondary of this relationship (repeatable).
         #[arg(long, value_name = "NAME")]
         relationship: Vec<String>,
+        /// Do nothing if it has been added already. Without this, a drained frontend returns to service.
+        #[arg(long)]
+        if_missing: bool,
     },
     /// Drain a frontend and remove it from the network configuration.
     ///
@@ -129,13 +132,18 @@ pub(super) async fn run(
         FrontendAction::Add {
             frontend,
             relationship,
-        } => (
-            frontend,
-            membership::add(access, frontend, relationship, &mut output::eprint)
-                .await?
-                .1,
-            Vec::new(),
-        ),
+            if_missing,
+        } => {
+            let done =
+                if *if_missing && membership::is_added(access, frontend, relationship).await? {
+                    "was added already"
+                } else {
+                    membership::add(access, frontend, relationship, &mut output::eprint)
+                        .await?
+                        .1
+                };
+            (frontend, done, Vec::new())
+        }
         FrontendAction::Retire { frontend, yes } => (
             frontend,
             retire::retire(access, frontend, *yes).await?,
