@@ -57,17 +57,26 @@ pub(crate) struct HistoryArguments {
 #[derive(Clone, Copy, Debug)]
 struct QueryAddress {
     first: Ipv6Addr,
-    is_prefix: bool,
+    length_bits: u32,
 }
 
 fn parse_query_address(text: &str) -> Result<QueryAddress, String> {
-    let is_prefix = text
-        .split_once('/')
-        .is_some_and(|(_, length)| length.trim() != "128");
+    let length_bits = match text.split_once('/') {
+        Some((_, length)) => length.trim().parse().unwrap_or(0),
+        None => 128,
+    };
     Ok(QueryAddress {
         first: parse_lease(text)?,
-        is_prefix,
+        length_bits,
     })
+}
+
+/// Whether there are assignments, and each covers the whole of the prefix that was asked for.
+fn are_whole_prefix(holdings: &[v1::Holding], length_bits: u32) -> bool {
+    let mut prefixes = holdings
+        .iter()
+        .filter_map(|holding| holding.holder.as_ref()?.prefix.as_ref());
+    !holdings.is_empty() && prefixes.all(|prefix| prefix.length_bits <= length_bits)
 }
 
 impl HistoryArguments {
@@ -191,10 +200,9 @@ pub(super) async fn run(
             "warning: too many results, so later assignments are omitted; search a shorter period",
         );
     }
-    if let Some(QueryAddress {
-        first,
-        is_prefix: true,
-    }) = args.address
+    if let Some(QueryAddress { first, length_bits }) = args.address
+        && length_bits < 128
+        && !are_whole_prefix(&response.holdings, length_bits)
     {
         output::eprint(format_args!(
             "note: the results cover only {first}, the first address of the prefix. To find other leases \

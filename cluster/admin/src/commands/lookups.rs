@@ -206,7 +206,7 @@ async fn run_action(
         LookupOutcome::Accepted => "the answer is unchanged",
         LookupOutcome::Refused => "it is now refused",
         LookupOutcome::Unknown => "it is now unknown",
-        _ => "it is looked up when it next sends a message",
+        _ => "it is looked up when it next sends a message, but not within 10 s of a refusal",
     };
     let note = view
         .note

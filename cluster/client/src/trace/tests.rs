@@ -92,7 +92,7 @@ fn sec_07_block_shows_request_and_decision_with_text_escaped() {
             "01:01:01.042 fe-a #9 (after #7) request 010203 from fe80::1 on eth0, re-evaluated",
             "    decision  answered with a Reply: the partner is not live (partner_down)",
             "    client    duid 0001aa",
-            "    relay     link-address -, peer-address -, interface-id 1b5b324a",
+            "    relay     link-address -, peer-address -, interface-id 0x1b5b324a",
             "    requested ia_na 7: 2020:2020:2020:2020:2020:2020:2020:2020; options 23 24",
             "    link      lan (by interface), relationship pair",
             "    ia_na 7   2020:2020:2020:2020:2020:2020:2020:2020 new, preferred 30 s, valid forever, \

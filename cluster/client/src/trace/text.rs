@@ -168,14 +168,7 @@ fn relay_text(relay: &Relay) -> String {
         format!("link-address {}", address(relay.link_address)),
         format!("peer-address {}", address(relay.peer_address)),
     ];
-    for (label, value) in [
-        ("interface-id", &relay.interface_id),
-        ("remote-id", &relay.remote_id),
-        ("relay-id", &relay.relay_id),
-        ("subscriber-id", &relay.subscriber_id),
-    ] {
-        parts.extend(value.as_ref().map(|value| format!("{label} {value}")));
-    }
+    parts.extend_from_slice(&relay.labels);
     parts.join(", ")
 }
 

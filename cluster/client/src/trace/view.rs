@@ -5,6 +5,7 @@
 use std::net::Ipv6Addr;
 
 use leasehold_common::bytes::hex;
+use leasehold_model::line::label_of;
 use leasehold_proto::v1;
 use leasehold_proto::v1::trace_answer::Body;
 use serde::Serialize;
@@ -106,6 +107,9 @@ pub(super) struct Relay {
     pub(super) relay_id: Option<String>,
     pub(super) subscriber_id: Option<String>,
     pub(super) hop_count: u32,
+    /// The identifiers as `find` shows them.
+    #[serde(skip)]
+    pub(super) labels: Vec<String>,
 }
 
 /// A DHCPv6 status code and message.
@@ -191,7 +195,20 @@ impl Event {
 }
 
 fn relay(raw: &v1::TraceRelay) -> Relay {
+    let mut labels = Vec::new();
+    for (name, value) in [
+        ("interface-id", &raw.interface_id),
+        ("remote-id", &raw.remote_id),
+        ("relay-id", &raw.relay_id),
+        ("subscriber-id", &raw.subscriber_id),
+    ] {
+        if !value.is_empty() {
+            labels.push(format!("{name} {}", label_of(value)));
+        }
+    }
+
     Relay {
+        labels,
         link_address: address(&raw.link_address),
         peer_address: address(&raw.peer_address),
         interface_id: non_empty_hex(&raw.interface_id),

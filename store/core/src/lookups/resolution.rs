@@ -454,8 +454,8 @@ fn describe_rival(machine: &Machine, host: &Host) -> Option<String> {
         let client = describe_client(&stored_query(other)?);
         let own = other.fixed.iter().find(|own| own.overlaps(prefix))?;
         Some(format!(
-            "{client} has {prefix} too. If one router replaces the other, set `identify_by` on the \
-             link, or run `leasehold lookups forget {own}`"
+            "{client} has {prefix} too. Only if that router is gone for good, run \
+             `leasehold lookups forget {own}`"
         ))
     })
 }
