@@ -47,8 +47,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks for rebalancing `[auto]` relationships.
 const SPREAD_PAUSE: Duration = Duration::from_secs(1);
-/// Maximum sleep time of the task.
-const IDLE_MAX: Duration = Duration::from_secs(10);
 
 /// The source of a command, which receives its outcome.
 enum Origin {
@@ -148,7 +146,10 @@ impl Leader {
             let pause = match leader_term {
                 Some(_) => self.propose_waiting().await,
                 None if is_leader => RETRY_PAUSE,
-                None => IDLE_MAX,
+                None => {
+                    lock(&self.replica).refresh_states_if_due();
+                    STATES_INTERVAL
+                }
             };
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return Ok(()) },

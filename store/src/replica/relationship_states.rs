@@ -16,6 +16,8 @@ impl Replica {
     pub(crate) fn refresh_states(&mut self) {
         if !self.manager.is_leading() {
             self.states = RelationshipStates::default();
+            // A follower shows pool usage too, with `--stale` and in its metrics.
+            self.full_pools.count(&self.machine);
             return;
         }
         self.check_wall_clock();

@@ -13,7 +13,7 @@ use crate::replica::{Replica, SharedReplica, lock};
 /// Pools whose shares are counted while the lock is held.
 const POOLS_PER_LOCK: usize = 256;
 
-/// All pool generations, sorted by name and ID, with the leader's count of slots set aside.
+/// All pool generations, sorted by name and ID, with the latest count of slots set aside.
 pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
     let (mut pools, cluster_time_ms) = {
         let replica = lock(replica);
