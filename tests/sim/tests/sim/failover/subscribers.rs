@@ -250,6 +250,15 @@ fn one_relationship_decides_among_the_routers_that_match_a_reservation() {
     }
 }
 
+#[test]
+fn connected_partners_do_not_choose_different_routers_for_a_shared_duid() {
+    let mut pair = site_with_shared_duid("");
+    pair.stall_commits(secs(4));
+
+    assert_eq!(boot_at(&mut pair, A, &mut router(1, "p1")), reserved());
+    assert_ne!(boot_at(&mut pair, B, &mut twin(1, "p2")), reserved());
+}
+
 /// The guarantee excludes this, because a reservation for a DUID must be usable without the store.
 #[test]
 fn a_shared_duid_that_reaches_disconnected_partners_is_listed_and_ends_at_a_renewal() {

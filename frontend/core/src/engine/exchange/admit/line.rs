@@ -4,7 +4,7 @@ use crate::codec::{Discard, IaKind, MessageKind};
 use crate::engine::exchange::message::{Sender, listed_prefixes};
 use crate::engine::exchange::relay_data;
 use crate::engine::leases::{ClientLine, Leases, LineMatch};
-use leasehold_model::host::{Access, Host};
+use leasehold_model::host::{Access, Host, Reservation};
 use leasehold_model::identity::Identity;
 use leasehold_model::line::{IdentifyBy, Line};
 use leasehold_model::network::Link;
@@ -92,6 +92,10 @@ pub(crate) fn match_holder(
         return LineMatch::Unrestricted;
     };
     let setting = link.line_setting_of(host);
+    if setting.is_none() && is_first_use_on_a_line(leases, link, sender, host, reservation) {
+        return LineMatch::Unclaimed;
+    }
+
     let matches_several_lines = setting
         .as_ref()
         .is_some_and(|setting| setting.is_per_relay());
@@ -124,6 +128,26 @@ pub(crate) fn match_holder(
     } else {
         LineMatch::Other
     }
+}
+
+/// Whether the store must choose among the routers that share a host's DUID, because two frontends could each choose
+/// another. Without the store, the reservation is used all the same.
+fn is_first_use_on_a_line(
+    leases: &Leases,
+    link: &Link,
+    sender: Sender<'_, '_>,
+    host: &Host,
+    reservation: &Reservation,
+) -> bool {
+    let Some(setting) = &link.identify_by else {
+        return false;
+    };
+    reservation.access == Access::Open
+        && !host.key.is_port()
+        && leases.session().is_connected()
+        && leases.fixed().needs_claim(leases.session(), host)
+        && leases.fixed().line_of(reservation).is_none()
+        && of_sender(setting, sender).is_some()
 }
 
 /// Whether a fixed lease was last promised to another router on another line, which may have the sender's DUID.
