@@ -216,6 +216,9 @@ fn snapshot_between_sites(lab: &Lab) -> Result<()> {
         cluster.admin(&["hosts", "import", &file.to_string_lossy()])?;
     }
 
+    // A node that returns before the purge is sent the whole log instead. Nothing reports the purge.
+    std::thread::sleep(Duration::from_secs(5));
+
     let started = Instant::now();
     cluster.run(REMOTE_STORE)?;
     cluster
