@@ -95,7 +95,7 @@ fn fo_706_metrics_health_and_check_follow_a_failover_and_every_metric_is_documen
     let [a, b] = ["fe-a", "fe-b"].map(|name| add_metrics(&cluster, name));
     let tables = Endpoint::start().hook(&cluster, "billing", 200)
         + &lookup_tables(&cluster)
-        + "[history]\nkeep = \"1d\"";
+        + "[history]\nkeep = \"1d\"\n[backup]\nfolder = \"backups\"";
     for name in STORES {
         append_config(&cluster, name, &tables);
     }
