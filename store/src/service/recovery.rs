@@ -166,7 +166,8 @@ impl RecoveryService {
     async fn advance_takeover(&self, request: v1::TakeOverRequest) -> Result<bool, Status> {
         // The other node may have returned, before the takeover or after it.
         if self.is_confirmed_leader().await {
-            return Ok(true);
+            // Until the leader's task has started, this call would be missing from the audit log.
+            return Ok(lock(self.node.replica()).manager.is_leading());
         }
 
         if self.node.settled_voters().contains(&request.lost_raft_id) {
