@@ -42,7 +42,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// At most this many lines of trace are kept.
-const TRACE_MAX: usize = 4000;
+const TRACE_MAX: usize = 40_000;
 /// After this many steps a run counts as stuck. This is a hundred times what a run takes.
 const STEPS_MAX: u64 = 200_000_000;
 
