@@ -372,3 +372,40 @@ fn r9_a_renewal_does_not_release_a_lease_of_another_router_on_the_line() {
 
     assert_eq!(pair.state(unlisted), Some(LeaseState::Active));
 }
+
+#[test]
+fn a_lease_that_its_line_has_lost_does_not_hide_the_next_one() {
+    for (is_reserved, last_router) in [(true, 3), (true, 1), (false, 3), (false, 1)] {
+        let mut pair = site();
+        let lost = boot(&mut pair, &mut router(1, "p1"));
+
+        // The first router is unplugged, so its lease stays active.
+        if is_reserved {
+            let host = v1::Host {
+                name: "other".into(),
+                interface_id: "p9".into(),
+                fixed: vec![lost.into()],
+                ..Default::default()
+            };
+            pair.command(Command::PutHosts {
+                hosts: vec![host],
+                replace: true,
+            });
+        } else {
+            let mut renumbered = by_line(4096);
+            renumbered.pools[0].first[4] = 0x90;
+            renumbered.pools[0].last[4] = 0x90;
+            pair.configure(renumbered);
+        }
+        pair.advance(secs(5));
+
+        let mut second = router(2, "p1");
+        let current = boot(&mut pair, &mut second);
+        assert_ne!(current, lost);
+        release(&mut pair, &mut second);
+        pair.advance(secs(1));
+
+        let last = boot(&mut pair, &mut router(last_router, "p1"));
+        assert_eq!(last, current, "{is_reserved} {last_router}");
+    }
+}

@@ -32,6 +32,7 @@ pub(crate) fn find_leases(
     leases: &Leases,
     link: &Link,
     sender: Sender<'_, '_>,
+    host: Option<&Host>,
     line: &Line,
 ) -> Result<ClientLine, Discard> {
     let (records, message) = (leases.records(), sender.message);
@@ -55,6 +56,14 @@ pub(crate) fn find_leases(
             .flat_map(listed_prefixes)
             .any(|listed| listed == prefix)
     };
+    let is_usable = |prefix| {
+        if records.is_reserved(prefix) {
+            host.is_some_and(|host| host.fixed.contains(&prefix))
+        } else {
+            leases.own_network().pool_of(prefix).is_some()
+        }
+    };
+
     let ias: SmallVec<[(IaKind, Iaid); 2]> = message
         .ias
         .iter()
@@ -63,7 +72,7 @@ pub(crate) fn find_leases(
     let mut found = records.client_line(link.id, router, line, &ias);
     // A router that has been replaced cannot end its successor's leases.
     if !matches!(message.kind, MessageKind::Release | MessageKind::Decline) {
-        records.find_predecessors(&mut found, (link.id, duid), &ias, is_listed);
+        records.find_predecessors(&mut found, (link.id, duid), &ias, is_listed, is_usable);
     }
     Ok(found)
 }

@@ -278,7 +278,7 @@ impl<'e> Handler<'e> {
         }
         let line = identity
             .line
-            .map(|line| line::find_leases(self.leases, link, sender, line))
+            .map(|line| line::find_leases(self.leases, link, sender, host.as_deref(), line))
             .transpose()?;
         Ok(Some(ClientProfile {
             line,

@@ -282,12 +282,15 @@ impl Records {
     }
 
     /// Chooses, for each IA, the binding on its line whose leases it takes over.
+    ///
+    /// A lease that the sender cannot use stays active until it runs out, and must not hide the one that replaced it.
     pub(crate) fn find_predecessors(
         &self,
         line: &mut ClientLine,
         (link, duid): (LinkId, &[u8]),
         ias: &[(IaKind, Iaid)],
         is_listed: impl Fn(Iaid, Prefix) -> bool,
+        is_usable: impl Fn(Prefix) -> bool,
     ) {
         let on_line = self.lines.of(line);
         for &(kind, iaid) in ias {
@@ -302,7 +305,9 @@ impl Records {
             };
 
             // An IA with a lease takes over only what it lists. It may have accepted the partner's Reply instead (R9).
-            let has_lease = self.has_lease(ia);
+            let has_lease = self
+                .held(ia)
+                .any(|record| record.state() == LeaseState::Active && is_usable(record.prefix()));
             let is_available = |record: &&Record| {
                 let binding = &record.binding;
                 // An IA of this message with the same IAID has the better claim.
@@ -316,6 +321,7 @@ impl Records {
             let rank = |record: &&Record| {
                 let is_active = record.state() == LeaseState::Active;
                 (
+                    is_usable(record.prefix()),
                     is_active,
                     is_listed(iaid, record.prefix()),
                     record.contact(),
