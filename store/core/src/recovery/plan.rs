@@ -13,6 +13,9 @@ use super::source::Source;
 use super::survey::Survey;
 use super::takeover::Takeover;
 
+/// A node's data is read this much later than the frontends' Hellos, at most.
+const SURVEY_TIME_MAX_MS: u64 = 60_000;
+
 #[derive(Debug, PartialEq)]
 pub enum Plan {
     Nothing,
@@ -325,7 +328,23 @@ fn is_contested(
             && !copy.frontends.iter().all(is_recorded)
     };
     traces.iter().any(is_rival)
+        || source.is_some_and(|source| is_older_than_sessions(survey, source, lost.id))
         || source.is_some_and(|s| s.is_backup) && sources.iter().any(has_own_sessions)
+}
+
+/// Whether data that looks accidental is older than the cluster that it seems to have replaced. It may then be the
+/// original, brought back from a snapshot, and that cluster's sessions know nothing of its leases.
+fn is_older_than_sessions(survey: &Survey, source: &Source, lost: u64) -> bool {
+    let sessions = survey.frontends().into_values().flatten();
+    let age_ms = sessions
+        .filter(|session| session.cluster_id == lost)
+        .map(|session| session.cluster_time_ms)
+        .max()
+        .unwrap_or(0);
+
+    source.data_loss.iter().any(|record| !record.rolled_back)
+        && age_ms > 0
+        && age_ms.saturating_add(SURVEY_TIME_MAX_MS) < source.header.cluster_time_ms
 }
 
 impl Restore {

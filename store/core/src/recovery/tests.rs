@@ -246,6 +246,36 @@ fn r11_sessions_prove_nothing_if_leases_of_another_history_are_discarded() {
     );
 }
 
+/// An empty cluster has served the frontends, and then the store's machines are restored from snapshots.
+#[test]
+fn sessions_prove_nothing_about_a_cluster_that_is_older_than_theirs() {
+    const HOUR_MS: u64 = 3_600_000;
+
+    for (sessions_ms, store_ms, is_proof) in [
+        (HOUR_MS, 24 * HOUR_MS, false),
+        (24 * HOUR_MS, HOUR_MS, true),
+        // The store's data is read some seconds after the frontends' Hellos.
+        (HOUR_MS, HOUR_MS + 20_000, true),
+        // The frontends do not know the time.
+        (0, HOUR_MS, true),
+    ] {
+        let mut survey = survey("Ldd", OTHER, &PAIR);
+        for seen in survey.nodes.iter_mut().flat_map(|n| &mut n.info.hellos) {
+            let hello = seen.hello.as_mut().unwrap();
+            hello.previous.as_mut().unwrap().cluster_time_ms = sessions_ms;
+        }
+        let mut store = data(OTHER, 10, &PAIR);
+        store.header.cluster_time_ms = store_ms;
+
+        let plan = restore(&survey, &[store]);
+        assert_eq!(
+            (plan.source, plan.lost.is_some(), plan.is_complete),
+            (Some(0), is_proof, is_proof),
+            "{sessions_ms} {store_ms}"
+        );
+    }
+}
+
 #[test]
 fn claims_that_contradict_the_evidence_are_refused() {
     let refuses = |survivors: &[&str], sources: &[Source], options| {
