@@ -21,6 +21,19 @@ impl Pair {
         self.fronts.append(&mut other.fronts);
     }
 
+    /// Restarts the store from a snapshot of its disk, which has these rows.
+    pub fn revert(&mut self, rows: OldRows) {
+        self.set_store_up(false);
+        self.machine =
+            Machine::from_rows(&mut rows.0.into_iter()).expect("a machine wrote these rows");
+        self.index = self.machine.applied().0;
+
+        self.manager = SessionManager::new(ManagerSettings::default());
+        self.clock = LeaderClock::start(self.machine.time(), self.now);
+        self.manager.become_leader(self.now, &self.machine);
+        self.set_store_up(true);
+    }
+
     /// Destroys the store and restores it from `rows`, which may be empty. A cluster's ID is its incarnation.
     pub fn restore(&mut self, rows: OldRows, mut options: RestoreOptions) {
         self.set_store_up(false);

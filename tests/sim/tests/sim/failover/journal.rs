@@ -647,3 +647,28 @@ fn a_standby_saves_its_position_after_the_leases_of_its_partner() {
     pair.advance(secs(3));
     assert_ne!(disk(&mut pair, B).durable.position, before);
 }
+
+#[test]
+fn a_journal_reveals_a_reverted_store_if_the_saved_position_is_too_old() {
+    for is_reverted in [false, true] {
+        let mut pair = site(256, &[A]);
+        let mut clients = serve(&mut pair, 1, 1);
+        pair.advance(secs(3));
+        let snapshot = pair.backup();
+        let position = disk(&mut pair, A).cached.position.clone();
+
+        for _ in 0..2 {
+            assert_renews(&mut pair, &mut clients[0]);
+            pair.advance(secs(1));
+        }
+        pair.crash(A);
+        disk(&mut pair, A).cached.position = position;
+        if is_reverted {
+            pair.revert(snapshot);
+        }
+
+        restart(&mut pair, A);
+        pair.advance(secs(3));
+        assert_eq!(pair.machine.is_rolled_back(), is_reverted);
+    }
+}

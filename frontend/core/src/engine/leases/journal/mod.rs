@@ -18,7 +18,9 @@ pub(super) use working_set::{RangeUse, WorkingRanges};
 
 use super::session::Session;
 use format::Tail;
-use leasehold_model::session::{FileAuthor, HostProof, JournalSummary, Predecessor, SessionBatch};
+use leasehold_model::session::{
+    FileAuthor, HostProof, JournalSummary, Predecessor, SavedPosition, SessionBatch,
+};
 use leasehold_proto::sabotage::{Mechanism, is_off};
 use leasehold_proto::time::LocalTime;
 use leasehold_proto::types::UpdateSeq;
@@ -164,6 +166,18 @@ impl Journal {
             working_set: working_set.map(Box::new),
             position: None,
         }
+    }
+
+    /// R11: how far an earlier process had read the log. The saved position lags, for long if the disk is slow.
+    pub(super) fn last_position(&self, now: LocalTime) -> Option<SavedPosition> {
+        let mut position = self.position.report(now)?;
+        if let Some(recovered) = &self.recovered
+            && recovered.summary.author.cluster == position.cluster
+            && recovered.summary.author.epoch == position.epoch
+        {
+            position.index = position.index.max(recovered.acked_index);
+        }
+        Some(position)
     }
 
     /// A batch from the journal of an earlier process.

@@ -71,7 +71,7 @@ impl Unreported<'_> {
         }
     }
 
-    /// Keeps only the updates. The session will be closed, which makes its requests and acknowledgements pointless.
+    /// Omits the requests, which are pointless because the session will be closed.
     fn encode_batches(self, after: UpdateSeq, out: &mut Vec<u8>) {
         for batch in self
             .session
@@ -81,7 +81,6 @@ impl Unreported<'_> {
             let updates = v1::SessionBatch {
                 requests: Vec::new(),
                 returned: Vec::new(),
-                acked_index: 0,
                 handover: None,
                 ..batch.as_ref().into()
             };

@@ -5,7 +5,7 @@ use crate::engine::leases::session::IN_FLIGHT_MAX;
 use leasehold_model::session::{JournalSummary, SessionBatch, WorkingSet};
 use leasehold_proto::lease::{LeaseUpdate, UpdateKind};
 use leasehold_proto::registration::RegistrationUpdate;
-use leasehold_proto::types::UpdateSeq;
+use leasehold_proto::types::{LogIndex, UpdateSeq};
 use leasehold_proto::v1;
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,6 +18,8 @@ const UPDATES_PER_BATCH: usize = 1024;
 #[derive(Debug)]
 pub(super) struct Recovered {
     pub(super) summary: JournalSummary,
+    /// The last log entry that its batches acknowledged.
+    pub(super) acked_index: LogIndex,
     /// Consecutive batches: the last ones built, then the queued updates. The last one closes the session, unless
     /// the journal is partial.
     batches: Vec<Arc<SessionBatch>>,
@@ -58,8 +60,11 @@ impl Recovered {
             }
         }
         let mut batches = Vec::new();
+        let mut acked_index = LogIndex(0);
         for body in built {
-            let batch = SessionBatch::try_from(&v1::SessionBatch::decode(body).ok()?).ok()?;
+            let mut batch = SessionBatch::try_from(&v1::SessionBatch::decode(body).ok()?).ok()?;
+            // The store needs only the updates of a session that has terminated.
+            acked_index = acked_index.max(std::mem::take(&mut batch.acked_index));
             summary.nonces.push(batch.nonce);
             batches.push(batch);
         }
@@ -95,6 +100,7 @@ impl Recovered {
         Some((
             Self {
                 summary,
+                acked_index,
                 batches: batches.into_iter().map(Arc::new).collect(),
             },
             tail,
