@@ -4,7 +4,7 @@ use super::{BOTH, LONG, TIMEOUT, assert_renews, frontend, secs};
 use leasehold_frontend_core::codec::wire::msg;
 use leasehold_proto::lease::LeaseState;
 use leasehold_sim::pair::{Client, Pair, network};
-use leasehold_store_core::machine::Command;
+use leasehold_store_core::machine::{Command, QuarantineAction, QuarantineRequest};
 
 #[test]
 fn fo_501_fo_502_fo_503_fo_604_released_address_is_reused_after_both_partners_acknowledge() {
@@ -171,4 +171,34 @@ fn fo_605_fo_606_rebalancing_moves_spare_ranges_and_keeps_leases() {
     for client in &mut clients {
         assert_renews(&mut pair, client);
     }
+}
+
+#[test]
+fn a_frontend_that_has_acknowledged_the_end_of_a_lease_does_not_withdraw_the_next_one() {
+    let mut pair = Pair::serving(network(1, 0), &BOTH);
+    let mut client = Client::new(1);
+    client.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap();
+    let address = client.lease().unwrap();
+    pair.advance(secs(2));
+
+    pair.command(Command::Quarantine(QuarantineRequest {
+        prefix: address,
+        binding: pair.lease(address).unwrap().binding.clone(),
+        action: QuarantineAction::End,
+    }));
+    pair.advance(secs(55));
+
+    // fe-a acknowledges that the quarantine is over, but only fe-b learns that the address is free.
+    pair.cut("fe-b");
+    pair.advance(secs(30));
+    assert_eq!(pair.state(address), Some(LeaseState::Reset));
+    pair.cut("fe-a");
+    pair.heal("fe-b");
+    pair.advance(secs(5));
+
+    client.forget();
+    client.obtain_at(&mut pair, Some("fe-b"), TIMEOUT).unwrap();
+    assert_eq!(client.lease(), Some(address));
+    let reply = client.exchange_at(&mut pair, Some("fe-a"), msg::RENEW, secs(5));
+    assert_eq!(reply, None);
 }

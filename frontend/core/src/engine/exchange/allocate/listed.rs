@@ -268,6 +268,10 @@ pub(super) fn extend_recorded(
         // The client holds it, but nothing more may be promised and no time is left. The client follows its own timers
         // (SV-333).
         Some(LeaseState::Active) => ListedLease::Unknown(Discard::AutonomyEnded),
+        // Once this frontend has acknowledged the end, the store can free the address without it (R2).
+        Some(LeaseState::PendingFree | LeaseState::Reset) if !is_up_to_date(cx, leases) => {
+            ListedLease::Unknown(Discard::UnrecordedLease)
+        }
         // Past its autonomy, this frontend may have missed that the client received the address again.
         Some(LeaseState::Abandoned | LeaseState::PendingFree | LeaseState::Reset)
             if leases
