@@ -2,7 +2,10 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::time::UNIX_EPOCH;
 
+use leasehold_proto_grpc::signer::Signer;
+use leasehold_proto_grpc::tls::{Material, TlsFiles, certificate_info};
 use serde_json::Value;
 
 use super::site::{Site, free_address, until};
@@ -239,6 +242,45 @@ fn a_store_machines_admin_depends_on_its_node_and_signer() {
         "no signing key",
     );
     assert!(!site.path("offline/machines/a.example/admin").exists());
+}
+
+#[test]
+#[ignore = "suite: failures"]
+fn a_store_machines_admin_is_renewed_when_it_is_used() {
+    const LIFETIME_SECS: i64 = 3600;
+
+    let mut site = Site::single();
+    site.join_stores();
+    let files = TlsFiles {
+        ca: site.path("store-2/admin/ca.pem"),
+        cert: site.path("store-2/admin/cert.pem"),
+        key: site.path("store-2/admin/key.pem"),
+        crl: None,
+    };
+    let material = Material::load(&files).unwrap();
+    let first = certificate_info(&material.certificates()[0]).unwrap();
+    assert!(first.renews);
+
+    // Replace the certificate with one that has a quarter of its lifetime left.
+    let now = i64::try_from(UNIX_EPOCH.elapsed().unwrap().as_secs()).unwrap();
+    let signer = Signer::load(&site.path("store-2/store/signer.pem"), material.cas());
+    let aged = signer.unwrap().unwrap().sign(
+        &first.identity,
+        &[],
+        &first.public_key,
+        &first.origin,
+        now - LIFETIME_SECS * 3 / 4,
+        LIFETIME_SECS,
+    );
+    fs::write(&files.cert, aged.unwrap()).unwrap();
+
+    site.kill("store-1");
+    site.run_once_down("audit -c store-2/admin.toml");
+
+    let material = Material::load(&files).unwrap();
+    let renewed = certificate_info(&material.certificates()[0]).unwrap();
+    assert_eq!(renewed.identity, first.identity);
+    assert!(renewed.not_after_unix_secs >= now + LIFETIME_SECS);
 }
 
 #[test]
