@@ -12,23 +12,33 @@ const LEASES_MAX: usize = 100;
 const REPORTED_MAX: Duration = Duration::from_secs(86_400);
 
 #[derive(Default)]
-pub(super) struct SharedLines(BTreeMap<Prefix, LocalTime>);
+pub(super) struct SharedLines(BTreeMap<Prefix, Turn>);
+
+struct Turn {
+    /// When the other client must have renewed.
+    until: LocalTime,
+    /// A single turn can be a new router, whose first lease this frontend has missed.
+    is_repeated: bool,
+}
 
 impl SharedLines {
     /// Records that a client has renewed a lease that another had taken over. The other must renew within `valid`.
     pub(super) fn record(&mut self, now: LocalTime, prefix: Prefix, valid: Lifetime) {
-        self.0
-            .retain(|other, until| now < *until && *other != prefix);
+        self.0.retain(|_, turn| now < turn.until);
+
+        let turn = Turn {
+            until: now + valid.as_duration().min(REPORTED_MAX),
+            is_repeated: self.0.remove(&prefix).is_some(),
+        };
         if self.0.len() < LEASES_MAX {
-            self.0
-                .insert(prefix, now + valid.as_duration().min(REPORTED_MAX));
+            self.0.insert(prefix, turn);
         }
     }
 
     pub(super) fn recent(&self, now: LocalTime) -> Vec<Prefix> {
         self.0
             .iter()
-            .filter(|(_, until)| now < **until)
+            .filter(|(_, turn)| turn.is_repeated && now < turn.until)
             .map(|(prefix, _)| *prefix)
             .collect()
     }

@@ -289,6 +289,8 @@ fn two_routers_that_renew_in_turn_are_reported() {
     assert_renews(&mut pair, &mut two);
     assert_eq!(shared(&pair), [], "a replacement is normal");
     assert_renews(&mut pair, &mut one);
+    assert_eq!(shared(&pair), [], "a frontend can miss a replacement");
+    assert_renews(&mut pair, &mut two);
     assert_eq!(shared(&pair), [prefix]);
     pair.idle(secs(601));
     assert_eq!(shared(&pair), []);
