@@ -12,6 +12,7 @@ use leasehold_tests::cluster::{
 };
 use serde_json::Value;
 
+use crate::lookups::router::Router;
 use crate::site::{admin, admin_json, append_config, check_contains, until};
 
 const RESERVED: &str = "2001:db8:e00:100::/56";
@@ -246,5 +247,78 @@ fn a_reserved_lease_passes_to_the_next_router_of_its_line() {
         assert_eq!(admin_json(&cluster, &reserve)["unchanged"], 0);
         assert_eq!(connect(&mut cluster, 2), prefix, "{setting}");
         assert_eq!(admin_json(&cluster, &reserve)["unchanged"], 1);
+        expect_in_use(&mut cluster);
     }
+}
+
+/// Waits until the only host is listed as in use. The advice for a waiting one would free its router's lease.
+fn expect_in_use(cluster: &mut LocalCluster) {
+    until(cluster, "the host to be in use", |cluster| {
+        let hosts = admin_json(cluster, &["hosts"]);
+        check_contains(hosts["hosts"][0]["state"].to_string(), "in_use")
+    });
+}
+
+#[test]
+fn a_reservation_that_has_followed_its_router_is_not_waiting() {
+    let (mut cluster, _dir) = start();
+    assert!(identify_by_line(&cluster).status.success());
+
+    for port in ["port-1", "port-2"] {
+        let add = ["hosts", "add", "flat", "--replace", "--allow-lease-loss"];
+        let keys = ["--interface-id", port, "--prefix", RESERVED];
+        admin_json(&cluster, &[&add[..], &keys].concat());
+
+        let has_it = |cluster: &mut LocalCluster| {
+            let router = Router::new(1).on_line(port).bound(cluster);
+            check_contains(router.prefix(), RESERVED).map(Some)
+        };
+        cluster
+            .wait_until("the reserved prefix", crate::site::TIMEOUT, has_it)
+            .unwrap();
+        expect_in_use(&mut cluster);
+    }
+}
+
+#[test]
+fn a_hosts_history_omits_other_routers_with_its_duid() {
+    let (mut cluster, _dir) = start();
+    assert!(identify_by_line(&cluster).status.success());
+    let [own, other] = [("port-1", 1), ("port-2", 2)].map(|(port, peer)| {
+        let router = Router::new(1).on_line(port).behind(1, peer);
+        router.bound(&mut cluster)
+    });
+
+    let add = ["hosts", "add", "flat", "--allow-lease-loss"];
+    let keys = ["--interface-id", "port-1", "--prefix", RESERVED];
+    admin_json(&cluster, &[&add[..], &keys].concat());
+    let earlier = own.prefix();
+    own.bound(&mut cluster);
+
+    until(&mut cluster, "the line's earlier prefix", |cluster| {
+        let found = admin_json(cluster, &["find", "flat"]).to_string();
+        assert!(!found.contains(&other.prefix()), "{found}");
+        check_contains(found, &earlier)
+    });
+}
+
+#[test]
+fn reserving_a_lease_says_when_the_next_router_will_not_inherit_it() {
+    let (mut cluster, _dir) = start();
+    assert!(identify_by_line(&cluster).status.success());
+    let [first, second] = [1, 2].map(|number| {
+        let router = Router::new(number).on_line("port-1");
+        router.behind(number, number.into()).bound(&mut cluster)
+    });
+    until(&mut cluster, "the second lease", |cluster| {
+        check_contains(
+            admin_json(cluster, &["leases"]).to_string(),
+            &second.prefix(),
+        )
+    });
+
+    let output = admin(&cluster, &["lease", "reserve", &first.prefix()]);
+    assert!(output.status.success(), "{output:?}");
+    let warning = String::from_utf8_lossy(&output.stderr);
+    check_contains(warning.into(), "a replacement router").unwrap();
 }

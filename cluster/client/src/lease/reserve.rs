@@ -2,6 +2,7 @@
 
 use leasehold_common::bytes::hex;
 use leasehold_common::exit::{ExitKind, Failure};
+use leasehold_common::output;
 use leasehold_config::HostNotation;
 use leasehold_model::line::PSEUDO_DUID_TYPE;
 use leasehold_proto::v1;
@@ -88,12 +89,18 @@ pub async fn reserve(
         expected,
         ..Default::default()
     };
-    Ok((
-        host.name,
-        access
-            .call(async |mut store| store.put_hosts(request.clone()).await)
-            .await?,
-    ))
+    let response = access
+        .call(async |mut store| store.put_hosts(request.clone()).await)
+        .await?;
+
+    let names_router = !new.duid.is_empty() && !new.interface_id.is_empty();
+    if names_router && host.duid == new.duid && access.is_interactive() {
+        output::eprint(
+            "warning: another relay has a port with the same name, so the reservation names the router's DUID too, \
+             and a replacement router will not inherit it; to avoid that, make the relays send a Remote-Id",
+        );
+    }
+    Ok((host.name, response))
 }
 
 fn port_of(host: &v1::Host) -> [&[u8]; 3] {

@@ -1,6 +1,6 @@
 //! The RPCs for this node's lease history.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use leasehold_model::search::{Field, Identifiers, Needle};
@@ -35,6 +35,8 @@ pub(super) struct Subjects {
     needle: Needle,
     /// The clients' current addresses. The machine has no index of fixed leases and registrations by client.
     addresses: Vec<u128>,
+    /// The DUIDs and link-local addresses of routers whose assignments are wanted, although they do not match `needle`.
+    routers: BTreeSet<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Subjects {
@@ -74,6 +76,7 @@ impl Subjects {
                 .map(|prefix| (HistoryQuery::Address(prefix.bits()), true)),
         );
         let mut addresses = Vec::new();
+        let mut routers = BTreeSet::new();
         for (hit, record) in matches.iter() {
             let Some((prefix, duid)) = record.assignment() else {
                 continue;
@@ -81,11 +84,17 @@ impl Subjects {
             addresses.push(prefix.bits());
             if hit.by != Field::Address {
                 // The history does not record names or Relay-Ids.
-                let wants_all = hit.is_partial
+                let mut wants_all = hit.is_partial
                     || matches!(
                         hit.by,
                         Field::Name | Field::Host | Field::Description | Field::RelayId
                     );
+
+                // Other subscribers' routers may have the same DUID.
+                if wants_all && let Some(address) = matches.router_on_line(record) {
+                    routers.insert((duid.as_bytes().to_vec(), address.octets().to_vec()));
+                    wants_all = false;
+                }
                 *queries
                     .entry(HistoryQuery::Client(duid.clone()))
                     .or_default() |= wants_all;
@@ -100,7 +109,16 @@ impl Subjects {
             queries,
             needle,
             addresses,
+            routers,
         }
+    }
+
+    fn matches(&self, holder: &v1::Holder) -> bool {
+        let is_wanted_router = holder.path.as_ref().is_some_and(|path| {
+            self.routers
+                .contains(&(holder.duid.clone(), path.peer_address.clone()))
+        });
+        is_wanted_router || self.needle.matches_exactly(&Identifiers::of_holder(holder))
     }
 
     /// Returns the assignments, oldest first, and whether some were omitted. Blocks.
@@ -122,13 +140,15 @@ impl Subjects {
             .collect();
         history.save();
         let (mut all, mut more) = (Vec::new(), self.queries.len() > QUERIES_MAX);
-        let is_match =
-            |holder: &v1::Holder| self.needle.matches_exactly(&Identifiers::of_holder(holder));
         for ((query, wants_all), state) in self.queries.iter().zip(states) {
             let (mut found, is_truncated) =
                 history.assignments(query, during, state, clock::unix_ms())?;
             found.retain(|assignment| {
-                *wants_all || assignment.holder.as_ref().is_some_and(is_match)
+                *wants_all
+                    || assignment
+                        .holder
+                        .as_ref()
+                        .is_some_and(|holder| self.matches(holder))
             });
             all.append(&mut found);
             all.sort_by_key(|assignment| assignment.from_unix_ms);

@@ -1,6 +1,7 @@
 //! Collects the leases, registrations and hosts that match a search.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
 
 use leasehold_model::host::HostName;
 use leasehold_model::host::{Host, KeyField};
@@ -43,6 +44,17 @@ impl<'r> Matches<'r> {
             .values()
             .chain(self.registrations.values())
             .chain(self.hosts.values())
+    }
+
+    /// The link-local address of a lease's router, if its link identifies clients by their lines.
+    pub(super) fn router_on_line(&self, record: &Record) -> Option<Ipv6Addr> {
+        let Record::Lease(lease) = record else {
+            return None;
+        };
+        let network = lock(self.replica).machine.network().cloned()?;
+        network.link(lease.binding.link)?.identify_by.as_ref()?;
+
+        Some(lease.extra.as_ref()?.relay()?.peer_address)
     }
 
     pub(super) async fn add_exact(&mut self, needle: &Needle) {

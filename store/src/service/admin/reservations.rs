@@ -80,6 +80,14 @@ fn holder<'r>(machine: &Machine, reservation: &'r Reservation) -> Option<(&'r Du
             is_host = Some(true);
         }
     }
+
+    // Frontends assign the fixed lease only to the host. The obstacle may be that of its former router or line.
+    let is_served = machine
+        .fixed_lease(reservation)
+        .is_some_and(|lease| lease.binding.duid == *duid && is_client_of(machine, key, &lease));
+    if is_host.is_none() && is_served {
+        is_host = Some(true);
+    }
     (is_host != Some(false)).then_some((duid, is_host.is_some()))
 }
 

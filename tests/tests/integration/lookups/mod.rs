@@ -7,7 +7,7 @@ mod load;
 mod options;
 mod provider;
 mod radius;
-mod router;
+pub(crate) mod router;
 mod settings;
 mod sql;
 mod system;

@@ -24,7 +24,7 @@ pub(super) fn apply(cluster: &LocalCluster, network: &str) -> Result<(), String>
 }
 
 #[derive(Default)]
-pub(super) struct Router {
+pub(crate) struct Router {
     /// The end of its MAC address, which its DUID contains.
     number: u16,
     /// If set, it has a DUID-LLT with this time.
@@ -39,14 +39,14 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub(super) fn new(number: u16) -> Self {
+    pub(crate) fn new(number: u16) -> Self {
         Self {
             number,
             ..Self::default()
         }
     }
 
-    pub(super) fn on_line(self, interface_id: &'static str) -> Self {
+    pub(crate) fn on_line(self, interface_id: &'static str) -> Self {
         Self {
             line: Some(interface_id),
             ..self
@@ -54,7 +54,7 @@ impl Router {
     }
 
     /// Uses the link-address `2001:db8:1::RELAY` and the link-local address `fe80::PEER`.
-    pub(super) fn behind(self, relay: u16, peer: u32) -> Self {
+    pub(crate) fn behind(self, relay: u16, peer: u32) -> Self {
         let link = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 0, 0, 0, relay);
         Self {
             level: Some(Level::new(link, peer)),
@@ -80,7 +80,7 @@ impl Router {
         self.leases(code::IA_NA).trim_end_matches("/128").to_owned()
     }
 
-    pub(super) fn prefix(&self) -> String {
+    pub(crate) fn prefix(&self) -> String {
         self.leases(code::IA_PD)
     }
 
@@ -164,7 +164,7 @@ impl Router {
 
     /// Obtains an address and a prefix.
     #[track_caller]
-    pub(super) fn bound(mut self, cluster: &mut LocalCluster) -> Self {
+    pub(crate) fn bound(mut self, cluster: &mut LocalCluster) -> Self {
         for kind in [kind::SOLICIT, kind::REQUEST] {
             self.repeat(cluster, kind, |router| {
                 !router.address().is_empty() && !router.prefix().is_empty()
