@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 /// When a transfer last advanced. Clones share that time.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +29,14 @@ impl Progress {
         let mut since = Instant::now();
 
         loop {
-            if let Ok(output) = timeout_at(since + limit, &mut future).await {
+            let deadline = since + limit;
+            if let Ok(output) = timeout_at(deadline, &mut future).await {
+                return Some(output);
+            }
+
+            // If the timer is late, this process was paused, and has yet to read what arrived in the meantime.
+            let lateness = deadline.elapsed().min(limit);
+            if let Ok(output) = timeout(lateness, &mut future).await {
                 return Some(output);
             }
 
@@ -65,5 +72,17 @@ mod tests {
             None
         );
         assert_eq!(steps_left, 0);
+    }
+
+    #[tokio::test]
+    async fn a_paused_process_gets_time_to_read_what_has_arrived() {
+        let limit = Duration::from_millis(100);
+        let response = async {
+            // This blocks the runtime's only thread, and so its timers.
+            std::thread::sleep(3 * limit);
+            tokio::time::sleep(limit / 2).await;
+        };
+
+        assert_eq!(Progress::default().timeout(limit, response).await, Some(()));
     }
 }
