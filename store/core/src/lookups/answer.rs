@@ -121,6 +121,23 @@ pub(super) fn as_given(host: &Host) -> v1::Host {
     }
 }
 
+/// How many addresses and prefixes a response reserves. A database join may have repeated them.
+pub(super) fn count_reserved(host: &v1::Host) -> usize {
+    let prefixes = host.fixed.iter().chain(&host.suffixes);
+    BTreeSet::from_iter(prefixes.map(|prefix| (&prefix.address, prefix.length_bits))).len()
+}
+
+/// Whether a stored answer reserves more than `count`. As in a response, a suffix counts once.
+pub(super) fn reserves_more(host: &Host, count: usize) -> bool {
+    host.fixed.len() > count && count_reserved(&host.into()) > count
+}
+
+/// Whether one of these classes leaves its members unanswered.
+pub(super) fn has_class_that_drops(network: &Network, names: &[String]) -> bool {
+    let mut classes = network.classes.iter();
+    classes.any(|class| class.drop && names.contains(&class.name))
+}
+
 /// Whether an answer under another key is this client's own: it has moved, has changed its DUID, or is now heard
 /// through another relay.
 pub(super) fn is_for(machine: &Machine, host: &Host, query: &v1::HostQuery) -> bool {

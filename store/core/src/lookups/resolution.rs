@@ -99,7 +99,9 @@ impl Resolution {
     ) {
         if let Check::Probing { probes, first } = &mut self.check {
             let is_working = match (&*first, &verdict) {
-                (Verdict::Accepted(_), Verdict::Accepted(other)) => !other.fixed.is_empty(),
+                (Verdict::Accepted(first), Verdict::Accepted(other)) => {
+                    answer::count_reserved(other) > answer::count_reserved(first)
+                }
                 (_, other) => matches!(other, Verdict::Accepted(_) | Verdict::LoggedIn(_)),
             };
             if is_working {
@@ -147,14 +149,19 @@ impl Resolution {
         }
 
         let is_refusal = matches!(verdict, Verdict::Refused | Verdict::Unknown);
-        // A system that has lost a table may still accept everybody, but without their addresses.
-        let omits_addresses = !stored.fixed.is_empty()
-            && matches!(&verdict, Verdict::Accepted(new) if new.fixed.is_empty());
+        let accepted = match &verdict {
+            Verdict::Accepted(host) => Some(host.as_ref()),
+            _ => None,
+        };
+
+        // A system that has lost a table may still accept everybody, but without some of their addresses.
+        let reserved = accepted.map(answer::count_reserved);
+        let omits_addresses = reserved.is_some_and(|count| answer::reserves_more(stored, count));
         if (is_refusal || omits_addresses)
             && !is_confirmed
             && matches!(self.check, Check::NotStarted)
         {
-            let probes = self.probes(client, stored, removals, omits_addresses);
+            let probes = self.probes(client, stored, removals, reserved);
             if !probes.is_empty() {
                 self.check = Check::Probing {
                     probes,
@@ -164,7 +171,11 @@ impl Resolution {
             }
         }
 
-        let is_removal = omits_addresses || is_refusal && client.own_answer().is_some();
+        let drops = |classes: &[String]| answer::has_class_that_drops(client.network, classes);
+        let is_suspension =
+            accepted.is_some_and(|new| drops(&new.classes)) && !drops(&stored.settings().classes);
+        let is_removal =
+            omits_addresses || is_suspension || is_refusal && client.own_answer().is_some();
         let is_doubtful = !is_confirmed
             && (matches!(self.check, Check::Failed)
                 || is_removal && !removals.admit(self.count_answers(client), now));
@@ -186,12 +197,13 @@ impl Resolution {
     }
 
     /// The queries of the answers that follow this one, preferring those that the system is not known to refuse.
+    /// If the doubtful response has `reserved` addresses, only answers with more can show that the system works.
     fn probes(
         &self,
         client: &Client<'_>,
         stored: &Host,
         removals: &Removals,
-        needs_addresses: bool,
+        reserved: Option<usize>,
     ) -> Vec<v1::HostQuery> {
         let earlier = answer::after(client.machine, answer::NAME_PREFIX)
             .take_while(|host| host.name != stored.name);
@@ -200,7 +212,7 @@ impl Resolution {
                 .chain(earlier)
                 .take(PROBE_SCAN_MAX),
         );
-        others.retain(|host| !needs_addresses || !host.fixed.is_empty());
+        others.retain(|host| reserved.is_none_or(|count| answer::reserves_more(host, count)));
         others.sort_by_cached_key(|host| removals.is_held(&host.name));
 
         let queries = others

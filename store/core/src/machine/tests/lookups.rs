@@ -287,6 +287,64 @@ fn a_system_that_omits_all_addresses_renumbers_nobody() {
 }
 
 #[test]
+fn a_system_that_omits_one_of_two_addresses_renumbers_only_a_few_clients() {
+    let with_second_after = |first: u8| {
+        move |query: &v1::HostQuery| {
+            let number = query.duid[4];
+            let second = if number > first { 0x180 } else { 0x100 };
+            let fixed = [0x100, second].map(|base| address(base + u16::from(number)).into());
+            Verdict::Accepted(Box::new(v1::Host {
+                fixed: fixed.into(),
+                ..Default::default()
+            }))
+        }
+    };
+    let mut site = Provider::new("");
+    assert_eq!(site.refresh(with_second_after(0)), 60);
+
+    assert_eq!(site.refresh(with_second_after(30)), 60);
+    assert_eq!(site.removals.held(), 30);
+
+    assert_eq!(site.refresh(with_second_after(0)), 60);
+    assert_eq!(site.refresh(with_second_after(2)), 58);
+    assert_eq!(site.removals.held(), 0);
+}
+
+#[test]
+fn many_suspensions_through_a_class_wait_for_the_operator() {
+    let mut site = Provider::new("");
+    let mut network = site.fx.machine.network().unwrap().to_wire().clone();
+    network.classes.push(v1::Class {
+        name: "suspended".into(),
+        drop: true,
+        ..Default::default()
+    });
+    site.fx.configure(&network);
+
+    let suspend = |query: &v1::HostQuery| {
+        let mut verdict = healthy(query);
+        if let Verdict::Accepted(host) = &mut verdict {
+            host.classes.push("suspended".into());
+        }
+        verdict
+    };
+    let suspended = |site: &Provider| {
+        answer::after(&site.fx.machine, answer::NAME_PREFIX)
+            .filter(|host| !host.settings().classes.is_empty())
+            .count()
+    };
+    site.refresh(suspend);
+    assert_eq!((suspended(&site), site.removals.held()), (5, 25));
+
+    site.removals.confirm_held();
+    site.refresh(suspend);
+    assert_eq!((suspended(&site), site.removals.held()), (30, 0));
+
+    site.refresh(healthy);
+    assert_eq!(suspended(&site), 0, "reinstating clients has no limit");
+}
+
+#[test]
 fn a_session_limit_refuses_only_other_subscribers() {
     for (what, client, expected) in [
         ("a refresh", query(1, 1, 1), Some(0x101)),
