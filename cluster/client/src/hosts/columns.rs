@@ -6,7 +6,7 @@ use csv::StringRecord;
 use leasehold_config::IDENTIFIER_KEYS;
 use leasehold_proto::types::did_you_mean;
 
-use super::records::Records;
+use super::records::{Records, trimmed};
 
 /// Host keys in export order, each with its accepted titles (see [`normalize`]). If two columns match one key, the
 /// title listed first wins.
@@ -253,6 +253,16 @@ impl Header {
             )),
             None => Ok((at, separator, header)),
         }
+    }
+
+    /// Whether a row is this header again, as in joined exports.
+    pub(super) fn is_repeated_by(&self, record: &StringRecord) -> bool {
+        // After a byte order mark, the first title keeps its quotation marks.
+        fn bare(title: &str) -> &str {
+            trimmed(title).trim_matches('"')
+        }
+        let titles = self.titles.iter().map(|title| bare(title));
+        record.iter().map(bare).eq(titles)
     }
 
     pub(super) fn new(record: &StringRecord) -> Self {

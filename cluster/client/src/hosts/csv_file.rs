@@ -273,7 +273,8 @@ impl<'t> HostReader<'t> {
             .take(2)
             .count();
         let is_comment = raw.starts_with('#');
-        let is_header = matches!(&self.layout, Layout::Table(header) if *record == header.titles);
+        let is_header =
+            matches!(&self.layout, Layout::Table(header) if header.is_repeated_by(record));
         if filled == 0 || is_header || is_comment && filled == 1 {
             return Ok(false);
         }

@@ -42,6 +42,8 @@ pub(super) enum Doubt {
     Cut(usize),
     #[error("line {0} was skipped and has fewer cells than the header")]
     ShortRow(usize),
+    #[error("line {0} has `#N/A` and fewer addresses than before, so a formula may have failed")]
+    FailedFormula(usize),
     #[error(
         "host `{name}`, its client or its address still appears in text that was not read as its reservation{place}"
     )]
@@ -79,7 +81,9 @@ impl HeldRemovals {
         };
         let code = match doubt {
             Doubt::RowsRefused => "rows_refused",
-            Doubt::Page | Doubt::Cut(_) | Doubt::ShortRow(_) => "incomplete",
+            Doubt::Page | Doubt::Cut(_) | Doubt::ShortRow(_) | Doubt::FailedFormula(_) => {
+                "incomplete"
+            }
             Doubt::StillNamed { .. } => "still_named",
             Doubt::TooMany { .. } => "too_many",
         };
@@ -108,6 +112,8 @@ pub(super) struct Inventory<'a> {
     pub(super) absent: BTreeMap<String, Host>,
     /// The source's hosts whose rows have fewer addresses.
     pub(super) reduced: BTreeMap<String, Host>,
+    /// The lines of those rows.
+    reduced_lines: BTreeSet<usize>,
     /// The store's other hosts, each with its source, which may be empty.
     others: HashMap<String, String>,
     /// The clients and addresses of the rows.
@@ -130,6 +136,7 @@ impl<'a> Inventory<'a> {
             total: 0,
             absent: BTreeMap::new(),
             reduced: BTreeMap::new(),
+            reduced_lines: BTreeSet::new(),
             listed: HashSet::new(),
             is_last_row_whole: false,
             others: HashMap::new(),
@@ -180,6 +187,7 @@ impl<'a> Inventory<'a> {
         }
         if checked.fixed.len() < old.fixed.len() {
             self.reduced.insert(row.host.name.clone(), old);
+            self.reduced_lines.extend(row.line);
             return Ok(Effect::Reduce);
         }
         Ok(Effect::Update)
@@ -235,6 +243,13 @@ impl<'a> Inventory<'a> {
             && !self.is_last_row_whole
         {
             return Some(Doubt::Cut(line));
+        }
+
+        // Elsewhere `#N/A` means an empty cell, since hosts without an IPv6 address commonly have it.
+        for (number, line) in (1..).zip(text.lines()) {
+            if self.reduced_lines.contains(&number) && line.contains("#N/A") {
+                return Some(Doubt::FailedFormula(number));
+            }
         }
 
         let lost = Vec::from_iter(

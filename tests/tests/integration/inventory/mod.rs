@@ -213,6 +213,15 @@ fn an_export_that_ends_with_an_error_message_removes_nothing() {
 }
 
 #[test]
+fn joined_exports_may_each_have_a_byte_order_mark() {
+    let Site { cluster, .. } = &Site::start_with(1, |_| {});
+    let joined = format!("\u{feff}{}\u{feff}{}", file(&[11]), file(&[12]));
+
+    sync(cluster, &joined, &["ipam"]).unwrap();
+    assert_eq!(names(cluster), "h11 h12");
+}
+
+#[test]
 fn an_incomplete_file_removes_nothing() {
     let Site { cluster, .. } = &Site::start_with(1, |_| {});
     let whole = file(&[11, 12, 13]);
@@ -230,6 +239,7 @@ fn an_incomplete_file_removes_nothing() {
             "before `addresses` is complete",
         ),
         (start.clone() + "# roo", "may have been cut"),
+        (whole.replace("2001:db8:1::12", "#N/A"), "line 3 has `#N/A`"),
         (
             json!({"items": items, "next_cursor": "h11"}).to_string(),
             "one page",
