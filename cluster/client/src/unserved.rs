@@ -181,15 +181,15 @@ const fn advice(reason: Reason) -> &'static str {
         }
         Reason::LookupInvalid => "correct the subscriber's record in that system",
         Reason::LookupFailed => {
-            "see `leasehold lookups`; the link's `lookup_fallback` can serve clients meanwhile"
+            "see `leasehold status` and `leasehold lookups`; the link's `lookup_fallback` can serve clients meanwhile"
         }
         Reason::LookupPending => "make the client retry; if this lasts, see `leasehold lookups`",
         Reason::PoolFull => "see `leasehold pools`, and add a pool to the link",
         Reason::NoPool => {
-            "add such a pool, or check whether the pools require a class or Prefix Exclude"
+            "add such a pool, or check whether the pools are `renew_only`, or require a class or Prefix Exclude"
         }
         Reason::NoFreeRange => {
-            "make the client retry; if this lasts, see `leasehold pools` and `leasehold frontends`"
+            "make the client retry, unless `leasehold pools` shows that space is withheld, or on hold after a restore"
         }
         Reason::ReservationUnavailable => {
             "run `leasehold find` with the host's name to see who has the lease"
@@ -218,8 +218,9 @@ const fn advice(reason: Reason) -> &'static str {
         Reason::RelayInterface => {
             "if the relay is yours, set `relays = true` on that [[interface]] in the frontend's file"
         }
-        Reason::NotOnLink | Reason::LeaseNotRenewed => {
-            "restart the client, so that it asks for a new lease"
+        Reason::NotOnLink => "restart the client, so that it asks for a new lease",
+        Reason::LeaseNotRenewed => {
+            "restart the client, so that it asks for a new lease, unless `leasehold pools` shows a hold after a restore"
         }
         Reason::StoreUnreachable | Reason::NotReady => {
             "see `leasehold status`, then make the client retry"

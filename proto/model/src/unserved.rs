@@ -9,7 +9,8 @@ use crate::search::{Field, Identifiers, Match, Needle};
 /// How long a reason takes precedence over a later one that [`is_passing`].
 pub const PASSING_FOR: Duration = Duration::from_secs(30);
 
-/// Whether a reason may hide the real one. A refused client keeps asking, and so meets these too.
+/// Whether a reason may hide the real one. A refused client keeps asking, and so meets these too. One that cannot keep
+/// its lease asks for another.
 #[must_use]
 pub const fn is_passing(reason: UnservedReason) -> bool {
     matches!(
@@ -18,6 +19,8 @@ pub const fn is_passing(reason: UnservedReason) -> bool {
             | UnservedReason::LookupPending
             | UnservedReason::NoFreeRange
             | UnservedReason::NotReady
+            | UnservedReason::NotOnLink
+            | UnservedReason::LeaseNotRenewed
     )
 }
 

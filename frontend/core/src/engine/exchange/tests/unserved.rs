@@ -1,5 +1,6 @@
 //! The records of clients that got no lease.
 
+use super::fixture::network;
 use super::{Fixture, Msg, relayed};
 use crate::codec::wire::{msg, opt};
 use leasehold_model::session::{FromStore, ToStore};
@@ -60,6 +61,23 @@ fn a_flood_on_one_port_does_not_hide_its_neighbour() {
         (found.clients.len(), found.more, found.skipped),
         (10, true, true)
     );
+}
+
+#[test]
+fn a_refused_address_does_not_hide_why_the_client_gets_no_other() {
+    let reason = |fx: &mut Fixture| {
+        start_search(fx, "lan");
+        report(fx).expect("a report").clients[0].reason()
+    };
+    let mut fx = Fixture::loading("fe-a", network());
+    fx.load_done();
+
+    fx.send_and_wait(Msg::request().na(1, &["2001:db8:99::5"]));
+    assert_eq!(reason(&mut fx), v1::UnservedReason::NotOnLink);
+
+    fx.send(Msg::solicit().xid([9; 3]).na(1, &[]));
+    fx.wait(1000);
+    assert_eq!(reason(&mut fx), v1::UnservedReason::NoFreeRange);
 }
 
 #[test]
