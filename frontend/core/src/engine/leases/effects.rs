@@ -64,7 +64,7 @@ impl ReplyEffects {
         self.skipped_pool
     }
 
-    /// Whether an IA got no lease only because the store has not answered a request for ranges yet.
+    /// Whether an IA got no lease only because the store has yet to grant a range, or to record the working set.
     pub(crate) fn is_grant_pending(&self) -> bool {
         self.grant_pending
     }

@@ -54,17 +54,15 @@ fn grant(fx: &mut Fixture, pool: PoolId, range_index: u64) -> Vec<Response> {
     }))
 }
 
-/// Otherwise the store, its hooks and its watches see the address assigned alone, and then renewed.
-#[test]
-fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set() {
-    let sync = |fx: &mut Fixture| {
-        let (version, mut sink) = (
-            fx.engine.working_set_write(fx.now).unwrap().version,
-            Sink::default(),
-        );
-        fx.engine.working_set_synced(fx.now, version, &mut sink);
-        sink.sent.len()
-    };
+/// Confirms the next version of the working set. Returns how many responses that releases.
+fn sync(fx: &mut Fixture) -> usize {
+    let version = fx.engine.working_set_write(fx.now).unwrap().version;
+    let mut sink = Sink::default();
+    fx.engine.working_set_synced(fx.now, version, &mut sink);
+    sink.sent.len()
+}
+
+fn with_working_set() -> Fixture {
     let mut fx = Fixture::new();
     let host = HostProof {
         boot_id: [1; 16],
@@ -80,6 +78,13 @@ fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set
             hardware: &Default::default(),
         },
     );
+    fx
+}
+
+/// Otherwise the store, its hooks and its watches see the address assigned alone, and then renewed.
+#[test]
+fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set() {
+    let mut fx = with_working_set();
     let address = fx
         .send(Msg::solicit().na(1, &[]))
         .unwrap()
@@ -106,6 +111,35 @@ fn r12_a_request_records_no_lease_while_one_of_its_offers_awaits_the_working_set
     assert_eq!((status.dirty_leases, status.updates_in_flight), (0, 0));
     assert_eq!(sync(&mut fx), 1);
     assert_eq!(fx.engine.status(fx.now).leases.dirty_leases, 2);
+}
+
+#[test]
+fn a_slow_disk_and_a_slow_store_delay_a_prefix_but_do_not_refuse_it() {
+    let request = || Msg::request().na(1, &[]).pd(2, &[]);
+    let mut fx = with_working_set();
+    fx.send(Msg::solicit().na(1, &[])).unwrap();
+    sync(&mut fx);
+
+    assert!(fx.send(request()).is_none());
+    assert!(fx.wait(1000).is_empty());
+    assert!(fx.send(request()).is_none());
+
+    sync(&mut fx);
+    let reply = fx.send(request()).unwrap();
+    assert_eq!(reply.pd().one().len_bits(), 56);
+}
+
+#[test]
+fn a_hung_disk_without_the_store_still_lets_a_router_have_its_address() {
+    let mut fx = with_working_set();
+    let offered = fx.send(Msg::solicit().na(1, &[])).unwrap().na().one();
+    sync(&mut fx);
+    fx.engine.disconnected(fx.now);
+
+    assert!(fx.send(Msg::request().na(1, &[]).pd(2, &[])).is_none());
+    let replies = fx.wait(1000);
+    assert_eq!(replies[0].na().one(), offered);
+    assert_eq!(replies[0].pd().status, Some(status::NO_PREFIX_AVAIL));
 }
 
 #[test]

@@ -100,7 +100,13 @@ impl Leases {
                 effects.await_range(ia.kind, pool);
                 return Err(NoLease::Unavailable);
             }
-            RangeUse::Blocked => return Err(NoLease::Unavailable),
+            RangeUse::Blocked => {
+                // The store's next response makes the range usable, so the client must not be told that there is none.
+                if self.session.is_connected() {
+                    effects.set_grant_pending();
+                }
+                return Err(NoLease::Unavailable);
+            }
         }
         let binding = self
             .table
