@@ -112,22 +112,21 @@ impl Schedule {
     pub(crate) async fn run(self: Arc<Self>) {
         loop {
             let config = self.state().config.clone();
-            if let Some(config) = config {
+            if let Some(config) = config
+                && let Some(cluster) = self.configured_cluster().await
+            {
                 let schedule = Arc::clone(&self);
-                tokio::task::spawn_blocking(move || schedule.take_if_due(&config))
+                tokio::task::spawn_blocking(move || schedule.take_if_due(&config, cluster))
                     .await
                     .ok();
+            } else {
+                self.state().since = Instant::now();
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    fn take_if_due(&self, config: &BackupConfig) {
-        let Some(cluster) = self.configured_cluster() else {
-            self.state().since = Instant::now();
-            return;
-        };
-
+    fn take_if_due(&self, config: &BackupConfig, cluster: ClusterId) {
         let dir = Directory {
             path: &config.dir,
             node: &self.name,
@@ -159,10 +158,21 @@ impl Schedule {
     }
 
     /// `None` while there is nothing worth saving.
-    fn configured_cluster(&self) -> Option<ClusterId> {
-        let replica = lock(self.node.replica());
-        let machine = &replica.machine;
-        (machine.cluster().is_some() && machine.network().is_some()).then(|| machine.cluster_id())
+    async fn configured_cluster(&self) -> Option<ClusterId> {
+        let (cluster, index) = {
+            let machine = &lock(self.node.replica()).machine;
+            if machine.cluster().is_none() || machine.network().is_none() {
+                return None;
+            }
+            (machine.cluster_id(), machine.applied().0)
+        };
+
+        // A backup reads the database, which gets an entry only after the machine. Until then it may lack the cluster
+        // or its network.
+        let mut metrics = self.node.metrics();
+        let caught_up = metrics.wait_for(|now| now.applied.unwrap_or(0) >= index);
+        caught_up.await.ok()?;
+        Some(cluster)
     }
 
     fn take(
