@@ -22,27 +22,20 @@ impl AdminService {
         request: v1::PageLeasesRequest,
         caller: Caller,
     ) -> Result<v1::PageLeasesAnswer, Status> {
-        // Later pages come from the cached list, even if this node has lost leadership.
-        let is_continuation = !request.page_token.is_empty();
-        self.ensure_current(
-            is_continuation
-                || request
-                    .selection
-                    .as_ref()
-                    .is_some_and(|selection| selection.stale),
-        )
-        .await?;
+        // Later pages come from the cached list, even if this node has lost leadership. A caller that had to reconnect
+        // may reach a follower without the list, which sends it back to the leader.
+        let selection = request.selection.unwrap_or_default();
+        let cached = self.lists.find(&request.page_token);
+        self.ensure_current(cached.is_ok() || selection.stale)
+            .await?;
+
         let (id, list, from) = if request.page_token.is_empty() {
             let _guard = self.lists.collecting.lock().await;
-            (
-                None,
-                Arc::new(collect(&self.replica, &request.selection.unwrap_or_default()).await?),
-                0,
-            )
+            let list = collect(&self.replica, &selection).await?;
+            (None, Arc::new(list), 0)
         } else {
-            self.lists
-                .find(&request.page_token)
-                .map(|(id, list, from)| (Some(id), list, from))?
+            let (id, list, from) = cached?;
+            (Some(id), list, from)
         };
         let size = if request.page_size == 0 {
             PAGE_DEFAULT

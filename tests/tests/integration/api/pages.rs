@@ -1,5 +1,6 @@
 //! Pagination over many leases while they change.
 
+use std::io::Read as _;
 use std::net::Ipv6Addr;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use leasehold_proto::v1;
 use leasehold_tests::cluster::{binary, start_serving};
 
 use super::size;
+use crate::site::admin_json;
 
 const FIRST: u128 = Ipv6Addr::new(0x2001, 0xdb8, 1, 0, 1, 0, 0, 0).to_bits();
 
@@ -143,5 +145,33 @@ fn all_pages_have_the_same_revision() {
     );
     let listed: Vec<serde_json::Map<_, _>> =
         serde_json::from_slice(&std::fs::read(listing).unwrap()).unwrap();
+    assert_eq!(listed.len(), count as usize);
+}
+
+/// While its output is blocked, the command answers no pings, so the store closes the connection.
+#[test]
+#[ignore = "suite: system"]
+fn a_listing_continues_after_its_reader_has_paused() {
+    let count = 10_001;
+    let (mut cluster, _dir) = start_serving();
+    import(&mut cluster, 0..count);
+    // The command reconnects to the first node.
+    admin_json(&cluster, &["nodes", "lead", "store-3"]);
+
+    let mut command = Command::new(binary())
+        .args(["admin", "--output", "json", "leases", "-c"])
+        .arg(cluster.layout().profile_file())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut first = [0];
+    let stdout = command.stdout.as_mut().unwrap();
+    stdout.read_exact(&mut first).unwrap();
+    std::thread::sleep(Duration::from_secs(8));
+
+    let output = command.wait_with_output().unwrap();
+    assert!(output.status.success());
+    let listed: Vec<serde_json::Value> =
+        serde_json::from_slice(&[&first, &output.stdout[..]].concat()).unwrap();
     assert_eq!(listed.len(), count as usize);
 }
