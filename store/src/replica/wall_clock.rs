@@ -19,9 +19,12 @@ fn is_reading(event: &EventRow) -> bool {
 
 impl Replica {
     pub(super) fn load_wall_clock(&mut self) {
+        // After a restore, a past time may be from the backup, or from a frontend that has counted back from now. The
+        // lost cluster's readings would date the second kind too early, when the address had another client. Without
+        // them the first kind is dated late, which names nobody wrongly.
         let events = self
             .machine
-            .events_after(0)
+            .events_after(self.machine.first_own_event().saturating_sub(1))
             .map(|(_, event)| event)
             .filter(|event| event.unix_ms > 0);
         // The oldest event stands in for the readings that the journal has dropped.
@@ -37,11 +40,12 @@ impl Replica {
 
     /// Takes the events after the one numbered `known` into account.
     pub(super) fn update_wall_clock(&mut self, known: u64) {
-        if self
+        let is_restored = known < self.machine.first_own_event();
+        let has_reading = self
             .machine
             .events_after(known)
-            .any(|(_, event)| is_reading(event))
-        {
+            .any(|(_, event)| is_reading(event));
+        if is_restored || has_reading {
             self.load_wall_clock();
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::time::Duration;
 
 use leasehold_load::local::LocalCluster;
 use leasehold_tests::cluster::{NETWORK, binary, configure, lay_out};
@@ -186,7 +187,7 @@ fn sec_08_history_query_warns_about_gaps() {
     cluster.kill("store-2").unwrap();
     cluster.kill("store-3").unwrap();
     // A shorter loss of quorum does not count as an outage.
-    std::thread::sleep(std::time::Duration::from_secs(6));
+    std::thread::sleep(Duration::from_secs(6));
     let stale = stderr_of(&cluster, &["--stale", "history", &address, "--at", "now"]);
     check_contains(stale, "store-1 has no lease history from").unwrap();
     // The whole gap is reported, since the lease may have ended within it.
@@ -267,4 +268,32 @@ fn history_returns_with_a_backup_and_the_lost_period_is_a_gap() {
         start_restoring(&mut cluster, name, &dir.path().join("daily"));
     }
     until(&mut cluster, "the history after `--restore`", is_restored);
+}
+
+/// An earlier start would name this client for a time when another one had the address.
+#[test]
+#[ignore = "suite: system"]
+fn a_restore_without_the_history_does_not_make_a_lease_start_earlier() {
+    let (mut cluster, _dir) = lay_out(3, &["fe-a", "fe-b"]);
+    for name in STORES {
+        append_config(&cluster, name, "[history]\nkeep = \"1d\"");
+    }
+    cluster.start_all().unwrap();
+    configure(&mut cluster);
+
+    // A start could move back by the age of the backup, but not beyond the start of the cluster.
+    let pause = Duration::from_secs(4);
+    std::thread::sleep(pause);
+    let before = jiff::Timestamp::now() - Duration::from_secs(2);
+    let address = obtain_leases(&mut cluster, 1, 1).held[0].prefix.to_string();
+    cluster.leasehold(&["admin", "backup", "hourly"]).unwrap();
+    std::thread::sleep(pause);
+
+    Disaster::AllLost.strike(&mut cluster).unwrap();
+    cluster.leasehold(&["recover", "--yes", "hourly"]).unwrap();
+    cluster.wait_serving(&["fe-a", "fe-b"]).unwrap();
+
+    let found = admin_json(&cluster, &["history", &address]);
+    let from = found["holdings"][0]["from"].as_str().unwrap();
+    assert!(from.parse::<jiff::Timestamp>().unwrap() > before, "{found}");
 }

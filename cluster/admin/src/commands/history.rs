@@ -380,7 +380,7 @@ fn warn_history_start(response: &v1::FindHoldingsAnswer, during: Option<TimeSpan
     {
         output::eprint(format_args!(
             "warning: {begins}. Assignments that started earlier show the first recorded relay port, \
-             which may not be the original one. Their start is an estimate, which a restore can make too early"
+             which may not be the original one. After a restore, their start can be late"
         ));
     } else if during.is_none() || response.holdings.is_empty() {
         output::eprint(format_args!(

@@ -451,6 +451,12 @@ impl Machine {
         self.journal.last_number()
     }
 
+    /// Events with lower numbers were recorded before a restore or a loss of data.
+    #[must_use]
+    pub fn first_own_event(&self) -> u64 {
+        self.cluster.successor_since_unix_ms.unwrap_or(0)
+    }
+
     /// The events after `number`, oldest first.
     pub fn events_after(&self, number: u64) -> impl Iterator<Item = (u64, &EventRow)> {
         self.journal
