@@ -53,7 +53,8 @@ needs_root() { # suite
     [[ $1 != quick && $1 != simulation && $1 != upgrades ]]
 }
 
-# These tests get a real disk, and the machine to themselves.
+# These tests get a real disk, and the machine to themselves. The browser and its cluster need more than a core, so on two
+# cores they would starve the clusters of other tests.
 runs_alone() { # test
-    [[ $1 =~ (^|::)(timing|durability):: || $1 = packages ]]
+    [[ $1 =~ (^|::)(timing|durability):: || $1 = packages || $1 = browser ]]
 }

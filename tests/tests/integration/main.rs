@@ -13,7 +13,6 @@ mod certificates;
 mod clients;
 mod command_line;
 mod data_loss;
-mod demo;
 mod disasters;
 mod doctor;
 mod durability;

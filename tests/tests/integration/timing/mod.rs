@@ -1,6 +1,7 @@
 //! Tests that depend on how long things take. They run alone, on a real disk and with the default
 //! timeouts.
 
+mod demo;
 mod duplicate_leases;
 mod failures;
 mod latency;
