@@ -6,6 +6,7 @@ mod duplicate_leases;
 mod failures;
 mod latency;
 mod nemesis;
+mod network_changes;
 mod scale;
 mod slow_followers;
 mod slow_links;
