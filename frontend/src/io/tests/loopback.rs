@@ -6,7 +6,7 @@ use nix::errno::Errno;
 
 use super::super::clock;
 use super::super::packet_loop::PacketLoopError;
-use super::super::receive::DATAGRAM_LEN_MAX;
+use super::super::receive::{DATAGRAM_LEN_MAX, RecvBatch};
 use super::super::socket::SocketError;
 use super::*;
 
@@ -405,9 +405,27 @@ fn the_receive_buffer_is_enlarged_as_far_as_allowed() {
     assert!(large.receive_buffer_len().unwrap() > small.receive_buffer_len().unwrap());
 }
 
+/// Linux starts to timestamp arrivals a moment after a socket asks for it. Earlier datagrams get the time they are read.
+fn wait_for_timestamps(socket: &ServerSocket) {
+    let client = client(Ipv6Addr::LOCALHOST);
+    let pause = Duration::from_millis(100);
+    let mut batch = RecvBatch::new();
+    for _ in 0..100 {
+        client.send_to(b"a probe", socket.local_addr()).unwrap();
+        std::thread::sleep(pause);
+        batch.receive(socket).unwrap();
+        if batch.iter().flatten().any(|probe| probe.age >= pause / 2) {
+            return;
+        }
+    }
+    panic!("the kernel does not timestamp datagrams");
+}
+
 #[test]
 fn datagrams_queued_during_stall_are_dropped() {
     let socket = Arc::new(ServerSocket::open(&loopback_any_port()).unwrap());
+    wait_for_timestamps(&socket);
+
     let client = client(Ipv6Addr::LOCALHOST);
     client
         .send_to(b"an old Release", socket.local_addr())
