@@ -101,7 +101,7 @@ impl Leases {
                 return Err(NoLease::Unavailable);
             }
             RangeUse::Blocked => {
-                // The store's next response makes the range usable, so the client must not be told that there is none.
+                // The store's next response makes the range usable, so a refusal would be wrong.
                 if self.session.is_connected() {
                     effects.set_grant_pending();
                 }
