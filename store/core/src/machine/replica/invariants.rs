@@ -7,6 +7,7 @@ use crate::machine::rules::hosts::lookup;
 use crate::machine::rules::ranges::random::first_random_index;
 use crate::machine::tables::{RangeUse, ReservationRecord};
 use leasehold_model::host::Access;
+use leasehold_model::range_map;
 use leasehold_proto::lease::{Lease, LeaseState};
 use leasehold_proto::types::Prefix;
 
@@ -97,21 +98,17 @@ pub fn registrations_do_not_overlap_leases(machine: &Machine) -> Result<(), Inva
 /// # Errors
 /// Identifies the range.
 pub fn range_owners_exist(machine: &Machine) -> Result<(), InvariantError> {
+    let records = machine.ranges.count(range_map::ALL, |_| true);
+    let may_take_steps =
+        machine.cluster.format >= FORMAT_GRADUAL_RELEASE && records > STEP_MAX as u64;
+
     for (range, state) in machine.ranges.iter() {
         let Some(owner) = state.owner() else { continue };
         let Some(session) = machine.sessions.get(&owner) else {
-            return Err(InvariantError::UnknownOwner {
-                range: *range,
-                owner,
-            });
+            return Err(InvariantError::UnknownOwner { range, owner });
         };
-        let may_take_steps =
-            machine.cluster.format >= FORMAT_GRADUAL_RELEASE && machine.ranges.len() > STEP_MAX;
         if session.is_terminated() && !may_take_steps && state.used == RangeUse::Granted(owner) {
-            return Err(InvariantError::TerminatedOwner {
-                range: *range,
-                owner,
-            });
+            return Err(InvariantError::TerminatedOwner { range, owner });
         }
     }
     Ok(())
@@ -129,11 +126,12 @@ pub fn ranges_are_accounted_for(machine: &Machine) -> Result<(), InvariantError>
             0
         };
         let near = pool.next_fresh_index.max(ascending);
-        let records = machine
+        let indexes = machine
             .ranges
-            .keys()
-            .filter(|r| r.pool == *id && r.index < near);
-        if !records.map(|r| r.index).eq(0..pool.next_fresh_index) {
+            .range(range_map::pool_from(*id, 0))
+            .map(|(range, _)| range.index)
+            .filter(|index| *index < near);
+        if !indexes.eq(0..pool.next_fresh_index) {
             return Err(InvariantError::MissingRange {
                 pool: *id,
                 below: pool.next_fresh_index,

@@ -13,6 +13,7 @@ use crate::machine::rules::ranges::on_hold::{grants_during_wait, held_until};
 use crate::machine::rules::ranges::random::has_random_ranges;
 use crate::machine::tables::{PoolState, RangeUse};
 use leasehold_model::network::auto::configured_name;
+use leasehold_model::range_map;
 use leasehold_proto::lease::LeaseState;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{FrontendId, PoolId, RangeId, RelationshipId};
@@ -103,12 +104,7 @@ impl Machine {
         };
         let set_aside = self.slots_set_aside(id);
         let mut shares: BTreeMap<&FrontendId, PoolShare> = BTreeMap::new();
-        for (range, used) in self.ranges.range(
-            RangeId { pool: id, index: 0 }..=RangeId {
-                pool: id,
-                index: u64::MAX,
-            },
-        ) {
+        for (range, used) in self.ranges.range(range_map::pool_from(id, 0)) {
             let RangeUse::Granted(owner) = used.used else {
                 continue;
             };
@@ -128,7 +124,7 @@ impl Machine {
             share.granted += slots;
             if !state.pool.renew_only {
                 share.free += slots.saturating_sub(
-                    self.leases_in(*range) + set_aside.range(first..=last).count() as u64,
+                    self.leases_in(range) + set_aside.range(first..=last).count() as u64,
                 );
             }
         }
@@ -234,7 +230,7 @@ impl Machine {
                     (0, last) if last == geometry.last_range_index() => {
                         ranges.granted + ranges.closed.values().sum::<u64>()
                     }
-                    (first, last) => self.ranges.owned_between(id, first, last).count() as u64,
+                    (first, last) => self.ranges.count_owned_between(id, first, last),
                 };
                 // The first and last range may extend beyond the pool.
                 let is_owned = |slot| {

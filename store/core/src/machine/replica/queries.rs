@@ -237,7 +237,7 @@ impl Machine {
                 RangeUse::Free | RangeUse::Skipped => RangeStatus::Free,
             };
             RangeView {
-                range: *range,
+                range,
                 owner,
                 status,
             }

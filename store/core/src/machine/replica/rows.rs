@@ -162,7 +162,7 @@ impl Machine {
             )
             .chain(self.pools.keys().map(|k| RowKey::Pool(*k)))
             .chain(self.sessions.keys().map(|k| RowKey::Session(*k)))
-            .chain(self.ranges.keys().map(|k| RowKey::Range(*k)))
+            .chain(self.ranges.iter().map(|(range, _)| RowKey::Range(range)))
             .chain(
                 self.leases
                     .range(..)

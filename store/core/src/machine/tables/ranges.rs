@@ -4,12 +4,12 @@
 //! (R1).
 
 use super::address_spans::AddressSpans;
-use super::records::Records;
 use crate::machine::error::IndexError;
+use leasehold_model::range_map::{self, RangeMap};
 use leasehold_proto::types::{Epoch, PoolId, RangeId};
 use leasehold_proto::v1;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, Deref};
+use std::ops::Deref;
 
 /// What a range is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +52,10 @@ impl RangeState {
         }
     }
 
+    fn is_owned(&self) -> bool {
+        self.owner().is_some()
+    }
+
     pub(crate) fn to_row(self, range: RangeId) -> v1::RangeRow {
         v1::RangeRow {
             range: Some(range.into()),
@@ -84,10 +88,11 @@ impl RangeState {
 /// All ranges ever granted or skipped. Dereferences to a read-only map.
 #[derive(Debug, Default)]
 pub(crate) struct RangeTable {
-    records: Records<RangeId, RangeState>,
-    /// Every range that has an owner. `by_owner` has the same ranges by owner.
-    owned: BTreeSet<RangeId>,
-    by_owner: BTreeSet<(Epoch, RangeId)>,
+    records: RangeMap<RangeState>,
+    /// The ranges whose rows must be written or deleted.
+    changed: BTreeSet<RangeId>,
+    /// The open and closed ranges of each session that has any.
+    by_owner: BTreeMap<Epoch, RangeMap<()>>,
     pools: BTreeMap<PoolId, PoolRanges>,
     owners: BTreeMap<Epoch, OwnerRanges>,
     /// Addresses that were granted by pools, or parts of pools, that no longer exist.
@@ -179,9 +184,9 @@ impl PoolRanges {
 }
 
 impl Deref for RangeTable {
-    type Target = BTreeMap<RangeId, RangeState>;
+    type Target = RangeMap<RangeState>;
 
-    fn deref(&self) -> &BTreeMap<RangeId, RangeState> {
+    fn deref(&self) -> &RangeMap<RangeState> {
         &self.records
     }
 }
@@ -189,14 +194,16 @@ impl Deref for RangeTable {
 impl RangeTable {
     /// Inserts or replaces a record.
     pub(crate) fn set(&mut self, range: RangeId, state: RangeState) {
-        self.index(range, false);
-        self.records.insert(range, state);
-        self.index(range, true);
+        self.remove_from_indexes(range);
+        self.load(range, state);
+        self.changed.insert(range);
     }
 
     pub(crate) fn forget(&mut self, range: RangeId) {
-        self.index(range, false);
-        self.records.remove(&range);
+        if self.remove_from_indexes(range) {
+            self.records.remove(&range);
+            self.changed.insert(range);
+        }
     }
 
     /// Forbids adoption in a range (R7).
@@ -261,31 +268,44 @@ impl RangeTable {
 
     /// Loads a record from its row.
     pub(crate) fn load(&mut self, range: RangeId, state: RangeState) {
-        self.records.load(range, state);
-        self.index(range, true);
+        self.records.insert(range, state);
+        self.count(range, state, true);
+
+        if let Some(owner) = state.owner() {
+            self.by_owner.entry(owner).or_default().insert(range, ());
+        }
     }
 
-    /// Adds a record to the indexes, or removes it from them.
-    fn index(&mut self, range: RangeId, added: bool) {
+    /// Returns whether the range has a record.
+    fn remove_from_indexes(&mut self, range: RangeId) -> bool {
         let Some(state) = self.records.get(&range).copied() else {
-            return;
+            return false;
         };
+        self.count(range, state, false);
+
+        if let Some(owner) = state.owner()
+            && let Some(owned) = self.by_owner.get_mut(&owner)
+        {
+            owned.remove(&range);
+            if owned.is_empty() {
+                self.by_owner.remove(&owner);
+            }
+        }
+        true
+    }
+
+    /// Adds a record to the totals of its pool and its owner, or removes it from them.
+    fn count(&mut self, range: RangeId, state: RangeState, added: bool) {
         self.pools
             .entry(range.pool)
             .or_default()
             .update(range.index, state.used, added);
+
         if let Some(owner) = state.owner() {
             let counts = self.owners.entry(owner).or_default();
             counts.update(range, state.used == RangeUse::Granted(owner), added);
             if counts.open + counts.closed == 0 {
                 self.owners.remove(&owner);
-            }
-            if added {
-                self.owned.insert(range);
-                self.by_owner.insert((owner, range));
-            } else {
-                self.owned.remove(&range);
-                self.by_owner.remove(&(owner, range));
             }
         }
     }
@@ -303,23 +323,25 @@ impl RangeTable {
         let Some(counts) = self.owners.get_mut(&owner).filter(|counts| counts.open > 0) else {
             return Vec::new();
         };
+        let Some(owned) = self.by_owner.get(&owner) else {
+            return Vec::new();
+        };
+
+        let from = counts.open_from.unwrap_or(*range_map::ALL.start());
         let mut open = Vec::new();
-        let from = counts.open_from.unwrap_or(RangeId {
-            pool: PoolId(0),
-            index: 0,
-        });
-        for (other, range) in self.by_owner.range((owner, from)..) {
-            if *other != owner || open.len() == limit {
+        for (range, ()) in owned.range(from..=*range_map::ALL.end()) {
+            if open.len() == limit {
                 break;
             }
             if self
                 .records
-                .get(range)
+                .get(&range)
                 .is_some_and(|state| state.used == RangeUse::Granted(owner))
             {
-                open.push(*range);
+                open.push(range);
             }
         }
+
         counts.open_from = open.first().copied().or(counts.open_from);
         open
     }
@@ -336,8 +358,11 @@ impl RangeTable {
 
     /// The owned ranges after `after`, in order.
     pub(crate) fn owned_above(&self, after: Option<RangeId>) -> impl Iterator<Item = RangeId> {
-        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.owned.range((after, Bound::Unbounded)).copied()
+        let from = after.unwrap_or(*range_map::ALL.start());
+        self.records
+            .matching(from..=*range_map::ALL.end(), RangeState::is_owned)
+            .map(|(range, _)| range)
+            .filter(move |range| Some(*range) != after)
     }
 
     /// A session's ranges, ordered by pool and index. With `from`, only those in that pool from that index on.
@@ -346,28 +371,12 @@ impl RangeTable {
         owner: Epoch,
         from: Option<RangeId>,
     ) -> impl Iterator<Item = RangeId> + use<'_> {
-        let (first, last) = match from {
-            Some(range) => (
-                range,
-                RangeId {
-                    pool: range.pool,
-                    index: u64::MAX,
-                },
-            ),
-            None => (
-                RangeId {
-                    pool: PoolId(0),
-                    index: 0,
-                },
-                RangeId {
-                    pool: PoolId(u32::MAX),
-                    index: u64::MAX,
-                },
-            ),
+        let span = match from {
+            Some(range) => range_map::pool_from(range.pool, range.index),
+            None => range_map::ALL,
         };
-        self.by_owner
-            .range((owner, first)..=(owner, last))
-            .map(|(_, range)| *range)
+        let owned = self.by_owner.get(&owner).map(|owned| owned.range(span));
+        owned.into_iter().flatten().map(|(range, ())| range)
     }
 
     pub(crate) fn owned_by(&self, owner: Epoch, pool: Option<PoolId>) -> Vec<RangeId> {
@@ -377,52 +386,36 @@ impl RangeTable {
 
     /// The pools in which a session owns ranges.
     pub(crate) fn pools_owned_in(&self, owner: Epoch) -> Vec<PoolId> {
+        let Some(owned) = self.by_owner.get(&owner) else {
+            return Vec::new();
+        };
+
         let mut pools = Vec::new();
-        let mut from = PoolId(0);
-        let last = (
-            owner,
-            RangeId {
-                pool: PoolId(u32::MAX),
-                index: u64::MAX,
-            },
-        );
-        while let Some((_, range)) = self
-            .by_owner
-            .range(
-                (
-                    owner,
-                    RangeId {
-                        pool: from,
-                        index: 0,
-                    },
-                )..=last,
-            )
-            .next()
-        {
+        let mut from = *range_map::ALL.start();
+        while let Some((range, ())) = owned.range(from..=*range_map::ALL.end()).next() {
             pools.push(range.pool);
-            from = PoolId(range.pool.0.saturating_add(1));
+            from.pool = PoolId(range.pool.0.saturating_add(1));
         }
         pools
     }
 
     /// Whether any range of a pool with an index in `first..=last` is owned.
     pub(crate) fn is_owned_between(&self, pool: PoolId, first: u64, last: u64) -> bool {
-        self.owned_between(pool, first, last).next().is_some()
+        let span = RangeId { pool, index: first }..=RangeId { pool, index: last };
+        self.records
+            .matching(span, RangeState::is_owned)
+            .next()
+            .is_some()
     }
 
-    /// The owned ranges of a pool with an index in `first..=last`.
-    pub(crate) fn owned_between(
-        &self,
-        pool: PoolId,
-        first: u64,
-        last: u64,
-    ) -> impl Iterator<Item = &RangeId> {
-        self.owned
-            .range(RangeId { pool, index: first }..=RangeId { pool, index: last })
+    /// The number of owned ranges of a pool with an index in `first..=last`.
+    pub(crate) fn count_owned_between(&self, pool: PoolId, first: u64, last: u64) -> u64 {
+        let span = RangeId { pool, index: first }..=RangeId { pool, index: last };
+        self.records.count(span, RangeState::is_owned)
     }
 
     pub(crate) fn take_changed(&mut self) -> BTreeSet<RangeId> {
-        self.records.take_changed()
+        std::mem::take(&mut self.changed)
     }
 
     /// Checks the indexes against the records.
@@ -432,7 +425,7 @@ impl RangeTable {
     pub(crate) fn check(&self) -> Result<(), IndexError> {
         let mut rebuilt = Self::default();
         for (range, state) in self.records.iter() {
-            rebuilt.set(*range, *state);
+            rebuilt.load(range, *state);
         }
         let counts = |table: &Self| {
             Vec::from_iter(
@@ -442,10 +435,7 @@ impl RangeTable {
                     .map(|(owner, n)| (*owner, n.open, n.closed)),
             )
         };
-        if counts(&rebuilt) != counts(self)
-            || rebuilt.owned != self.owned
-            || rebuilt.by_owner != self.by_owner
-        {
+        if counts(&rebuilt) != counts(self) || rebuilt.by_owner != self.by_owner {
             return Err(IndexError::RangeOwners);
         }
         match rebuilt

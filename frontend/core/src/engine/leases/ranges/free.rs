@@ -13,7 +13,9 @@ const CANDIDATES_MAX: usize = 256;
 /// Level 0 has one bit per slot. Each higher bit is set if the 64-bit word below it is non-zero. 2^16 slots need
 /// three levels and 8.3 KiB.
 pub(super) struct FreeMap {
-    levels: Vec<Vec<u64>>,
+    /// The levels that have more than one word. Most maps are for a few slots, and allocate nothing.
+    lower: Box<[Vec<u64>]>,
+    top: u64,
     len: usize,
     free: usize,
 }
@@ -38,10 +40,20 @@ impl FreeMap {
             }
             bits = words;
         }
+
+        let top = levels.pop().map_or(0, |level| level[0]);
         Self {
-            levels,
+            lower: levels.into(),
+            top,
             len,
             free: if all_free { len } else { 0 },
+        }
+    }
+
+    fn level(&self, height: usize) -> &[u64] {
+        match self.lower.get(height) {
+            Some(level) => level,
+            None => std::slice::from_ref(&self.top),
         }
     }
 
@@ -55,7 +67,7 @@ impl FreeMap {
     }
 
     pub(super) fn is_free(&self, slot: usize) -> bool {
-        slot < self.len && self.levels[0][slot / 64] & (1 << (slot % 64)) != 0
+        slot < self.len && self.level(0)[slot / 64] & (1 << (slot % 64)) != 0
     }
 
     /// Marks one slot as free or not; returns whether that changed anything. Slots past the end are never free.
@@ -64,7 +76,8 @@ impl FreeMap {
             return false;
         }
         let mut at = slot;
-        for level in &mut self.levels {
+        let lower = self.lower.iter_mut().map(Vec::as_mut_slice);
+        for level in lower.chain([std::slice::from_mut(&mut self.top)]) {
             let word = &mut level[at / 64];
             let before = *word;
             if free {
@@ -108,12 +121,12 @@ impl FreeMap {
     /// The first free slot at or after `start`.
     pub(super) fn first_from(&self, start: usize) -> Option<usize> {
         let mut at = start;
-        for (height, level) in self.levels.iter().enumerate() {
+        for height in 0..=self.lower.len() {
             let word = at / 64;
-            let bits = level.get(word)? & (u64::MAX << (at % 64));
+            let bits = self.level(height).get(word)? & (u64::MAX << (at % 64));
             if bits != 0 {
                 let mut found = word * 64 + bits.trailing_zeros() as usize;
-                for below in self.levels[..height].iter().rev() {
+                for below in self.lower[..height].iter().rev() {
                     found = found * 64 + below[found].trailing_zeros() as usize;
                 }
                 return Some(found);

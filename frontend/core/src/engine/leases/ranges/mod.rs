@@ -21,6 +21,7 @@ pub(super) use special_addresses::SpecialAddresses;
 use super::api::Owner;
 use demand::Urgency;
 use leasehold_model::pool::Pool;
+use leasehold_model::range_map::{self, RangeMap};
 use leasehold_model::session::{RangeRecord, RangeRequest, SessionBatch};
 use leasehold_proto::time::{ClusterTime, LocalTime};
 use leasehold_proto::types::{Epoch, FrontendId, PoolId, Prefix, RangeId, UpdateSeq};
@@ -41,6 +42,7 @@ const POOLS_FREED_MAX: usize = 128;
 pub(super) const RANGES_PER_BATCH: usize = 1024;
 
 /// The last known ownership of a range.
+#[derive(Clone, PartialEq, Eq)]
 struct RangeInfo {
     owner: Epoch,
     frontend: Option<FrontendId>,
@@ -54,7 +56,7 @@ struct RangeInfo {
 
 #[derive(Default)]
 pub(super) struct Ranges {
-    infos: BTreeMap<RangeId, RangeInfo>,
+    infos: RangeMap<RangeInfo>,
     /// Boxed, because a configuration change moves all of them.
     pools: BTreeMap<PoolId, Box<PoolRanges>>,
     /// Pools that may have ranges to scan for free slots.
@@ -117,17 +119,12 @@ impl Ranges {
 
     /// Another frontend's highest open range in a pool.
     pub(super) fn last_open_of(&self, frontend: &FrontendId, pool: PoolId) -> Option<RangeId> {
-        let first = RangeId { pool, index: 0 };
-        let last = RangeId {
-            pool,
-            index: u64::MAX,
-        };
         self.infos
-            .range(first..=last)
-            .rfind(|(_, info)| {
+            .matching(range_map::pool_from(pool, 0), |info| {
                 info.frontend.as_ref() == Some(frontend) && info.is_owned_by(info.owner)
             })
-            .map(|(range, _)| *range)
+            .next_back()
+            .map(|(range, _)| range)
     }
 
     /// Applies a new configuration of this frontend's pools.
@@ -151,15 +148,7 @@ impl Ranges {
                 Some(ranges) => (*ranges).reconfigured(pool, special),
                 None => PoolRanges::new(pool, special),
             };
-            let first = RangeId {
-                pool: pool.id,
-                index: 0,
-            };
-            let last = RangeId {
-                pool: pool.id,
-                index: u64::MAX,
-            };
-            for (id, info) in self.infos.range(first..=last) {
+            for (id, info) in self.infos.range(range_map::pool_from(pool.id, 0)) {
                 if info.is_owned_by(me) {
                     ranges.add(id.index, false, loaded);
                     ranges.suspend(id.index, info.unconfirmed);
@@ -240,9 +229,7 @@ impl Ranges {
     /// broke.
     pub(super) fn start_load(&mut self) {
         self.is_reload = !self.infos.is_empty();
-        for info in self.infos.values_mut() {
-            info.unconfirmed = true;
-        }
+        self.infos.change_all(|info| info.unconfirmed = true);
         for pool in self.pools.values_mut() {
             pool.change_all(|range| range.suspend(true));
             pool.demand.reserve.supply = Supply::default();
@@ -252,10 +239,13 @@ impl Ranges {
 
     /// Treats ranges missing from the completed load as unowned, unless they are being returned.
     fn drop_unconfirmed(&mut self) {
-        let stale = |(range, info): (&RangeId, &RangeInfo)| {
-            (info.unconfirmed && !info.is_returning()).then_some(*range)
-        };
-        let stale: Vec<RangeId> = self.infos.iter().filter_map(stale).collect();
+        let stale: Vec<RangeId> = self
+            .infos
+            .matching(range_map::ALL, |info| {
+                info.unconfirmed && !info.is_returning()
+            })
+            .map(|(range, _)| range)
+            .collect();
         for range in stale {
             self.infos.remove(&range);
             if let Some(pool) = self.pools.get_mut(&range.pool) {
@@ -282,22 +272,13 @@ impl Ranges {
             let Some(pool) = self.pools.get_mut(&id) else {
                 continue;
             };
-            let (first, last) = (
-                RangeId { pool: id, index: 0 },
-                RangeId {
-                    pool: id,
-                    index: u64::MAX,
-                },
-            );
-            let owned = self
+
+            let span = range_map::pool_from(id, 0);
+            let ranges = self.infos.count(span.clone(), |info| !info.owner.is_none());
+            let closed = self
                 .infos
-                .range(first..=last)
-                .filter(|(_, info)| !info.owner.is_none());
-            let (mut ranges, mut closed) = (0, 0);
-            for (_, info) in owned {
-                ranges += 1;
-                closed += u64::from(info.closed);
-            }
+                .count(span, |info| !info.owner.is_none() && info.closed);
+
             let left = pool
                 .geometry
                 .last_range_index()
@@ -379,9 +360,8 @@ impl Ranges {
     /// This session's ranges.
     pub(super) fn owned_by(&self, me: Epoch) -> impl Iterator<Item = RangeId> {
         self.infos
-            .iter()
-            .filter(move |(_, info)| info.is_owned_by(me))
-            .map(|(id, _)| *id)
+            .matching(range_map::ALL, move |info| info.is_owned_by(me))
+            .map(|(id, _)| id)
     }
 
     /// R1: whether this session owns every range of a pool that is ready for use.
@@ -400,12 +380,11 @@ impl Ranges {
 
     /// The ranges that other sessions own, and those that are closed.
     pub(super) fn owned_by_others(&self, me: Epoch) -> Vec<RangeRecord> {
-        let owned = self
-            .infos
-            .iter()
-            .filter(|(_, info)| info.closed || ![me, Epoch::NONE].contains(&info.owner));
-        let record = |(range, info): (&RangeId, &RangeInfo)| RangeRecord {
-            range: *range,
+        let owned = self.infos.matching(range_map::ALL, |info| {
+            info.closed || ![me, Epoch::NONE].contains(&info.owner)
+        });
+        let record = |(range, info): (RangeId, &RangeInfo)| RangeRecord {
+            range,
             owner: info.owner,
             frontend: info.frontend.clone(),
             closed: info.closed,
@@ -417,8 +396,9 @@ impl Ranges {
 
     /// Marks a range as being returned in `batch` and stops assigning from it.
     pub(super) fn start_return(&mut self, range: RangeId, batch: UpdateSeq) {
-        if let Some(info) = self.infos.get_mut(&range) {
+        if let Some(mut info) = self.infos.get(&range).cloned() {
             info.returning = Some(batch);
+            self.infos.insert(range, info);
         }
         if let Some(pool) = self.pool_mut(range.pool) {
             pool.remove(range.index);
@@ -428,7 +408,7 @@ impl Ranges {
     /// Completes a return once the store has applied its batch. If no event for the range has arrived, the response
     /// was lost and a load follows.
     fn finish_return(&mut self, range: RangeId, batch: UpdateSeq) {
-        if let Some(info) = self.infos.get_mut(&range)
+        if let Some(mut info) = self.infos.get(&range).cloned()
             && info.returning == Some(batch)
         {
             info.returning = None;
@@ -436,6 +416,7 @@ impl Ranges {
             if !info.closed {
                 (info.owner, info.frontend) = (Epoch::NONE, None);
             }
+            self.infos.insert(range, info);
         }
     }
 

@@ -208,6 +208,10 @@ impl PoolRanges {
             return false;
         };
         let position = self.vacant.pop().unwrap_or_else(|| {
+            // Doubling would leave a third unused in each of thousands of pools.
+            if self.owned.len() == self.owned.capacity() {
+                self.owned.reserve_exact(self.owned.len() / 4 + 1);
+            }
             self.owned.push(None);
             self.owned.len() - 1
         });

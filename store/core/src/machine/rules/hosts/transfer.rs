@@ -135,7 +135,7 @@ impl HostWriter<'_> {
                     .granted_before
                     .add(prefix.bits(), prefix.last_bits());
             }
-            let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| *range).collect();
+            let granted: Vec<_> = self.ranges.range(ranges).map(|(range, _)| range).collect();
             for range in granted {
                 self.ranges.mark_unclean(range);
             }
