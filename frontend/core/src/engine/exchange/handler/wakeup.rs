@@ -214,6 +214,12 @@ impl Handler<'_> {
                 Wakeup::Ranges(pool) => Some(pool),
                 _ => None,
             };
+
+            // Thousands of pools may be granted ranges while a standby holds thousands of messages for its partner.
+            if awaited.is_some() && !self.exchange.hold_queue.awaits_range() {
+                continue;
+            }
+
             while let Some(serial) = if awaited.is_some() {
                 serials.next()
             } else {

@@ -170,6 +170,8 @@ pub(crate) struct HoldQueue {
     head: u64,
     tail: u64,
     waiting_count: usize,
+    /// How many of the waiting messages need a range.
+    awaiting_range: usize,
     /// The serial number of each waiting message, by its key.
     by_key: HashMap<u64, u64>,
     /// Deadlines and serial numbers of messages with a timeout below [`HOLD_TIMEOUT`].
@@ -187,6 +189,7 @@ impl HoldQueue {
             head: 0,
             tail: 0,
             waiting_count: 0,
+            awaiting_range: 0,
             by_key: HashMap::new(),
             due_early: BTreeSet::new(),
             by_client: BTreeSet::new(),
@@ -196,6 +199,11 @@ impl HoldQueue {
     /// Number of held messages.
     pub(crate) fn len(&self) -> usize {
         self.waiting_count
+    }
+
+    /// Whether any message is held until a range is granted.
+    pub(crate) fn awaits_range(&self) -> bool {
+        self.awaiting_range > 0
     }
 
     /// Since when and why the message with this key is held.
@@ -272,6 +280,9 @@ impl HoldQueue {
         if let Some(client) = waiting.client() {
             self.by_client.insert((client, serial));
         }
+        if matches!(waiting, WaitReason::Range { .. }) {
+            self.awaiting_range += 1;
+        }
     }
 
     fn untrack(&mut self, since: LocalTime, waiting: &WaitReason, serial: u64) {
@@ -280,6 +291,9 @@ impl HoldQueue {
         }
         if let Some(client) = waiting.client() {
             self.by_client.remove(&(client, serial));
+        }
+        if matches!(waiting, WaitReason::Range { .. }) {
+            self.awaiting_range -= 1;
         }
     }
 
