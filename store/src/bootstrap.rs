@@ -21,7 +21,7 @@ use crate::clock;
 use crate::config::{StartError, StoreConfig};
 use crate::first_start;
 use crate::plans::{Plans, export_of};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::restore_file::{RestoreFrom, fingerprint, read_export};
 
 /// Approximate size of the rows in one log entry.
@@ -88,7 +88,7 @@ pub(crate) async fn bootstrap(
 ) -> Result<(), BootstrapError> {
     let plans = Plans::new(&config.data_dir);
     let v1::SavedPlan { plan, call } = plans.active().map_err(unusable)?.unwrap_or_default();
-    let is_restoring = lock(node.replica()).machine.is_restoring();
+    let is_restoring = node.replica().lock().machine.is_restoring();
     let is_first_start =
         config.bootstrap_until_unix_secs.is_some() && !first_start::had_cluster(config);
     let cluster_id = ClusterId::from_random(random_bytes()?).0;
@@ -156,7 +156,7 @@ pub(crate) async fn bootstrap(
     if propose(node, Command::Bootstrap(params)).await != Some(Outcome::Bootstrapped) {
         return Err(BootstrapError::Retry);
     }
-    let mut replica = lock(node.replica());
+    let mut replica = node.replica().lock();
     if let Some(call) = call {
         replica.audit_queue.push_ended(&call);
     }

@@ -12,7 +12,7 @@ use leasehold_store_raft::{RaftNode, Replicated};
 
 use crate::clock;
 use crate::config::StoreConfig;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 fn marker(config: &StoreConfig) -> Option<PathBuf> {
     match &config.security {
@@ -40,7 +40,7 @@ pub(crate) async fn record(node: RaftNode<Replica>, config: StoreConfig) {
         return;
     };
     let mut metrics = node.metrics();
-    while lock(node.replica()).lineage().cluster_id == 0 {
+    while node.replica().lock().lineage().cluster_id == 0 {
         if metrics.changed().await.is_err() {
             return;
         }

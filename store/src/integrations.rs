@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use crate::config::StoreConfig;
 use crate::outbox::Outbox;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::{hooks, lookups};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ impl Integrations {
 pub(crate) async fn run(outbox: Outbox, mut latest: watch::Receiver<Arc<Integrations>>) {
     loop {
         let current = Arc::clone(&latest.borrow_and_update());
-        current.install(&mut lock(outbox.node.replica()));
+        current.install(&mut outbox.node.replica().lock());
         let work = async {
             tokio::join!(
                 hooks::run(&outbox, &current.hooks),
@@ -73,7 +73,10 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
     let mut reported = Vec::new();
     loop {
         sleep(CHECK_INTERVAL).await;
-        let missing = lock(outbox.node.replica())
+        let missing = outbox
+            .node
+            .replica()
+            .lock()
             .missing_integrations()
             .unwrap_or_default();
         let names = missing.join(", ");
@@ -91,7 +94,11 @@ pub(crate) async fn watch_missing(outbox: Outbox) {
             && let Some(name) = better_leader(&outbox, reported.len())
         {
             let reason = format!("the leader's file lacks {names}");
-            lock(outbox.node.replica()).record_event(&name, "asked to lead", &reason, false);
+            outbox
+                .node
+                .replica()
+                .lock()
+                .record_event(&name, "asked to lead", &reason, false);
             // After a failure, the next round tries again.
             let _ = outbox.node.change_members(&Change::Lead(name), false).await;
             sleep(HANDOVER_PAUSE).await;

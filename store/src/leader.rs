@@ -27,7 +27,7 @@ use crate::bootstrap::{BootstrapError, bootstrap};
 use crate::clock;
 use crate::config::StoreConfig;
 use crate::proposal::{AdminCommand, EntrySize, can_wait};
-use crate::replica::{Replica, STATES_INTERVAL, SharedReplica, lock};
+use crate::replica::{Replica, STATES_INTERVAL, SharedReplica};
 
 /// Maximum number of entries in flight.
 const IN_FLIGHT_MAX: usize = 4;
@@ -147,7 +147,7 @@ impl Leader {
                 Some(_) => self.propose_waiting().await,
                 None if is_leader => RETRY_PAUSE,
                 None => {
-                    lock(&self.replica).refresh_states_if_due();
+                    self.replica.lock().refresh_states_if_due();
                     STATES_INTERVAL
                 }
             };
@@ -173,7 +173,7 @@ impl Leader {
             leader = address.as_deref().unwrap_or("unknown"),
             "this node is now a follower"
         );
-        lock(&self.replica).follow(address);
+        self.replica.lock().follow(address);
         self.leading.send_replace(false);
     }
 
@@ -192,7 +192,7 @@ impl Leader {
         if !confirm(&self.node).await {
             return Ok(false);
         }
-        let is_bootstrapped = lock(&self.replica).machine.cluster().is_some();
+        let is_bootstrapped = self.replica.lock().machine.cluster().is_some();
         if !is_bootstrapped {
             match bootstrap(&self.node, &self.config).await {
                 Ok(()) => {}
@@ -200,7 +200,7 @@ impl Leader {
                 Err(BootstrapError::Fatal(reason)) => return Err(reason),
             }
         }
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         self.format = replica.machine.format();
         replica.lead(clock::now(), &self.config.name, term);
         Ok(true)
@@ -210,7 +210,7 @@ impl Leader {
     async fn propose_waiting(&mut self) -> Duration {
         let now = clock::now();
         {
-            let mut replica = lock(&self.replica);
+            let mut replica = self.replica.lock();
             if replica
                 .manager
                 .next_deadline()
@@ -233,7 +233,7 @@ impl Leader {
 
     /// Builds an entry from the pending commands, or an empty one if only time must advance.
     fn next_entry(&mut self) -> Option<(Vec<Origin>, CommandBatch)> {
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         // Read the clock under the lock, so that a batch that arrived while waiting for it is not stamped earlier
         // than it was sent.
         let now = clock::now();
@@ -394,11 +394,11 @@ impl Leader {
                 Origin::Admin(reply) => drop(reply.send(outcome)),
             }
         }
-        lock(&self.replica).proposed(for_manager.into_iter());
+        self.replica.lock().proposed(for_manager.into_iter());
     }
 
     fn idle_time(&self, now: LocalTime) -> Duration {
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         let manager_deadline = replica.manager.next_deadline().unwrap_or(LocalTime::NEVER);
         let due = match (replica.clock, replica.machine.next_due()) {
             (Some(clock), Some(due)) if self.in_flight.is_empty() => {

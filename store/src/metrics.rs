@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold_proto::histogram::Histogram;
 use leasehold_proto::types::FrontendId;
 use leasehold_proto::v1::{self, Warning, WarningCode};
 use leasehold_proto_grpc::process::{CertificateHealth, process_info};
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::backup::{BackupHealth, Schedule};
 use crate::history::{History, HistoryMetrics};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::service::admin::{pools, status, view};
 
 /// Interval between checks of the certificate, disk and lease history.
@@ -27,6 +28,8 @@ pub struct StoreMetrics {
     pub raft: NodeMetrics,
     /// The log's disk.
     pub disk: DiskMetrics,
+    /// How long the machine's lock was held each time.
+    pub lock_holds: Histogram,
     /// Values that require system calls; up to a second old.
     pub health: NodeHealth,
     /// The machine's counters since this process started.
@@ -76,7 +79,9 @@ pub struct PartnerMetrics {
 
 pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetrics {
     let (raft, processes) = (node.metrics_now(), node.processes());
-    let replica = lock(node.replica());
+    let lock_holds = node.replica().holds();
+
+    let replica = node.replica().lock();
     let machine = &replica.machine;
     let leader = raft
         .leader
@@ -107,6 +112,7 @@ pub(crate) fn collect(node: &RaftNode<Replica>, health: NodeHealth) -> StoreMetr
     let network_version = machine.network().map_or(0, |network| network.version);
     StoreMetrics {
         disk: node.disk(),
+        lock_holds,
         health,
         counters: machine.counters().clone(),
         network_version,
@@ -169,7 +175,7 @@ impl HealthSampler {
         }
 
         {
-            let replica = lock(self.node.replica());
+            let replica = self.node.replica().lock();
             process.add_problems(replica.node_file_warnings());
             process.missing_integrations = replica
                 .missing_integrations()

@@ -28,7 +28,7 @@ use leasehold_proto_grpc::services::recovery_server::RecoveryServer;
 use leasehold_proto_grpc::tls::{self, ConnectionLimits, Incoming, Security};
 use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_raft::rocks::DiskError;
-use leasehold_store_raft::{Formation, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode};
+use leasehold_store_raft::{Formation, MAX_MESSAGE_BYTES, NodeMetrics, RaftNode, TimedLock};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
@@ -47,7 +47,7 @@ use crate::leader::Leader;
 use crate::metrics::{self, HealthSampler, NodeHealth, StoreMetrics};
 use crate::outbox::Outbox;
 use crate::replica::search::maintain_index;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 use crate::service::admin::AdminService;
 use crate::service::audit::attach_path;
 use crate::service::authenticate::Authenticator;
@@ -124,17 +124,17 @@ impl StoreProcess {
         let (address, joins) = (incoming.local_address(), incoming.accept_joins());
 
         let wake = Arc::new(Notify::new());
-        let replica = Arc::new(Mutex::new(Replica::new(
+        let replica = Arc::new(TimedLock::new(Replica::new(
             ManagerSettings::default(),
             Arc::clone(&wake),
         )));
-        let fatal_error = lock(&replica).fatal_error();
+        let fatal_error = replica.lock().fatal_error();
         let history = match &config.history {
             Some(history) => Some(open_history(history).await?),
             None => None,
         };
-        lock(&replica).history.clone_from(&history);
-        integrations.borrow().install(&mut lock(&replica));
+        replica.lock().history.clone_from(&history);
+        integrations.borrow().install(&mut replica.lock());
         let connector = leasehold_store_raft::connector(config.cluster.clone(), security.clone());
         let node = RaftNode::start(
             config.raft(formation),
@@ -144,7 +144,7 @@ impl StoreProcess {
         .await?;
         node.set_process(process_info(&security));
 
-        if config.restore.is_some() && lock(&replica).machine.cluster().is_some() {
+        if config.restore.is_some() && replica.lock().machine.cluster().is_some() {
             // Log reference: `--restore` was ignored because the data directory is not empty. Remove the flag. To
             // restore, run `leasehold recover`.
             tracing::warn!(
@@ -482,7 +482,7 @@ impl StoreHandle {
         let opened = config
             .clone()
             .and_then(|config| Integrations::open(config).map_err(|error| error.to_string()));
-        lock(&self.replica).reload_failed = opened.is_err();
+        self.replica.lock().reload_failed = opened.is_err();
         self.integrations.send_replace(opened?);
         self.backups.reload(config?.backup.clone());
         Ok(())
@@ -508,7 +508,7 @@ impl StoreHandle {
 
     /// Acquires and releases the machine's lock, so that a watchdog can detect a stuck node.
     pub fn wait_for_machine(&self) {
-        drop(lock(&self.replica));
+        drop(self.replica.lock());
     }
 
     /// Collects the node's metrics. Holds the machine's lock for a time that grows with the number of pools.
@@ -542,7 +542,7 @@ impl StoreHandle {
         for task in &tasks {
             task.abort();
         }
-        lock(&self.replica).follow(None);
+        self.replica.lock().follow(None);
         self.node.shutdown().await;
         let server = self
             .server
@@ -556,7 +556,7 @@ impl StoreHandle {
         {
             server.abort();
         }
-        let history = lock(&self.replica).history.clone();
+        let history = self.replica.lock().history.clone();
         if let Some(history) = history {
             history.close();
         }

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::clock;
 use crate::proposal::AdminCommand;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// How long a node may send after a quorum confirms its leadership. A new leader first waits this long.
 const LEADER_LEASE: Duration = Duration::from_secs(2);
@@ -55,7 +55,7 @@ impl Outbox {
         sleep(LEADER_LEASE).await;
         loop {
             let requested_at = clock::now();
-            let is_needed = is_needed(&lock(self.node.replica()).machine);
+            let is_needed = is_needed(&self.node.replica().lock().machine);
             if is_needed
                 && matches!(
                     timeout(LEADER_LEASE, self.node.linearizable()).await,

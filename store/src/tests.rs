@@ -1,7 +1,7 @@
 //! Tests of the replica under Raft: reloading from rows, entry size, and stopping on an unusable entry or export.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::time::ClusterTime;
@@ -13,7 +13,7 @@ use leasehold_store_core::manager::ManagerSettings;
 use leasehold_store_formats::export::{self, Export};
 use leasehold_store_raft::rocks::DiskLimits;
 use leasehold_store_raft::{
-    NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, Timing, connector,
+    NodeAddress, NodeConfig, NodeRole, OnDamage, RaftNode, Replicated, TimedLock, Timing, connector,
 };
 use prost::Message;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -22,7 +22,7 @@ use crate::config::{StartError, StoreConfig};
 use crate::leader::Leader;
 use crate::node::{StopReason, StoreProcess};
 use crate::proposal::AdminCommand;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::restore_file::RestoreFrom;
 
 fn replica() -> Replica {
@@ -122,7 +122,7 @@ async fn a_burst_of_large_admin_commands_is_spread_over_entries() {
     let config = single_node(dir.path());
     let raft = NodeConfig::new("berlin", "a", config.nodes.clone(), config.data_dir.clone());
     let connector = connector("berlin".into(), Security::InsecureLoopback);
-    let node = RaftNode::start(raft, connector, Arc::new(Mutex::new(replica())))
+    let node = RaftNode::start(raft, connector, Arc::new(TimedLock::new(replica())))
         .await
         .unwrap();
     let ((commands, waiting), (sender, mut leading)) = (mpsc::channel(48), watch::channel(false));
@@ -161,8 +161,8 @@ async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
         address: "127.0.0.1:1".into(),
     };
     let config = NodeConfig::new("berlin", "a", vec![address], dir.path().to_owned());
-    let shared = Arc::new(Mutex::new(replica()));
-    let mut fatal_error = lock(&shared).fatal_error();
+    let shared = Arc::new(TimedLock::new(replica()));
+    let mut fatal_error = shared.lock().fatal_error();
     let connector = connector("berlin".into(), Security::InsecureLoopback);
     let node = RaftNode::start(config, connector, Arc::clone(&shared))
         .await
@@ -174,7 +174,7 @@ async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
         .unwrap()
         .unwrap();
     node.propose(bootstrap_entry().into()).await.unwrap();
-    let before = lock(&shared).machine.applied();
+    let before = shared.lock().machine.applied();
 
     let newer = v1::CommandBatch {
         format_version: FORMAT_VERSION + 1,
@@ -195,7 +195,7 @@ async fn entry_in_a_newer_format_stops_the_node_and_is_not_applied() {
         node.propose(bootstrap_entry().into()).await.is_err(),
         "nothing later is applied"
     );
-    assert_eq!(lock(&shared).machine.applied(), before);
+    assert_eq!(shared.lock().machine.applied(), before);
     tokio::time::timeout(timeout, node.stopped().wait_for(Option::is_some))
         .await
         .unwrap()

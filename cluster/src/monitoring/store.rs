@@ -63,6 +63,11 @@ impl Monitored for StoreHandle {
         disk(out, &metrics);
         backups(out, metrics.health.backup.as_ref());
         machine(out, &metrics.counters);
+        out.histogram(
+            "store_lock_hold_seconds",
+            "Time for which the state machine was locked. Commits and frontends' heartbeats wait meanwhile",
+            &metrics.lock_holds,
+        );
         let empty = ClusterMetrics::default();
         cluster(out, metrics.cluster.as_ref().unwrap_or(&empty));
         let warnings = optional(

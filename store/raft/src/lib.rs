@@ -31,6 +31,7 @@ mod startup;
 mod state;
 mod stop;
 mod tasks;
+mod timed_lock;
 mod types;
 
 #[cfg(test)]
@@ -50,3 +51,4 @@ pub use network::channels::MAX_MESSAGE_BYTES;
 pub use node::RaftNode;
 pub use replicated::{AppliedEntry, Replicated, SideRecord};
 pub use service::RaftService;
+pub use timed_lock::{TimedGuard, TimedLock};

@@ -38,6 +38,7 @@ use crate::startup;
 use crate::state::apply::ReplicatedStateMachine;
 use crate::stop::Stop;
 use crate::tasks::{maintenance, publish, trim};
+use crate::timed_lock::TimedLock;
 use crate::types::{Payload, Types};
 
 /// The largest payload of an entry, in bytes.
@@ -46,7 +47,7 @@ const MAX_PAYLOAD_BYTES: usize = MAX_MESSAGE_BYTES / 2;
 /// A cloneable handle to a running store node.
 pub struct RaftNode<R: Replicated> {
     inner: Arc<Inner>,
-    replica: Arc<Mutex<R>>,
+    replica: Arc<TimedLock<R>>,
     takeover: Arc<Mutex<Option<Takeover>>>,
 }
 
@@ -68,7 +69,7 @@ impl<R: Replicated> RaftNode<R> {
     pub async fn start(
         config: NodeConfig,
         connector: Connector,
-        replica: Arc<Mutex<R>>,
+        replica: Arc<TimedLock<R>>,
     ) -> Result<Self, StartError> {
         let inner = start(config, connector, replica.clone()).await?;
         Ok(Self {
@@ -94,7 +95,7 @@ impl<R: Replicated> RaftNode<R> {
 
     /// The state machine, for reading. Call [`Self::linearizable`] first unless stale data is acceptable.
     #[must_use]
-    pub fn replica(&self) -> &Arc<Mutex<R>> {
+    pub fn replica(&self) -> &Arc<TimedLock<R>> {
         &self.replica
     }
 

@@ -3,13 +3,14 @@
 
 use std::any::Any;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use leasehold_proto::v1::RaftLineage;
 use leasehold_store_core::row::RowError;
 
 use crate::replicated::{AppliedEntry, Replicated, SideRecord};
 use crate::rocks::{DiskError, StateDb};
+use crate::timed_lock::TimedLock;
 use crate::types::ApplyResponse;
 
 /// A [`Replicated::State`].
@@ -41,11 +42,7 @@ pub(crate) trait AnyReplica: Send + Sync {
     fn side_record(&self) -> Option<Arc<dyn SideRecord>>;
 }
 
-fn lock<R>(replica: &Mutex<R>) -> MutexGuard<'_, R> {
-    replica.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-impl<R: Replicated> AnyReplica for Mutex<R> {
+impl<R: Replicated> AnyReplica for TimedLock<R> {
     fn format(&self) -> u32 {
         R::FORMAT
     }
@@ -56,11 +53,13 @@ impl<R: Replicated> AnyReplica for Mutex<R> {
         term: u64,
         payload: &[u8],
     ) -> io::Result<AppliedEntry<ApplyResponse>> {
-        let mut replica = self.lock().map_err(|_| {
-            io::Error::other(
+        let mut replica = self.lock();
+        if self.is_poisoned() {
+            return Err(io::Error::other(
                 "the state machine panicked while it was locked; its state cannot be trusted",
-            )
-        })?;
+            ));
+        }
+
         let AppliedEntry { outcome, rows } = replica.apply(log_index, term, payload);
         Ok(AppliedEntry {
             outcome: ApplyResponse::of(outcome),
@@ -81,25 +80,25 @@ impl<R: Replicated> AnyReplica for Mutex<R> {
         let state = state
             .downcast()
             .expect("a node has one replica, whose `load` built this state");
-        let old = lock(self).replace(*state);
+        let old = self.lock().replace(*state);
         // Dropping a large state is slow and would block openraft.
         drop(tokio::task::spawn_blocking(move || drop(old)));
     }
 
     fn unload(&self) -> Option<AnyState> {
-        Some(Box::new(lock(self).unload()?))
+        Some(Box::new(self.lock().unload()?))
     }
 
     fn lineage(&self) -> RaftLineage {
-        lock(self).lineage()
+        self.lock().lineage()
     }
 
     fn invites(&self, name: &str) -> bool {
-        lock(self).invites(name)
+        self.lock().invites(name)
     }
 
     fn side_record(&self) -> Option<Arc<dyn SideRecord>> {
-        lock(self).side_record()
+        self.lock().side_record()
     }
 }
 

@@ -26,7 +26,7 @@ pub trait SideRecord: Send + Sync {
     fn is_behind(&self) -> bool;
 }
 
-/// A state machine replicated by Raft. It is shared with readers as `Arc<std::sync::Mutex<R>>`, which is never locked
+/// A state machine replicated by Raft. It is shared with readers as `Arc<TimedLock<R>>`, which is never locked
 /// across an await.
 pub trait Replicated: Send + 'static {
     /// The result returned to an entry's proposer.

@@ -1,7 +1,7 @@
 //! Runs openraft's storage test suite and further tests against the adapter.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream;
@@ -30,6 +30,7 @@ use crate::rocks::{DataDir, DiskLimits, LogDb, StateDb};
 use crate::state::apply::ReplicatedStateMachine;
 use crate::state::writer::StateWriter;
 use crate::stop::Stop;
+use crate::timed_lock::TimedLock;
 use crate::types::{CommittedLeaderId, Entry, EntryPayload, LogId, Payload, Types};
 
 /// Counts entries, and stores a row for each.
@@ -70,7 +71,7 @@ impl Replicated for Counter {
 /// Closes the databases early, because RocksDB aborts if one is closed during process exit.
 struct Guard {
     _dir: tempfile::TempDir,
-    replica: Arc<Mutex<Counter>>,
+    replica: Arc<TimedLock<Counter>>,
     writer: StateWriter,
     log: LogStore,
 }
@@ -113,7 +114,7 @@ fn open(synced: Option<u64>) -> (Guard, LogStore, ReplicatedStateMachine) {
     .unwrap()
     .store;
     let writer = StateWriter::start(state, flushed, stop.clone(), None).unwrap();
-    let replica = Arc::new(Mutex::new(Counter::default()));
+    let replica = Arc::new(TimedLock::new(Counter::default()));
     let progress = synced.map_or_else(
         || log.synced(),
         |next| {
@@ -197,7 +198,7 @@ async fn log_is_never_purged_beyond_the_durable_state() {
 #[tokio::test]
 async fn state_unloaded_for_a_snapshot_is_reloaded_if_an_entry_comes_first() {
     let (guard, _, mut machine) = open(Some(u64::MAX));
-    let count = || guard.replica.lock().unwrap().0;
+    let count = || guard.replica.lock().0;
     let id = |index| LogId::new(CommittedLeaderId::new(1), index);
     let entry = |index| {
         Ok((
@@ -255,7 +256,7 @@ async fn append_stream_ends_when_its_responses_are_dropped() {
         address: address.to_string(),
     };
     let config = NodeConfig::new("berlin", "a", vec![member.clone()], dir.path().to_owned());
-    let replica = Arc::new(Mutex::new(Counter::default()));
+    let replica = Arc::new(TimedLock::new(Counter::default()));
     let connector = connector("berlin".into(), Security::InsecureLoopback);
     let node = RaftNode::start(config.clone(), connector.clone(), replica)
         .await

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use super::directory::Directory;
 use super::{BackupConfig, BackupError, encode};
 use crate::config::StoreConfig;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 const POLL: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_secs(300);
@@ -160,7 +160,7 @@ impl Schedule {
     /// `None` while there is nothing worth saving.
     async fn configured_cluster(&self) -> Option<ClusterId> {
         let (cluster, index) = {
-            let machine = &lock(self.node.replica()).machine;
+            let machine = &self.node.replica().lock().machine;
             if machine.cluster().is_none() || machine.network().is_none() {
                 return None;
             }
@@ -186,7 +186,7 @@ impl Schedule {
         let file = dir.file(taken, cluster);
         let mut draft = Draft::for_backup(&file)?;
 
-        let history = lock(self.node.replica()).history.clone();
+        let history = self.node.replica().lock().history.clone();
         let history = history.as_deref().filter(|_| config.history);
         let mut unsynced = 0;
         encode(&self.node, history, &mut |bytes| {

@@ -34,7 +34,6 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::clock;
 use crate::outbox::Outbox;
-use crate::replica::lock;
 use connection::{Connection, Problem};
 use keys::KeyFile;
 use strays::Search;
@@ -121,7 +120,7 @@ async fn commit(outbox: &Outbox, results: Vec<(NameJob, Verdict)>) -> Vec<NameJo
 
 impl Term<'_> {
     async fn work(mut self) {
-        let dns_wake = Arc::clone(&lock(self.outbox.node.replica()).dns_wake);
+        let dns_wake = Arc::clone(&self.outbox.node.replica().lock().dns_wake);
         let mut committing = std::pin::pin!(Fuse::terminated());
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -155,7 +154,7 @@ impl Term<'_> {
         }
         let mut jobs = Vec::new();
         {
-            let machine = &lock(self.outbox.node.replica()).machine;
+            let machine = &self.outbox.node.replica().lock().machine;
             // The pending updates may undo later ones that the store has lost.
             if machine.is_rolled_back() {
                 return;
@@ -241,7 +240,7 @@ impl Term<'_> {
 
     fn finish(&mut self, (job, connection, outcome): JobResult) {
         let now = clock::now();
-        let mut replica = lock(self.outbox.node.replica());
+        let mut replica = self.outbox.node.replica().lock();
         let zone = self.zones.entry(connection.zone.clone()).or_default();
         zone.in_flight -= 1;
         let subject = format!("zone {}", connection.zone);

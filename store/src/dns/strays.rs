@@ -21,7 +21,7 @@ use super::keys::KeyFile;
 use super::updates::{DHCID, Server, Verdict, is_from_duid, owner, remove_pointer, remove_stray};
 use crate::clock;
 use crate::outbox::Outbox;
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 
 /// Minimum and maximum pause between searches.
 const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3600));
@@ -49,7 +49,7 @@ impl Search<'_> {
         let mut reported = BTreeSet::new();
         while self.leader_until.changed().await.is_ok() {
             let (network, held_until, is_waiting) = {
-                let machine = &lock(self.replica).machine;
+                let machine = &self.replica.lock().machine;
                 let Some(network) = machine.network() else {
                     continue;
                 };
@@ -77,7 +77,7 @@ impl Search<'_> {
             {
                 let (removed, problem) = self.clean_zone(&network, zone).await;
                 is_final &= removed == 0 && problem.is_none();
-                let (mut replica, subject) = (lock(self.replica), format!("zone {}", zone.name));
+                let (mut replica, subject) = (self.replica.lock(), format!("zone {}", zone.name));
                 if removed > 0 {
                     let reason =
                         format!("{removed} AAAA records from before the restore had no lease");
@@ -133,7 +133,7 @@ impl Search<'_> {
         let collect = |record: Record| {
             if let RData::AAAA(address) = record.data
                 && candidates.len() < CANDIDATES_MAX
-                && lock(replica).machine.is_stray_name(
+                && replica.lock().machine.is_stray_name(
                     address.0.to_bits(),
                     &fqdn(&record.name),
                     |_| false,
@@ -154,7 +154,8 @@ impl Search<'_> {
                 continue;
             };
             let fqdn = fqdn(&name);
-            if !lock(replica)
+            if !replica
+                .lock()
                 .machine
                 .is_stray_name(address, &fqdn, |duid| owner(duid, &fqdn) == dhcid)
             {
@@ -170,7 +171,8 @@ impl Search<'_> {
             };
             let verdict = removal.await;
             // The name may have been assigned again in the meantime.
-            let row = lock(replica)
+            let row = replica
+                .lock()
                 .machine
                 .names_from(Bound::Included(address))
                 .next()
@@ -226,7 +228,9 @@ impl Search<'_> {
         let mut from = Some(Bound::Unbounded);
         while let Some(start) = from.take() {
             let mut taken = Vec::new();
-            for row in lock(self.replica)
+            for row in self
+                .replica
+                .lock()
                 .machine
                 .names_from(start)
                 .take(NAMES_PER_BATCH)

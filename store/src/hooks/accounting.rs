@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::clock;
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 
 /// Together, 20,000 sessions a second.
 const SCAN_MAX: usize = 1000;
@@ -68,7 +68,7 @@ impl InterimUpdates<'_> {
         loop {
             let mut pause = POLL_INTERVAL;
             if clock::now() < *self.leader_until.borrow() {
-                let due = round.next_due(&lock(self.replica).machine, self.hook);
+                let due = round.next_due(&self.replica.lock().machine, self.hook);
                 if due.is_none() {
                     round = Round::after(round.until_ms);
                     pause = ROUND_PAUSE;
@@ -94,7 +94,9 @@ impl InterimUpdates<'_> {
 
         // A retransmission after the Stop would reopen the session on some servers.
         let session_ends = async {
-            while lock(self.replica)
+            while self
+                .replica
+                .lock()
                 .machine
                 .hooks()
                 .session(self.hook, prefix)
@@ -111,7 +113,7 @@ impl InterimUpdates<'_> {
 
     /// `None` if the session has ended, or has a record in the queue, which this one must not overtake.
     fn record(&self, prefix: Prefix) -> Option<Accounting> {
-        let machine = &lock(self.replica).machine;
+        let machine = &self.replica.lock().machine;
         let session = machine.hooks().session(self.hook, prefix)?;
         let is_queued = |number| machine.hooks().is_queued(self.hook, number);
         if machine.is_rolled_back()

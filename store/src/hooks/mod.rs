@@ -12,7 +12,6 @@ use futures::future::join_all;
 use leasehold_store_hooks::{HookConfig, OpenError, Receiver};
 
 use crate::outbox::Outbox;
-use crate::replica::lock;
 pub(crate) use worker::settings;
 
 pub(crate) fn open(hooks: &[HookConfig]) -> Result<Vec<(HookConfig, Receiver)>, OpenError> {
@@ -28,7 +27,7 @@ pub(crate) async fn run(outbox: &Outbox, hooks: &[(HookConfig, Receiver)]) {
         return;
     }
     let work = |leader_until| {
-        lock(outbox.node.replica()).hook_problems.clear();
+        outbox.node.replica().lock().hook_problems.clear();
         let mut workers = Vec::new();
         for (config, receiver) in hooks {
             workers.push(worker::run(

@@ -25,8 +25,8 @@ use super::schedule::Schedule;
 use crate::clock;
 use crate::history::{self, Clocks};
 use crate::outbox::{Backoff, EventLimit, Outbox};
+use crate::replica::Replica;
 use crate::replica::node_file::in_format;
-use crate::replica::{Replica, lock};
 use crate::service::admin::view;
 
 /// The interval between checks for new events, and the minimum between commits.
@@ -197,7 +197,7 @@ pub(super) async fn run(
         schedule: Schedule::new(config.concurrency.div_ceil(2)),
         ..register(outbox, &settings).await
     };
-    let format = || lock(outbox.node.replica()).machine.format();
+    let format = || outbox.node.replica().lock().machine.format();
     let complete_settings = async {
         while in_format(&settings, format()) != settings {
             sleep(UPGRADE_POLL_INTERVAL).await;
@@ -234,7 +234,7 @@ async fn deliver(
                 .backoff
                 .limit(config.concurrency, now)
                 .saturating_sub(in_flight.len());
-            let mut replica = lock(outbox.node.replica());
+            let mut replica = outbox.node.replica().lock();
             worker.report_drops(&mut replica, now);
             for job in worker.next_jobs(&replica, capacity, now) {
                 in_flight.push(async move { (receiver.deliver(&job.events).await, job) });
@@ -249,7 +249,7 @@ async fn deliver(
         }
         tokio::select! {
             Some((result, job)) = in_flight.next() => {
-                worker.finish(&mut lock(outbox.node.replica()), &job, result);
+                worker.finish(&mut outbox.node.replica().lock(), &job, result);
             }
             numbers = &mut committing => {
                 for number in numbers {
@@ -265,7 +265,7 @@ async fn deliver(
 async fn register(outbox: &Outbox, wanted: &v1::HookSettings) -> Worker {
     loop {
         let (format, settings) = {
-            let machine = &lock(outbox.node.replica()).machine;
+            let machine = &outbox.node.replica().lock().machine;
             let settings = in_format(wanted, machine.format());
             if let Some((id, hook)) = machine
                 .hooks()

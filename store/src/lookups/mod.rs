@@ -19,7 +19,6 @@ use leasehold_store_hooks::{Lookup, LookupConfig, LookupTarget, OpenError};
 
 use crate::config::{LookupsConfig, ReadHost};
 use crate::outbox::Outbox;
-use crate::replica::lock;
 use crate::replica::lookups::LookupQueue;
 use request::Requester;
 
@@ -86,7 +85,7 @@ pub(crate) async fn run(outbox: &Outbox, lookups: &[Opened]) {
             },
         );
         // Clients that the last term's worker had taken would otherwise stay pending.
-        for queue in lock(replica).lookups.values_mut() {
+        for queue in replica.lock().lookups.values_mut() {
             queue.clear();
         }
         tokio::join!(

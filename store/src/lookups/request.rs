@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::commit::Committer;
 use crate::clock;
 use crate::config::ReadHost;
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 
 /// A reservation inside a pool starts when the range's owner has acknowledged it. A client that was answered sooner
 /// would get a pool lease.
@@ -46,7 +46,7 @@ impl Requester<'_> {
                 own_message = message;
             }
 
-            let replica = &mut *lock(self.replica);
+            let replica = &mut *self.replica.lock();
             let now = replica.time();
             let Some(queue) = replica.lookups.get_mut(&self.config.name) else {
                 return LookupResult::new(
@@ -63,13 +63,13 @@ impl Requester<'_> {
             None => Some(Vec::new()),
         };
         for _ in 0..START_POLLS {
-            if !resolution.is_starting(&lock(self.replica).machine) {
+            if !resolution.is_starting(&self.replica.lock().machine) {
                 break;
             }
             sleep(START_POLL).await;
         }
 
-        let mut results = resolution.finish(&lock(self.replica).machine, committed);
+        let mut results = resolution.finish(&self.replica.lock().machine, committed);
         for (other, result) in results.drain(1..) {
             self.count(&other, result);
         }
@@ -82,7 +82,7 @@ impl Requester<'_> {
 
     /// Returns the verdict, and the message of a refusal.
     async fn ask(&self, query: &v1::HostQuery) -> (Verdict, String) {
-        let Some(network) = lock(self.replica).machine.network().cloned() else {
+        let Some(network) = self.replica.lock().machine.network().cloned() else {
             return (
                 Verdict::Failed("there is no network configuration".to_owned()),
                 String::new(),
@@ -109,7 +109,7 @@ impl Requester<'_> {
     }
 
     fn record_health(&self, query: &v1::HostQuery, failure: Option<&Failure>) {
-        let (lookup, replica) = (&self.config.name, &mut *lock(self.replica));
+        let (lookup, replica) = (&self.config.name, &mut *self.replica.lock());
         let Some(queue) = replica.lookups.get_mut(lookup) else {
             return;
         };
@@ -147,7 +147,7 @@ impl Requester<'_> {
     }
 
     fn count(&self, query: &v1::HostQuery, mut result: LookupResult) -> LookupResult {
-        let (lookup, mut replica) = (&self.config.name, lock(self.replica));
+        let (lookup, mut replica) = (&self.config.name, self.replica.lock());
         let Some(queue) = replica.lookups.get_mut(lookup) else {
             return result;
         };

@@ -10,7 +10,7 @@ use leasehold_store_core::lookups::answer::{self, NAME_PREFIX};
 use tokio::time::{Instant, sleep};
 
 use super::commit::Committer;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +23,8 @@ pub(super) async fn run(replica: &SharedReplica, committer: &Committer) {
     let (mut checked_version, mut next_round) = (0, Instant::now());
     loop {
         sleep(POLL_INTERVAL).await;
-        let version = lock(replica)
+        let version = replica
+            .lock()
             .machine
             .network()
             .map_or(0, |network| network.version);
@@ -41,7 +42,7 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
     let (mut after, mut is_complete) = (HostName::from(NAME_PREFIX), true);
     loop {
         let (network, gone, kept) = {
-            let replica = lock(replica);
+            let replica = replica.lock();
             let Some(network) = replica.machine.network().cloned() else {
                 return true;
             };
@@ -62,7 +63,7 @@ async fn round(replica: &SharedReplica, committer: &Committer, is_new_network: b
         let mut change = v1::ChangeAnswers::default();
         if is_new_network {
             let invalid = answer::invalid_in(&network, kept);
-            change = answer::replace_invalid(&lock(replica).machine, &invalid);
+            change = answer::replace_invalid(&replica.lock().machine, &invalid);
         }
         change
             .remove

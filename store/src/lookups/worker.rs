@@ -16,8 +16,8 @@ use tokio::time::sleep;
 use super::refresh::Schedule;
 use super::request::Requester;
 use crate::clock;
+use crate::replica::Replica;
 use crate::replica::queries::Results;
-use crate::replica::{Replica, lock};
 
 const TICK: Duration = Duration::from_millis(250);
 /// How often a system that is down is asked about one client.
@@ -44,7 +44,8 @@ pub(super) async fn run(requester: Requester<'_>) {
     let Requester {
         replica, config, ..
     } = requester;
-    let Some(wake) = lock(replica)
+    let Some(wake) = replica
+        .lock()
         .lookups
         .get(&config.name)
         .map(|queue| Arc::clone(&queue.wake))
@@ -67,7 +68,7 @@ pub(super) async fn run(requester: Requester<'_>) {
     loop {
         let mut has_more = true;
         {
-            let replica = &mut *lock(replica);
+            let replica = &mut *replica.lock();
             for (key, result) in finished.drain(..) {
                 let result: LookupResult = result;
                 worker.stored.0 +=

@@ -19,7 +19,7 @@ pub(crate) mod unserved;
 mod wall_clock;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use leasehold_proto::time::{ClusterTime, LocalTime};
@@ -31,6 +31,7 @@ use leasehold_store_core::manager::{
     SessionManager, Token, TraceOutput,
 };
 use leasehold_store_formats::wall_clock::WallClock;
+use leasehold_store_raft::TimedLock;
 use tokio::sync::{Notify, watch};
 use tonic::Status;
 
@@ -119,12 +120,7 @@ impl RecordsGuard {
 }
 
 /// The replica as shared by the services. It is locked only briefly.
-pub(crate) type SharedReplica = Arc<Mutex<Replica>>;
-
-/// Locks the replica. A panic under the lock makes Raft stop the node. Until then the state may still be read.
-pub(crate) fn lock(replica: &Mutex<Replica>) -> MutexGuard<'_, Replica> {
-    replica.lock().unwrap_or_else(PoisonError::into_inner)
-}
+pub(crate) type SharedReplica = Arc<TimedLock<Replica>>;
 
 impl Replica {
     /// An empty replica. `wake` is notified when the leader's task has something to do.

@@ -6,7 +6,7 @@ use leasehold_store_core::machine::RecordKey;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
-use super::{Replica, SharedReplica, lock};
+use super::{Replica, SharedReplica};
 use crate::search::Record;
 
 /// Indexing alternates between working and pausing, so it uses at most a sixth of a core.
@@ -27,12 +27,12 @@ impl Replica {
 /// Rebuilds outdated blocks, so that searches rarely have to.
 pub(crate) async fn maintain_index(replica: SharedReplica) {
     let rebuild_next = || {
-        let replica = &mut *lock(&replica);
+        let replica = &mut *replica.lock();
         replica.search_index.rebuild_next(&replica.machine)
     };
     loop {
         sleep(PAUSE).await;
-        let is_busy = lock(&replica).search_index.take_is_busy();
+        let is_busy = replica.lock().search_index.take_is_busy();
         let started = Instant::now();
         while !is_busy && started.elapsed() < WORK && rebuild_next() {
             yield_now().await;

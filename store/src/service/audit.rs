@@ -15,7 +15,7 @@ use tonic::codegen::http;
 use tonic::{Code, Request, Response, Status};
 
 use crate::clock;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 /// Maximum length of a subject or reason, in characters.
 const TEXT_MAX: usize = 200;
@@ -147,7 +147,7 @@ pub(crate) fn authorize<T>(
             ..record_of(request, subject)
         };
         log(&record);
-        let mut replica = lock(replica);
+        let mut replica = replica.lock();
         if replica.audit_queue.admit_denied(&record) {
             replica.record_call(&record);
         }
@@ -180,7 +180,7 @@ impl AuditedCall {
         subject: &str,
     ) -> Result<Self, Status> {
         let caller = authorize(replica, request, roles, subject)?;
-        let (record, mut locked) = (record_of(request, subject), lock(replica));
+        let (record, mut locked) = (record_of(request, subject), replica.lock());
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
                 && last.name == record.name
@@ -211,7 +211,7 @@ impl AuditedCall {
 
     /// Records a result ahead of a step after which this node can record nothing. [`Self::end`] replaces it.
     pub(crate) fn predict(&self, result: &str) {
-        lock(&self.replica).record_call(&AuditRecord {
+        self.replica.lock().record_call(&AuditRecord {
             result: result.to_owned(),
             ..self.record.clone()
         });
@@ -219,7 +219,7 @@ impl AuditedCall {
 
     /// Records that the change is incomplete and the caller will retry.
     pub(crate) fn expect_retry(&self) {
-        lock(&self.replica).audit_queue.repeated =
+        self.replica.lock().audit_queue.repeated =
             Some((self.record.clone(), clock::unix_ms() + RETRY_WINDOW_MS));
     }
 
@@ -274,7 +274,7 @@ impl AuditedCall {
         {
             log(&record);
         }
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         replica.audit_queue.in_flight.remove(&record.id);
         replica.record_call(&record);
         result.map(Response::new)
@@ -283,7 +283,7 @@ impl AuditedCall {
 
 impl Drop for AuditedCall {
     fn drop(&mut self) {
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         // The caller has disconnected, but its command may still be proposed.
         if let Some((record, false)) = replica.audit_queue.in_flight.remove(&self.record.id) {
             replica.record_call(&record);
@@ -316,7 +316,8 @@ impl<'a> JoinAudit<'a> {
     /// Must be called before the token's use is proposed.
     pub(crate) fn start(&mut self, granted: &Identity) {
         self.record.subject = format!("{} {}", granted.role(), granted.name());
-        lock(self.replica)
+        self.replica
+            .lock()
             .audit_queue
             .in_flight
             .insert(self.record.id, (self.record.clone(), false));
@@ -329,7 +330,7 @@ impl<'a> JoinAudit<'a> {
         } = self;
         (record.result, record.reason) =
             failure.map_or_else(|| ("done".to_owned(), String::new()), describe_failure);
-        let mut replica = lock(replica);
+        let mut replica = replica.lock();
         if replica.audit_queue.in_flight.remove(&record.id).is_some()
             || replica.audit_queue.admit_denied(&record)
         {

@@ -19,7 +19,7 @@ use tower::ServiceExt;
 
 use super::audit::call_name;
 use crate::clock;
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// The services and RPCs that accept a forwarded caller.
 const FORWARDABLE: [&str; 9] = [
@@ -177,7 +177,7 @@ impl Authenticator {
     async fn check_token(&self, hash: &[u8]) -> Result<Principal, Status> {
         let v1::CheckTokenAnswer { info, parent } = match self.ask_leader(hash).await {
             Some(answer) => answer?,
-            None => find_token(&lock(self.node.replica()), hash)?,
+            None => find_token(&self.node.replica().lock(), hash)?,
         };
         let v1::TokenInfo {
             id,
@@ -208,7 +208,7 @@ impl Authenticator {
     /// A follower may not have applied a token's creation or revocation yet. Neither may a leader that is still
     /// taking over, which therefore asks itself.
     async fn ask_leader(&self, hash: &[u8]) -> Option<Result<v1::CheckTokenAnswer, Status>> {
-        if lock(self.node.replica()).clock.is_some() {
+        if self.node.replica().lock().clock.is_some() {
             return None;
         }
         let address = self.node.metrics_now().leader?.address;

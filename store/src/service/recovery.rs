@@ -29,7 +29,7 @@ use super::audit::{AuditedCall, authorize};
 use super::hellos::Hellos;
 use crate::config::StoreConfig;
 use crate::plans::{Plans, export_of};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::{export, first_start};
 
 /// How long a quorum may take to confirm this node's leadership.
@@ -138,7 +138,7 @@ impl RecoveryService {
     /// The node's state, except for `is_leader`.
     fn state(&self) -> v1::NodeState {
         let metrics = self.node.metrics_now();
-        let replica = lock(self.node.replica());
+        let replica = self.node.replica().lock();
         let v1::RaftLineage {
             cluster_id,
             incarnation,
@@ -167,7 +167,7 @@ impl RecoveryService {
         // The other node may have returned, before the takeover or after it.
         if self.is_confirmed_leader().await {
             // Until the leader's task has started, this call would be missing from the audit log.
-            return Ok(lock(self.node.replica()).manager.is_leading());
+            return Ok(self.node.replica().lock().manager.is_leading());
         }
 
         if self.node.settled_voters().contains(&request.lost_raft_id) {
@@ -369,8 +369,8 @@ impl Recovery for RecoveryService {
         // Read the plan first, so that a node that has just finished it is not reported as empty.
         let plan = self.plans.latest().map_err(|e| self.failed(e))?;
         let (state, metrics) = (self.state(), self.node.metrics_now());
-        let predecessors = lock(self.node.replica()).lineage().predecessors;
-        let restored_index = lock(self.node.replica()).machine.restored_index().0;
+        let predecessors = self.node.replica().lock().lineage().predecessors;
+        let restored_index = self.node.replica().lock().machine.restored_index().0;
         Ok(Response::new(v1::InspectAnswer {
             name: self.config.name.clone(),
             cluster: self.config.cluster.clone(),

@@ -27,7 +27,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::hellos::Hellos;
 use super::in_flight::{InFlight, StreamPermit};
 use crate::replica::outbound::{Outbound, QueueState, outbound};
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 /// Maximum size of a frontend's message.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -89,7 +89,7 @@ impl FrontendSession for SessionService {
         let (replica, shared_id) = (Arc::clone(&self.replica), Arc::clone(&id));
         let responses = queue.into_stream(move || {
             if let Some(id) = shared_id.get() {
-                lock(&replica).resume(*id);
+                replica.lock().resume(*id);
             }
         });
         let (replica, in_flight) = (Arc::clone(&self.replica), Arc::clone(&self.in_flight));
@@ -114,14 +114,14 @@ impl FrontendSession for SessionService {
                 Ok(hello) => {
                     record_witness(&node, &hello);
                     let permit = in_flight.enter(&hello.frontend);
-                    let connection = lock(&replica).connect(outbound);
+                    let connection = replica.lock().connect(outbound);
                     // This is the only place that sets it.
                     let _ = id.set(connection);
                     log_if_waiting(&replica, &in_flight, &hello);
                     let frontend = hello.frontend.clone();
-                    lock(&replica).receive(connection, ToStore::Hello(hello));
+                    replica.lock().receive(connection, ToStore::Hello(hello));
                     serve(&replica, (connection, &frontend), messages, &state, &permit).await;
-                    lock(&replica).disconnected(connection);
+                    replica.lock().disconnected(connection);
                 }
                 Err(Some(message)) => send_refusal(&outbound, &peer, message),
                 Err(None) => {}
@@ -141,7 +141,7 @@ fn record_witness(node: &RaftNode<Replica>, hello: &Hello) {
     let Some(session) = hello.evidence().or(saved) else {
         return;
     };
-    let machine = &lock(node.replica()).machine;
+    let machine = &node.replica().lock().machine;
     // After a crash, a young cluster's identity may be only in the log, which is not applied without a leader.
     let may_be_own = machine.cluster().is_none_or(|(_, incarnation)| {
         session.epoch.incarnation() == incarnation
@@ -180,7 +180,7 @@ fn with_nodes(
 /// Whether a frontend has exceeded the rate limit for new sessions. The store keeps each session until it has fully
 /// expired, which may take a day.
 fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
-    let replica = lock(replica);
+    let replica = replica.lock();
     let now = replica.time();
     let is_recent =
         |s: &SessionView| !s.closed && now.saturating_since(s.opened_at) < OPENED_WITHIN;
@@ -194,7 +194,7 @@ fn opens_too_often(replica: &SharedReplica, frontend: &FrontendId) -> bool {
 /// Logs advice if a frontend must wait because the network configuration is missing or does not list it.
 fn log_if_waiting(replica: &SharedReplica, in_flight: &InFlight, hello: &Hello) {
     let frontend = &hello.frontend;
-    let replica = lock(replica);
+    let replica = replica.lock();
     let (is_named, is_configured) = (
         replica.machine.is_configured(frontend),
         replica.machine.network().is_some(),
@@ -287,7 +287,7 @@ async fn serve(
     loop {
         // `notified` comes before the check, so that no wake-up is missed.
         let progress = state.progress.notified();
-        if lock(replica).manager.pending_proposals(id) >= UNANSWERED_MAX || permit.is_full() {
+        if replica.lock().manager.pending_proposals(id) >= UNANSWERED_MAX || permit.is_full() {
             tokio::select! {
                 () = progress => {}
                 () = state.closed.cancelled() => break,
@@ -305,20 +305,22 @@ async fn serve(
             && (!std::mem::replace(&mut seen_heartbeat, true) || heartbeat.process.is_some())
         {
             let process = v1::ProcessInfo::sanitized(heartbeat.process.as_ref());
-            lock(replica).receive_report(frontend, process);
+            replica.lock().receive_report(frontend, process);
         }
         match ToStore::try_from(&raw) {
             Ok(message) => {
                 if let ToStore::Batch(batch) | ToStore::JournalBatch(batch) = &message {
                     permit.track(batch, raw.encoded_len());
                 }
-                lock(replica).receive(id, message);
+                replica.lock().receive(id, message);
             }
             Err(error) => {
                 // Log reference: A frontend sent an invalid message and was disconnected. Compare the versions in
                 // `leasehold frontends` and `leasehold nodes`. If they match, report a bug.
                 tracing::warn!(event = "frontend_message_bad", connection = id.0, %error, "disconnected a frontend that sent an invalid message");
-                lock(replica).reject(id, refused(RefusalReason::Protocol, &error.to_string()));
+                replica
+                    .lock()
+                    .reject(id, refused(RefusalReason::Protocol, &error.to_string()));
                 break;
             }
         }

@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Maximum number of unapplied entries on a node that counts as current.
 const LAG_MAX: u64 = 64;
@@ -42,7 +42,7 @@ pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(
     let is_current = raft.leader.is_some()
         && (raft.role != NodeRole::Leader || raft.has_quorum())
         && raft.applied.unwrap_or(0) + LAG_MAX >= raft.last_log.unwrap_or(0);
-    if lock(node.replica()).machine.cluster().is_none() {
+    if node.replica().lock().machine.cluster().is_none() {
         Err(Status::unavailable(
             "this node has not joined a cluster yet",
         ))
@@ -56,7 +56,7 @@ pub(super) fn require_current(node: &RaftNode<Replica>, stale: bool) -> Result<(
 /// Like [`require_current`], but also fails without a network configuration, rather than reporting that there are no
 /// leases.
 pub(super) fn require_current_leases(node: &RaftNode<Replica>, stale: bool) -> Result<(), Status> {
-    if lock(node.replica()).machine.network().is_none() {
+    if node.replica().lock().machine.network().is_none() {
         return Err(Status::unavailable("there is no network configuration yet"));
     }
     require_current(node, stale)

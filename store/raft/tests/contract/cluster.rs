@@ -149,12 +149,12 @@ async fn a_node_that_lags_behind_the_purged_log_gets_a_snapshot() {
     }
     cluster.launch(&lagging).await;
     cluster.converged(1_000).await;
-    let restores = cluster.nodes[&lagging].counter.lock().unwrap().restores;
+    let restores = cluster.nodes[&lagging].counter.lock().restores;
     assert_eq!(restores, 2, "once at the start, once by the snapshot");
     // The installed snapshot survives a restart.
     cluster.halt(&lagging).await;
     cluster.launch(&lagging).await;
-    assert!(cluster.nodes[&lagging].counter.lock().unwrap().restored > 500);
+    assert!(cluster.nodes[&lagging].counter.lock().restored > 500);
     cluster.converged(1_000).await;
     cluster.stop().await;
 }
@@ -194,7 +194,7 @@ async fn a_node_that_missed_a_minute_of_renewals_needs_no_snapshot() {
         .until("it has caught up", |node| node.total() >= MISSED)
         .await;
     assert_eq!(
-        cluster.nodes[&lagging].counter.lock().unwrap().restores,
+        cluster.nodes[&lagging].counter.lock().restores,
         1,
         "only at its start"
     );
@@ -259,7 +259,7 @@ async fn the_log_stays_bounded_behind_a_slow_follower() {
             })
             .await;
     }
-    let received = cluster.nodes[&slow].counter.lock().unwrap().bulk.len();
+    let received = cluster.nodes[&slow].counter.lock().bulk.len();
     println!("the log had up to {longest} entries, and the follower received {received} of 300");
     assert!(
         received < 300 - 10 * SEGMENT_ENTRIES,

@@ -78,7 +78,7 @@ async fn a_restart_keeps_everything() {
                 node.total() == round * 300
             })
             .await;
-        running.counter.lock().unwrap().check();
+        running.counter.lock().check();
         propose(&running, round * 300..(round + 1) * 300).await;
         running.stop().await;
     }
@@ -96,7 +96,7 @@ async fn concurrent_proposals_are_applied_in_order() {
     let proposals = join_all((0..500).map(|n| running.node.propose(payload(n))));
     let results = tokio::task::unconstrained(proposals).await;
     assert_eq!(results, (1..=500).map(Ok).collect::<Vec<_>>());
-    running.counter.lock().unwrap().check();
+    running.counter.lock().check();
     let huge = vec![0; 40 << 20].into();
     assert!(matches!(
         running.node.propose(huge).await,
@@ -309,14 +309,14 @@ async fn crash_leaves_a_log_prefix_in_the_state_db() {
             let running = start(config("a", &single_node(), copy.path()))
                 .await
                 .unwrap();
-            let restored = running.counter.lock().unwrap().restored;
+            let restored = running.counter.lock().restored;
             wait_for_leader(&running).await;
             running
                 .until("the rest of the log is replayed", |node| {
                     node.total() >= acknowledged
                 })
                 .await;
-            running.counter.lock().unwrap().check();
+            running.counter.lock().check();
             seen.push((acknowledged, restored));
             running.stop().await;
         }

@@ -76,7 +76,7 @@ async fn kill_leader_during(
     };
     // A leader that is blocked in `apply` still commits, but takes no second step.
     let (resume, pause) = mpsc::channel();
-    running.counter.lock().unwrap().pause = Some(pause);
+    running.counter.lock().pause = Some(pause);
     let node = running.node.clone();
     let proposal = tokio::spawn(tokio::time::timeout(TIMEOUT, async move {
         while let Err(ProposeError::NotLeader { .. }) = node.propose(payload(n)).await {

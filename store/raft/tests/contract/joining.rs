@@ -12,11 +12,11 @@ const ROWS: u8 = 48;
 const ROW_BYTES: usize = 64 << 10;
 
 fn bulk(node: &TestNode) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    node.counter.lock().unwrap().bulk.clone()
+    node.counter.lock().bulk.clone()
 }
 
 fn restores(node: &TestNode) -> u32 {
-    node.counter.lock().unwrap().restores
+    node.counter.lock().restores
 }
 
 /// Makes the state large and waits for all nodes to purge those entries. Returns the number of payloads proposed.

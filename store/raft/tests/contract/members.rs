@@ -284,7 +284,7 @@ async fn entries_written_during_a_snapshot_transfer_are_retained() {
     cluster.nodes[&lagging]
         .until("the transfer starts", |node| node.total() != 1)
         .await;
-    let restores = |cluster: &Cluster| cluster.nodes[&lagging].counter.lock().unwrap().restores;
+    let restores = |cluster: &Cluster| cluster.nodes[&lagging].counter.lock().restores;
     let mut written = 600;
     // This is enough for at least two more snapshots.
     while restores(&cluster) < 2 || written < 1_100 {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use leasehold_proto_grpc::identity::{Caller, PeerInfo};
 use leasehold_proto_grpc::tls::Security;
 use leasehold_store_raft::{
     Connector, NodeAddress, NodeConfig, NodeMetrics, NodeRole, ProposeError, RaftNode, StartError,
-    Timing, connector,
+    TimedLock, Timing, connector,
 };
 use tokio::runtime::Runtime;
 use tonic::service::interceptor::InterceptedService;
@@ -27,14 +27,14 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// A node and its gRPC server.
 pub(crate) struct TestNode {
     pub(crate) node: RaftNode<Counter>,
-    pub(crate) counter: Arc<Mutex<Counter>>,
+    pub(crate) counter: Arc<TimedLock<Counter>>,
     /// A separate runtime, so that shutting it down closes all connections as a process exit would.
     server: Runtime,
 }
 
 impl TestNode {
     pub(crate) fn total(&self) -> u64 {
-        self.counter.lock().unwrap().total
+        self.counter.lock().total
     }
 
     pub(crate) fn metrics(&self) -> NodeMetrics {
@@ -87,7 +87,7 @@ pub(crate) async fn start_with(
     connector: Connector,
 ) -> Result<TestNode, StartError> {
     let address: SocketAddr = config.own_address().unwrap().address.parse().unwrap();
-    let counter = Arc::new(Mutex::new(Counter::default()));
+    let counter = Arc::new(TimedLock::new(Counter::default()));
     let node = RaftNode::start(config, connector, Arc::clone(&counter)).await?;
     let service = InterceptedService::new(node.service(), move |mut request: tonic::Request<()>| {
         request.extensions_mut().insert(PeerInfo {
@@ -285,7 +285,7 @@ impl Cluster {
                 node.total() == total
             })
             .await;
-            node.counter.lock().unwrap().check();
+            node.counter.lock().check();
         }
     }
 

@@ -12,7 +12,7 @@ use leasehold_store_core::machine::{Command, ConflictKind, FORMAT_SECOND, Outcom
 use tonic::Status;
 
 use super::{AdminService, errors, view};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Returns the newest epoch of any frontend. Fails if `frontend` is still sending heartbeats.
 fn newest_epoch_if_down(replica: &Replica, frontend: &FrontendId) -> Result<Epoch, Status> {
@@ -64,7 +64,7 @@ impl AdminService {
                 frontend: frontend.clone(),
             }
         } else {
-            let replica = lock(&self.replica);
+            let replica = self.replica.lock();
             let newest = match replaced_session(&replica, &frontend) {
                 Some(epoch) => epoch,
                 None => newest_epoch_if_down(&replica, &frontend)?,
@@ -81,7 +81,7 @@ impl AdminService {
                 } else {
                     "declared down"
                 };
-                let mut replica = lock(&self.replica);
+                let mut replica = self.replica.lock();
                 replica.record_event(frontend.as_str(), what, by, !request.withdraw);
                 replica.refresh_states();
                 Ok(v1::DeclareFrontendDownAnswer {
@@ -98,7 +98,7 @@ impl AdminService {
     async fn prepare_declaration(&self, frontend: &FrontendId) -> Result<(), Status> {
         // Only the leader receives heartbeats.
         self.require_leader(errors::no_quorum).await?;
-        require_known(&lock(&self.replica), frontend)
+        require_known(&self.replica.lock(), frontend)
     }
 
     pub(super) async fn remove(
@@ -108,7 +108,7 @@ impl AdminService {
     ) -> Result<v1::RemoveFrontendAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
         self.prepare_declaration(&frontend).await?;
-        let newest = newest_epoch_if_down(&lock(&self.replica), &frontend)?;
+        let newest = newest_epoch_if_down(&self.replica.lock(), &frontend)?;
         self.require_format(FORMAT_SECOND)?;
         match self
             .propose(Command::RemoveFrontend {
@@ -118,7 +118,7 @@ impl AdminService {
             .await?
         {
             Outcome::Declared(epochs) => {
-                let mut replica = lock(&self.replica);
+                let mut replica = self.replica.lock();
                 replica.record_event(frontend.as_str(), "removed", by, true);
                 replica.refresh_states();
                 Ok(v1::RemoveFrontendAnswer {
@@ -141,7 +141,7 @@ impl AdminService {
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
-        let covering = to_free(&lock(&self.replica), address, request.prefix_length)?;
+        let covering = to_free(&self.replica.lock(), address, request.prefix_length)?;
         let not_leased = || {
             let address = std::net::Ipv6Addr::from_bits(address);
             Status::not_found(format!("{address} is not leased: there is nothing to free"))
@@ -149,7 +149,7 @@ impl AdminService {
         let (prefix, mut ended) = covering.ok_or_else(not_leased)?;
         match self.propose(Command::FreeLease(prefix)).await? {
             Outcome::LeaseFreed(true) => {
-                let mut replica = lock(&self.replica);
+                let mut replica = self.replica.lock();
                 replica.record_event(&prefix.to_string(), "lease ended", by, true);
                 if ended.fixed {
                     // The reservation may have ended with its lease, and left no record.
@@ -180,7 +180,7 @@ impl AdminService {
     ) -> Result<v1::DrainFrontendAnswer, Status> {
         let frontend = parse_frontend(&request.frontend)?;
         self.prepare_write().await?;
-        require_known(&lock(&self.replica), &frontend)?;
+        require_known(&self.replica.lock(), &frontend)?;
         match self
             .propose(Command::Drain {
                 frontend: frontend.clone(),
@@ -190,9 +190,9 @@ impl AdminService {
         {
             Outcome::Drained { changed } => {
                 let warnings = if request.on {
-                    super::warnings::for_drain(&lock(&self.replica), &frontend)
+                    super::warnings::for_drain(&self.replica.lock(), &frontend)
                 } else {
-                    super::warnings::for_undrain(&lock(&self.replica), &frontend)
+                    super::warnings::for_undrain(&self.replica.lock(), &frontend)
                 };
                 if changed {
                     let what = if request.on {
@@ -200,7 +200,7 @@ impl AdminService {
                     } else {
                         "serves again"
                     };
-                    let mut replica = lock(&self.replica);
+                    let mut replica = self.replica.lock();
                     replica.record_event(frontend.as_str(), what, by, false);
                     replica.refresh_states();
                 }
@@ -211,7 +211,7 @@ impl AdminService {
     }
 
     pub(super) fn conflicts(&self, after: u64) -> v1::ListConflictsAnswer {
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let conflicts = replica
             .machine
             .conflicts()
@@ -259,11 +259,11 @@ impl AdminService {
         &self,
         request: v1::ListEventsRequest,
     ) -> Result<v1::ListEventsAnswer, Status> {
-        if !request.stale && lock(&self.replica).has_events_in_flight() {
+        if !request.stale && self.replica.lock().has_events_in_flight() {
             // An empty command flushes the pending events, which precede it in the log.
             self.propose(Command::RecordEvents(Vec::new())).await?;
         }
-        Ok(lock(&self.replica).events(request.after))
+        Ok(self.replica.lock().events(request.after))
     }
 }
 

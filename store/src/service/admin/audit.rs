@@ -9,7 +9,6 @@ use leasehold_store_core::machine::{Command, FORMAT_SECOND};
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::replica::lock;
 
 /// Maximum number of records per response.
 const PAGE_RECORDS: usize = 1000;
@@ -21,12 +20,12 @@ impl AdminService {
     ) -> Result<v1::ListAuditAnswer, Status> {
         if !request.stale {
             self.require_leader(errors::no_quorum_to_read).await?;
-            if lock(&self.replica).machine.format() >= FORMAT_SECOND {
+            if self.replica.lock().machine.format() >= FORMAT_SECOND {
                 // An empty command flushes the pending records, which precede it in the log.
                 self.propose(Command::RecordCalls(Vec::new())).await?;
             }
         }
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let newer = || replica.machine.audit_after(request.after);
         let skipped = match request.last {
             0 => 0,

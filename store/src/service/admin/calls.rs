@@ -18,7 +18,6 @@ use super::{
     AdminService, hosts, leases, lookups, pools, registrations, require_reader, reservations,
     samples, view,
 };
-use crate::replica::lock;
 use crate::service::audit::{authorize, by};
 
 type RpcResult<T> = Result<Response<T>, Status>;
@@ -44,7 +43,7 @@ impl Admin for AdminService {
         let records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        let filter = Filter::of(request.get_ref(), &lock(&self.replica).machine)?;
+        let filter = Filter::of(request.get_ref(), &self.replica.lock().machine)?;
         let chunks = leases::stream(Arc::clone(&self.replica), records, filter);
         Ok(Response::new(Box::pin(chunks)))
     }
@@ -54,7 +53,7 @@ impl Admin for AdminService {
         request: Request<PageLeasesRequest>,
     ) -> RpcResult<PageLeasesAnswer> {
         let caller = require_role(&request, &Role::READERS)?;
-        let _records = lock(&self.replica).keep_records()?;
+        let _records = self.replica.lock().keep_records()?;
         self.page(request.into_inner(), caller)
             .await
             .map(Response::new)
@@ -81,7 +80,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let names = replica
             .machine
             .holders()
@@ -104,7 +103,7 @@ impl Admin for AdminService {
         request: Request<ListSamplesRequest>,
     ) -> RpcResult<ListSamplesAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
-        samples::list(&lock(&self.replica).machine, &request.get_ref().link).map(Response::new)
+        samples::list(&self.replica.lock().machine, &request.get_ref().link).map(Response::new)
     }
 
     async fn list_ranges(
@@ -382,7 +381,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        hosts::page(&lock(&self.replica).machine, request.get_ref()).map(Response::new)
+        hosts::page(&self.replica.lock().machine, request.get_ref()).map(Response::new)
     }
 
     async fn import_leases(
@@ -443,13 +442,13 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        reservations::waits(&lock(&self.replica), request.get_ref()).map(Response::new)
+        reservations::waits(&self.replica.lock(), request.get_ref()).map(Response::new)
     }
 
     async fn list_hooks(&self, request: Request<ListHooksRequest>) -> RpcResult<ListHooksAnswer> {
         self.prepare_read(&request, request.get_ref().stale).await?;
         Ok(Response::new(ListHooksAnswer {
-            hooks: lock(&self.replica).hook_infos(),
+            hooks: self.replica.lock().hook_infos(),
         }))
     }
 
@@ -472,7 +471,7 @@ impl Admin for AdminService {
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
         Ok(Response::new(ListLookupsAnswer {
-            lookups: lock(&self.replica).lookup_infos(),
+            lookups: self.replica.lock().lookup_infos(),
         }))
     }
 
@@ -511,7 +510,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        super::names::page(&lock(&self.replica), request.get_ref()).map(Response::new)
+        super::names::page(&self.replica.lock(), request.get_ref()).map(Response::new)
     }
 
     async fn repeat_names(&self, request: Request<RepeatNames>) -> RpcResult<RepeatNamesAnswer> {
@@ -535,7 +534,7 @@ impl Admin for AdminService {
         let _records = self
             .prepare_record_read(&request, request.get_ref().stale)
             .await?;
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let filter = registrations::Filter::of(request.get_ref(), &replica)?;
         Ok(Response::new(registrations::page(&replica, &filter)))
     }

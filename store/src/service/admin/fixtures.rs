@@ -1,9 +1,10 @@
 //! A replica with numbered leases, for tests.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use leasehold_proto::v1;
 use leasehold_store_core::machine::Machine;
+use leasehold_store_raft::TimedLock;
 use prost::Message;
 
 use crate::replica::{Replica, SharedReplica};
@@ -52,5 +53,5 @@ pub(super) fn replica_with(leases: u32) -> SharedReplica {
     let mut replica = Replica::new(Default::default(), Arc::default());
     replica.machine =
         Machine::from_rows(&mut Machine::default().rows().chain((0..leases).map(row))).unwrap();
-    Arc::new(Mutex::new(replica))
+    Arc::new(TimedLock::new(replica))
 }

@@ -1,7 +1,7 @@
 //! The RPCs for this node's lease history.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use leasehold_model::search::{Field, Identifiers, Needle};
 use leasehold_proto::convert;
@@ -11,6 +11,7 @@ use leasehold_proto::v1::find_holdings_request::Of;
 use leasehold_proto::v1::{self, ChangeKind, TimeSpan};
 use leasehold_store_core::machine::{Change, ChangedRecord};
 use leasehold_store_raft::SideRecord;
+use leasehold_store_raft::TimedLock;
 use leasehold_store_raft::rocks::DiskError;
 use tonic::Status;
 
@@ -20,7 +21,7 @@ use super::{AdminService, errors};
 use crate::clock;
 use crate::history::spans::{self, span};
 use crate::history::{self, ASSIGNMENTS_MAX, Clocks, History, HistoryQuery};
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 /// A lease assigned during an outage is recorded within this time after it.
 const REPORT_DELAY_MS: u64 = 60_000;
@@ -125,7 +126,7 @@ impl Subjects {
     fn read(
         mut self,
         history: &History,
-        replica: &Mutex<Replica>,
+        replica: &TimedLock<Replica>,
         during: TimeSpan,
     ) -> Result<(Vec<v1::Holding>, bool), DiskError> {
         for term in self.needle.terms() {
@@ -136,7 +137,7 @@ impl Subjects {
         // A lease that ends after this point is in the history by the time that is read, and is filtered out then.
         let queries = self.queries.keys().take(QUERIES_MAX);
         let states: Vec<_> = queries
-            .map(|query| current_state(&lock(replica), query, &self.addresses))
+            .map(|query| current_state(&replica.lock(), query, &self.addresses))
             .collect();
         history.save();
         let (mut all, mut more) = (Vec::new(), self.queries.len() > QUERIES_MAX);
@@ -303,7 +304,7 @@ impl AdminService {
     }
 
     pub(super) fn history(&self, stale: bool) -> Result<Arc<History>, Status> {
-        lock(&self.replica).history.clone().ok_or_else(|| {
+        self.replica.lock().history.clone().ok_or_else(|| {
             // The console of release 0.2.0 recognises "keeps no history".
             let message = format!(
                 "{} keeps no history: set `keep` under [history] in each store node's file and restart \

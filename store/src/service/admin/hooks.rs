@@ -9,7 +9,7 @@ use leasehold_store_core::machine::{Command, FORMAT_HOOKS, Hook, Outcome};
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Long enough for a receiver to restart without a warning.
 const LAG_MAX_SECS: u64 = 300;
@@ -136,7 +136,7 @@ impl AdminService {
     ) -> Result<v1::RemoveHookAnswer, Status> {
         self.prepare_write().await?;
         self.require_format(FORMAT_HOOKS)?;
-        if lock(&self.replica).has_own_hook(name) {
+        if self.replica.lock().has_own_hook(name) {
             return Err(Status::failed_precondition(format!(
                 "hook {name} is still configured on {}: delete it from every store node's file and run \
                  `systemctl reload leasehold-store` first",
@@ -145,7 +145,8 @@ impl AdminService {
         }
         let unknown =
             || Status::not_found("there is no hook with that name: see `leasehold hooks`");
-        lock(&self.replica)
+        self.replica
+            .lock()
             .machine
             .hooks()
             .named(name)
@@ -155,7 +156,9 @@ impl AdminService {
             other => return Err(errors::unexpected(&other)),
         };
         let reason = format!("{by}; pending events discarded: {discarded}");
-        lock(&self.replica).record_event(&format!("hook {name}"), "removed", &reason, false);
+        self.replica
+            .lock()
+            .record_event(&format!("hook {name}"), "removed", &reason, false);
         Ok(v1::RemoveHookAnswer { discarded })
     }
 }

@@ -19,7 +19,7 @@ use super::limits::{check_size, prefix};
 use super::network::FORMAT_NETWORK_FIELDS;
 use super::scan::link_filter;
 use super::{AdminService, errors, lease_loss, lines, reservations};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Nodes with an older format cannot parse `urlencode()`, so they would refuse what the others apply.
 const FORMAT_URLENCODE: u32 = 6;
@@ -270,24 +270,26 @@ impl AdminService {
             request.expected.as_ref(),
             request.hosts.iter().map(|host| &host.name),
         )?;
-        let has_zones = lock(&self.replica)
+        let has_zones = self
+            .replica
+            .lock()
             .machine
             .network()
             .is_some_and(|network| !network.to_wire().zones.is_empty());
         let mut losses = BTreeMap::new();
         if request.refuse_lease_loss {
             self.require_leader(errors::no_quorum).await?;
-            losses = lease_losses(&lock(&self.replica).machine, &request);
+            losses = lease_losses(&self.replica.lock().machine, &request);
         }
         if request.keep_inventory {
-            let machine = &lock(&self.replica).machine;
+            let machine = &self.replica.lock().machine;
             for host in &mut request.hosts {
                 if let Some(old) = machine.host_named(&host.name) {
                     host.inventory.clone_from(&old.settings().inventory);
                 }
             }
         }
-        let mut crowded = crowded_lines(&lock(&self.replica).machine, &request);
+        let mut crowded = crowded_lines(&self.replica.lock().machine, &request);
         let (mut hosts, mut refused) = (Vec::new(), Vec::new());
         for (at, host) in request.hosts.into_iter().enumerate() {
             if host.answer.is_some() {
@@ -359,7 +361,7 @@ impl AdminService {
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         let names = Vec::from_iter(put.iter().map(|host| &host.name).chain(&remove).cloned());
         self.require_leader(errors::no_quorum).await?;
-        if lock(&self.replica).machine.format() < FORMAT_ATOMIC_HOSTS {
+        if self.replica.lock().machine.format() < FORMAT_ATOMIC_HOSTS {
             let why = "older store nodes cannot change several hosts at once: upgrade them first";
             let refusal = v1::HostResult::refused(HostRefusal::Unspecified, why.to_owned());
             return Ok(v1::ChangeHostsAnswer {
@@ -384,7 +386,7 @@ impl AdminService {
             self.require_leader(errors::no_quorum).await?;
         }
         for (at, name) in request.names.into_iter().enumerate() {
-            let machine = &lock(&self.replica).machine;
+            let machine = &self.replica.lock().machine;
             let old = machine.host_named(&name).map(Arc::as_ref);
             if request.refuse_lease_loss
                 && let Some((_, loss)) =
@@ -422,7 +424,7 @@ impl AdminService {
     ) -> Result<v1::ChangeHostsAnswer, Status> {
         self.require_leader(errors::no_quorum).await?;
         let before: Vec<Option<Arc<Host>>> = {
-            let replica = lock(&self.replica);
+            let replica = self.replica.lock();
             let older = self.older_members(&replica.machine);
             if replica.machine.format() < FORMAT_NETWORK_FIELDS && !older.is_empty() {
                 return Err(Status::failed_precondition(format!(
@@ -465,7 +467,7 @@ impl AdminService {
             Outcome::Hosts(results) => results,
             other => return Err(errors::unexpected(&other)),
         };
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         let has_waits = replica
             .machine
             .waiting_reservations_above(None)

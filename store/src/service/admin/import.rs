@@ -6,7 +6,6 @@ use tonic::Status;
 
 use super::limits::check_size;
 use super::{AdminService, errors};
-use crate::replica::lock;
 
 impl AdminService {
     pub(super) async fn handle_import(
@@ -23,7 +22,7 @@ impl AdminService {
         };
         if request.dry_run {
             return Ok(v1::ImportLeasesAnswer {
-                results: lock(&self.replica).machine.try_import(&import),
+                results: self.replica.lock().machine.try_import(&import),
             });
         }
         let results = match self.propose(Command::ImportLeases(import)).await? {
@@ -42,7 +41,7 @@ impl AdminService {
             } else {
                 "imported"
             };
-            lock(&self.replica).record_event("leases", what, by, false);
+            self.replica.lock().record_event("leases", what, by, false);
         }
         Ok(v1::ImportLeasesAnswer { results })
     }

@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::scan::{Filter, SCAN_LIMIT, Scan, lease_covering};
 use super::{AdminService, view};
-use crate::replica::{RecordsGuard, SharedReplica, lock};
+use crate::replica::{RecordsGuard, SharedReplica};
 
 /// A stream reads fewer records per lock acquisition than other scans, because it also converts and buffers them.
 const STREAM_CHUNK_LEN: usize = 128;
@@ -24,7 +24,7 @@ impl AdminService {
         let address = convert::address(&request.address, "address")
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.ensure_current(request.stale).await?;
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let _records = replica.keep_records()?;
         let lease = lease_covering(&replica.machine, address).ok_or_else(|| {
             let address = Ipv6Addr::from_bits(address);
@@ -40,7 +40,7 @@ impl AdminService {
 pub(super) async fn count_reconfigurable(replica: &SharedReplica, filter: Filter) -> u64 {
     let (mut scan, mut count) = (Scan::new(filter), 0);
     while !scan.is_finished() {
-        scan.read_chunk(&lock(replica), SCAN_LIMIT, |lease| {
+        scan.read_chunk(&replica.lock(), SCAN_LIMIT, |lease| {
             if lease
                 .extra
                 .as_ref()
@@ -68,7 +68,7 @@ pub(super) fn stream(
         }
         let mut chunk = Vec::new();
         {
-            let replica = lock(&replica);
+            let replica = replica.lock();
             scan.read_chunk(&replica, STREAM_CHUNK_LEN, |lease| {
                 chunk.push(view::lease(&replica, &lease))
             });
@@ -104,8 +104,8 @@ mod tests {
             "{request:?}"
         );
 
-        let filter = Filter::of(&request, &lock(replica).machine).unwrap();
-        let records = lock(replica).keep_records().unwrap();
+        let filter = Filter::of(&request, &replica.lock().machine).unwrap();
+        let records = replica.lock().keep_records().unwrap();
         let streamed = stream(replica.clone(), records, filter)
             .map(|info| convert::prefix(&info.unwrap().lease.unwrap().prefix.unwrap()).unwrap());
         assert_eq!(streamed.collect::<Vec<_>>().await, expected, "{request:?}");
@@ -139,7 +139,7 @@ mod tests {
                 };
                 expect(&replica, resumed, n.max(129)..end).await;
             }
-            let replica = &mut *lock(&replica);
+            let replica = &mut *replica.lock();
             if !replica.search_index.rebuild_next(&replica.machine) {
                 break;
             }

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::scan::{Filter, SCAN_LIMIT, Scan};
 use super::view;
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 
 /// Leases in prefix order. Each costs only a reference, until the state machine changes its page.
 pub(super) struct List {
@@ -29,7 +29,7 @@ struct TrackingGuard<'r>(&'r SharedReplica);
 
 impl Drop for TrackingGuard<'_> {
     fn drop(&mut self) {
-        lock(self.0).changed_leases = None;
+        self.0.lock().changed_leases = None;
     }
 }
 
@@ -38,14 +38,14 @@ pub(super) async fn collect(
     replica: &SharedReplica,
     selection: &v1::ListLeasesRequest,
 ) -> Result<List, Status> {
-    let mut scan = Scan::new(Filter::of(selection, &lock(replica).machine)?);
+    let mut scan = Scan::new(Filter::of(selection, &replica.lock().machine)?);
     let limit = scan.filter.limit;
     let _guard = TrackingGuard(replica);
-    lock(replica).changed_leases = Some(BTreeSet::new());
+    replica.lock().changed_leases = Some(BTreeSet::new());
     let mut leases = Vec::new();
     loop {
         {
-            let replica = lock(replica);
+            let replica = replica.lock();
             scan.read_chunk(&replica, SCAN_LIMIT, |lease| {
                 leases.push(replica.machine.share(lease))
             });
@@ -57,7 +57,7 @@ pub(super) async fn collect(
         tokio::task::yield_now().await;
     }
     let (changed, mut list) = {
-        let mut replica = lock(replica);
+        let mut replica = replica.lock();
         let changed = replica.changed_leases.take().ok_or_else(|| {
             Status::unavailable("this node reloaded its state during the request")
         })?;

@@ -21,8 +21,8 @@ use super::matches::Matches;
 use super::search::TEXT_LEN_MAX;
 use super::{AdminService, errors, lease_loss};
 use crate::clock;
+use crate::replica::Replica;
 use crate::replica::lookups::LookupQueue;
-use crate::replica::{Replica, lock};
 use crate::search::Record;
 
 /// How long a failure or an invalid answer is reported.
@@ -228,7 +228,7 @@ impl AdminService {
     ) -> Result<v1::ConfirmLookupAnswer, Status> {
         self.prepare_write().await?;
 
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         let Some(queue) = replica.lookups.get_mut(name) else {
             return Err(Status::not_found(
                 "there is no such lookup; see `leasehold lookups`",
@@ -248,7 +248,7 @@ impl AdminService {
         let client = self.find_client(request).await?;
         // A request that is in flight may return what the system knew before the operator's change.
         self.await_lookup(&client, None).await;
-        if let Some(queue) = lock(&self.replica).lookups.get_mut(&client.lookup) {
+        if let Some(queue) = self.replica.lock().lookups.get_mut(&client.lookup) {
             queue.results.forget(&client.key);
             if let Some((host, _)) = &client.answer
                 && action == Action::Refresh
@@ -313,7 +313,7 @@ impl AdminService {
         matches.add_exact(&needle).await;
         let mut clients = BTreeMap::new();
         for (_, record) in matches.iter() {
-            if let Some(client) = Client::of_record(&lock(&self.replica).machine, record)
+            if let Some(client) = Client::of_record(&self.replica.lock().machine, record)
                 && (request.link.is_empty() || request.link == client.link)
             {
                 clients.insert(client.key.clone(), client);
@@ -355,7 +355,7 @@ impl AdminService {
     ) -> Option<LookupResult> {
         let (reply, result) = oneshot::channel();
         {
-            let mut replica = lock(&self.replica);
+            let mut replica = self.replica.lock();
             let queue = replica.lookups.get_mut(&client.lookup)?;
             let waiters = match query {
                 Some(query) => queue.push(client.key.clone(), query.clone()),

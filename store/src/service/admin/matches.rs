@@ -10,7 +10,7 @@ use leasehold_proto::types::Prefix;
 use leasehold_store_core::machine::Machine;
 
 use super::scan::{SCAN_LIMIT, lease_covering};
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 use crate::search::{Record, leases_above, link_term, table_starts};
 
 /// Maximum number of further lookups for the clients of the hosts that were found by name.
@@ -51,7 +51,7 @@ impl<'r> Matches<'r> {
         let Record::Lease(lease) = record else {
             return None;
         };
-        let network = lock(self.replica).machine.network().cloned()?;
+        let network = self.replica.lock().machine.network().cloned()?;
         network.link(lease.binding.link)?.identify_by.as_ref()?;
 
         Some(lease.extra.as_ref()?.relay()?.peer_address)
@@ -85,7 +85,7 @@ impl<'r> Matches<'r> {
 
     /// Adds the records that overlap an address or prefix.
     pub(super) fn add_overlapping(&mut self, prefix: Prefix) {
-        let (machine, hit) = (&lock(self.replica).machine, Match::exact(Field::Address));
+        let (machine, hit) = (&self.replica.lock().machine, Match::exact(Field::Address));
         let inside = leases_above(machine, Some(prefix)).take_while(|(at, _)| prefix.overlaps(*at));
         let inside = inside.take(SCAN_LIMIT).filter_map(|(_, lease)| lease);
         self.add_all(
@@ -103,7 +103,7 @@ impl<'r> Matches<'r> {
 
     /// Adds the records on a link. Returns false if there is no link with this name.
     pub(super) async fn add_link(&mut self, name: &str) -> bool {
-        let Some(network) = lock(self.replica).machine.network().cloned() else {
+        let Some(network) = self.replica.lock().machine.network().cloned() else {
             return false;
         };
         let Some(link) = network
@@ -122,7 +122,7 @@ impl<'r> Matches<'r> {
                 .then_some(hit)
         })
         .await;
-        let machine = &lock(self.replica).machine;
+        let machine = &self.replica.lock().machine;
         self.add_all(
             hit,
             link.prefixes
@@ -140,7 +140,7 @@ impl<'r> Matches<'r> {
             .cloned()
             .collect();
         for (hit, record) in found {
-            let machine = &lock(self.replica).machine;
+            let machine = &self.replica.lock().machine;
             match record {
                 Record::Lease(lease) if lease.pool.0 == 0 => {
                     self.add_all(hit, hosts_at(machine, lease.prefix))
@@ -196,7 +196,7 @@ impl<'r> Matches<'r> {
         for start in table_starts() {
             let mut position = Some(start);
             while let Some(after) = position {
-                let (records, next) = lock(self.replica).candidates(after, terms);
+                let (records, next) = self.replica.lock().candidates(after, terms);
                 let has_room = records
                     .into_iter()
                     .all(|record| test(&record).is_none_or(|hit| self.add(hit, record)));
@@ -282,7 +282,7 @@ mod tests {
         let (replica, mut read) = (replica_with(2000), 0);
         let mut position = Some(RecordKey::Lease(Prefix::address(0x2001_0db8 << 96 | 500)));
         while let Some(after) = position {
-            let (records, next) = lock(&replica).candidates(after, Some(&[b"pc-1000"]));
+            let (records, next) = replica.lock().candidates(after, Some(&[b"pc-1000"]));
             read += records.len();
             position = next;
         }
@@ -295,11 +295,11 @@ mod tests {
         for (added, is_rebuilt) in [(1, false), (100, false), (200, true), (1, false)] {
             assert_eq!(count(&replica, &format!("pc-{leases}")).await, 0);
             {
-                let replica = &mut *lock(&replica);
+                let replica = &mut *replica.lock();
                 let key = |n| RecordKey::Lease(Prefix::address(0x2001_0db8 << 96 | u128::from(n)));
                 let changed: Vec<_> = (leases..leases + added).map(key).collect();
                 leases += added;
-                replica.machine = std::mem::take(&mut lock(&replica_with(leases)).machine);
+                replica.machine = std::mem::take(&mut replica_with(leases).lock().machine);
                 replica.search_index.applied(&replica.machine, &changed);
                 assert_eq!(
                     replica.search_index.rebuild_next(&replica.machine),
@@ -336,7 +336,7 @@ mod tests {
         println!("partial: {:.1?}", started.elapsed());
         println!(
             "{} bytes per lease",
-            lock(&replica).search_index.bytes() / LEASES as usize
+            replica.lock().search_index.bytes() / LEASES as usize
         );
     }
 }

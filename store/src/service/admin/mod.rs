@@ -55,7 +55,7 @@ use tonic::{Request, Status};
 use super::audit::AuditedCall;
 use super::redirect::not_leader;
 use crate::proposal::AdminCommand;
-use crate::replica::{RecordsGuard, Replica, SharedReplica, lock};
+use crate::replica::{RecordsGuard, Replica, SharedReplica};
 
 /// How long a quorum may take to confirm a read or to commit a change.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -105,7 +105,7 @@ impl AdminService {
         stale: bool,
     ) -> Result<RecordsGuard, Status> {
         self.prepare_read(request, stale).await?;
-        lock(&self.replica).keep_records()
+        self.replica.lock().keep_records()
     }
 
     /// Like [`Self::prepare_read`], without the role check.
@@ -169,7 +169,7 @@ impl AdminService {
 
     /// Fails unless the next entry will have at least this format.
     pub(crate) fn require_format(&self, format: u32) -> Result<(), Status> {
-        let machine = &lock(&self.replica).machine;
+        let machine = &self.replica.lock().machine;
         let older = self.older_members(machine);
         if machine.format() >= format || older.is_empty() {
             Ok(())

@@ -8,7 +8,7 @@ use leasehold_store_core::machine::{Command, FORMAT_SECOND, NAMES_PER_BATCH, Out
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Maximum number of rows scanned per lock acquisition.
 const SCAN_LIMIT: usize = 8192;
@@ -97,7 +97,7 @@ impl AdminService {
             other => return Err(errors::unexpected(&other)),
         };
         if is_last && changed > 0 {
-            lock(&self.replica).record_event("names", what, by, false);
+            self.replica.lock().record_event("names", what, by, false);
         }
         Ok(v1::RepeatNamesAnswer { changed })
     }

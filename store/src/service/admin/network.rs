@@ -18,7 +18,6 @@ use tonic::Status;
 
 use super::{AdminService, errors, lease_loss, lines, lookups, warnings};
 use crate::clock;
-use crate::replica::lock;
 
 /// Every change to networks or hosts needs this format. Older nodes would drop fields and diverge.
 pub(super) const FORMAT_NETWORK_FIELDS: u32 = 4;
@@ -168,7 +167,7 @@ impl AdminService {
                 "clients would lose their leases; a dry run shows which",
             ));
         }
-        let mut version = last_applied(&lock(&self.replica).machine);
+        let mut version = last_applied(&self.replica.lock().machine);
         self.ensure_secret(&network).await?;
         if !response.unchanged {
             version = self.add_version(network, request, caller).await?;
@@ -191,7 +190,7 @@ impl AdminService {
 
     /// Adds a frontend that has joined to the active configuration, if that has a place for it.
     pub(crate) async fn enlist_frontend(&self, frontend: &Identity) -> Result<(), Status> {
-        let Some(active) = lock(&self.replica).machine.written_network() else {
+        let Some(active) = self.replica.lock().machine.written_network() else {
             return Ok(());
         };
         let mut network = active.clone();
@@ -232,7 +231,7 @@ impl AdminService {
         match self.propose(command).await? {
             Outcome::NetworkApplied { version } => {
                 let what = format!("version {version} is in force");
-                lock(&self.replica).record_event(
+                self.replica.lock().record_event(
                     "network",
                     &what,
                     &super::super::audit::by(caller),
@@ -253,7 +252,7 @@ impl AdminService {
     ) -> Result<Vec<String>, Status> {
         let mut concrete = Arc::clone(accepted);
         if written.auto.is_some() {
-            let expanded = lock(&self.replica).machine.expand(written);
+            let expanded = self.replica.lock().machine.expand(written);
             let parse = move || {
                 let lines = |errors: Vec<_>| errors.iter().map(ToString::to_string).collect();
                 Network::from_wire(&expanded)
@@ -262,7 +261,7 @@ impl AdminService {
             concrete = Arc::new(in_background(parse).await?);
         }
         let (old, renumbered) = {
-            let machine = &lock(&self.replica).machine;
+            let machine = &self.replica.lock().machine;
             (
                 machine.network().cloned(),
                 machine.fit_hosts(&concrete).map_err(refusal)?,
@@ -278,7 +277,8 @@ impl AdminService {
                     .unwrap_or_default(),
             );
             hosts.extend(
-                lock(&self.replica)
+                self.replica
+                    .lock()
                     .machine
                     .hosts_after(&after)
                     .take(HOSTS_PER_LOCK)
@@ -311,7 +311,7 @@ impl AdminService {
     ) -> Result<(v1::Network, v1::ApplyNetworkAnswer), Status> {
         self.require_format(FORMAT_NETWORK_FIELDS)?;
         let active = {
-            let machine = &lock(&self.replica).machine;
+            let machine = &self.replica.lock().machine;
             // The version number may already belong to a configuration that the store has lost.
             if machine.is_rolled_back()
                 && let Some(problem) = warnings::data_loss(machine, None)
@@ -333,7 +333,7 @@ impl AdminService {
         .await?;
         let host_warnings = self.check_hosts(&network, &checked).await?;
 
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let machine = &replica.machine;
         let (current, level) = (
             machine.network().map_or(0, |n| n.version),
@@ -398,7 +398,7 @@ impl AdminService {
 
     /// Returns the given version of the configuration, or the active one for 0.
     pub(super) fn network_of(&self, version: u64) -> Result<v1::Network, Status> {
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let machine = &replica.machine;
         let Some(active) = machine.network() else {
             let message =
@@ -419,7 +419,7 @@ impl AdminService {
     /// Returns the source of the given version, or of the active one for 0.
     pub(super) fn source_of(&self, version: u64) -> Result<v1::NetworkSource, Status> {
         self.network_of(version)?;
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let machine = &replica.machine;
         let version = if version == 0 {
             last_applied(machine)
@@ -439,7 +439,7 @@ impl AdminService {
     }
 
     pub(super) fn network_versions(&self) -> v1::ListNetworkVersionsAnswer {
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let info = |(version, about)| v1::NetworkVersionInfo {
             version,
             about: Some(about),

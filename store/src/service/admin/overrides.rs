@@ -7,7 +7,6 @@ use tonic::Status;
 
 use super::audit::summarize;
 use super::{AdminService, errors};
-use crate::replica::lock;
 
 /// Describes a request for the audit log and the journal.
 pub(super) fn subject(request: &v1::OverrideWaitRequest) -> String {
@@ -38,7 +37,9 @@ impl AdminService {
         self.require_format(FORMAT_RECOVERY)?;
         match self.propose(Command::SkipRecovery).await? {
             Outcome::RecoverySkipped => {
-                lock(&self.replica).record_event(&self.cluster, "recovery skipped", by, true);
+                self.replica
+                    .lock()
+                    .record_event(&self.cluster, "recovery skipped", by, true);
                 Ok(v1::SkipRecoveryAnswer {})
             }
             other => Err(errors::unexpected(&other)),
@@ -80,7 +81,9 @@ impl AdminService {
                 .await?;
         }
         let reason = format!("{} {by}", subject(request));
-        lock(&self.replica).record_event(&self.cluster, "wait overridden", &reason, true);
+        self.replica
+            .lock()
+            .record_event(&self.cluster, "wait overridden", &reason, true);
         Ok(v1::OverrideWaitAnswer {})
     }
 

@@ -9,7 +9,6 @@ use tonic::Status;
 
 use super::listing::collect;
 use super::{AdminService, view};
-use crate::replica::lock;
 
 const PAGE_DEFAULT: usize = 1000;
 const PAGE_MAX: usize = 10_000;
@@ -44,7 +43,7 @@ impl AdminService {
         };
         let (mut leases, mut bytes) = (Vec::new(), 0);
         for chunk in list.leases[from..list.leases.len().min(from + size)].chunks(PAGE_DEFAULT) {
-            let replica = lock(&self.replica);
+            let replica = self.replica.lock();
             for lease in chunk {
                 if bytes < PAGE_BYTES {
                     let info = v1::LeaseInfo {

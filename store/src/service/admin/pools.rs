@@ -8,7 +8,7 @@ use leasehold_proto::v1;
 use leasehold_store_core::machine::{Machine, PoolShare, PoolView};
 
 use crate::clock;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 /// Pools whose shares are counted while the lock is held.
 const POOLS_PER_LOCK: usize = 256;
@@ -16,7 +16,7 @@ const POOLS_PER_LOCK: usize = 256;
 /// All pool generations, sorted by name and ID, with the latest count of slots set aside.
 pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
     let (mut pools, cluster_time_ms) = {
-        let replica = lock(replica);
+        let replica = replica.lock();
         let pools: Vec<_> = replica
             .machine
             .pool_views()
@@ -29,7 +29,7 @@ pub(super) async fn pools(replica: &SharedReplica) -> v1::ListPoolsAnswer {
     };
     for page in pools.chunks_mut(POOLS_PER_LOCK) {
         tokio::task::yield_now().await;
-        let replica = lock(replica);
+        let replica = replica.lock();
         let down = down_sessions(&replica);
         for pool in page {
             pool.withheld = withheld(&replica, PoolId(pool.id), &down);

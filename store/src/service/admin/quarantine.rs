@@ -11,7 +11,6 @@ use tonic::Status;
 
 use super::scan::lease_covering;
 use super::{AdminService, errors, view};
-use crate::replica::lock;
 
 impl AdminService {
     /// `Hold(0)` means the pool's configured quarantine time.
@@ -26,7 +25,7 @@ impl AdminService {
         self.require_leader(errors::no_quorum).await?;
         self.require_format(FORMAT_SECOND)?;
         let request = {
-            let machine = &lock(&self.replica).machine;
+            let machine = &self.replica.lock().machine;
             let Some(lease) = lease_covering(machine, bits) else {
                 return Err(Status::not_found(format!(
                     "{} is not leased. {RESERVE_HINT}",
@@ -54,7 +53,7 @@ impl AdminService {
         };
         let (prefix, action) = (request.prefix, request.action);
         let outcome = self.propose(Command::Quarantine(request)).await?;
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         let state = replica
             .machine
             .lease(prefix)

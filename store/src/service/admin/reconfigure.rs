@@ -12,12 +12,11 @@ use tonic::Status;
 
 use super::scan::Filter;
 use super::{AdminService, errors, leases};
-use crate::replica::lock;
 
 impl AdminService {
     /// Generates and stores the cluster's secret if a link needs it and there is none.
     pub(super) async fn ensure_secret(&self, network: &v1::Network) -> Result<(), Status> {
-        let has_secret = lock(&self.replica).machine.reconfigure_secret().is_some();
+        let has_secret = self.replica.lock().machine.reconfigure_secret().is_some();
         if has_secret || !network.links.iter().any(|link| link.reconfigure) {
             return Ok(());
         }
@@ -58,7 +57,7 @@ impl AdminService {
             Some(Whom::Pool(pool)) => filter.pool.clone_from(pool),
             Some(Whom::Everyone(_)) | None => {}
         }
-        let filter = Filter::of(&filter, &lock(&self.replica).machine)?;
+        let filter = Filter::of(&filter, &self.replica.lock().machine)?;
         let leases = leases::count_reconfigurable(&self.replica, filter).await;
         match self
             .propose(Command::Reconfigure { target, message })
@@ -66,7 +65,7 @@ impl AdminService {
         {
             Outcome::ReconfigureRequested { number } => {
                 let what = format!("asked for {}", errors::message(message));
-                lock(&self.replica).record_event(&subject, &what, by, false);
+                self.replica.lock().record_event(&subject, &what, by, false);
                 Ok(v1::ReconfigureAnswer { number, leases })
             }
             Outcome::ReconfigureRefused(refusal) => {
@@ -81,7 +80,7 @@ impl AdminService {
         &self,
         request: &v1::ReconfigureRequest,
     ) -> Result<(ReconfigureScope, String), Status> {
-        let replica = lock(&self.replica);
+        let replica = self.replica.lock();
         let network = replica.machine.network();
         match &request.whom {
             None | Some(Whom::Everyone(false)) => Err(Status::invalid_argument(

@@ -15,7 +15,7 @@ use super::lease_loss::is_client_of;
 use super::limits::{check_size, prefix};
 use super::scan::SCAN_LIMIT;
 use super::view::host_name;
-use crate::replica::{Replica, SharedReplica, lock};
+use crate::replica::{Replica, SharedReplica};
 
 /// Maximum number of obstacles reported per reservation.
 const OBSTACLES_MAX: usize = 8;
@@ -169,7 +169,7 @@ pub(super) async fn count(replica: &SharedReplica) -> Counts {
     let (mut counts, mut after) = (Counts::default(), None);
     loop {
         {
-            let machine = &lock(replica).machine;
+            let machine = &replica.lock().machine;
             for reservation in machine.reservations_above(after.take()).take(SCAN_LIMIT) {
                 after = Some(reservation.prefix);
                 counts.all += 1;

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::history::Subjects;
 use super::matches::Matches;
 use super::{AdminService, hosts, registrations, view};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::search::Record;
 
 pub(super) const TEXT_LEN_MAX: usize = 1000;
@@ -48,14 +48,14 @@ impl AdminService {
         let mut answer = v1::SearchAnswer {
             results: matches
                 .iter()
-                .map(|(hit, record)| result(&lock(&self.replica), &needle, *hit, record))
+                .map(|(hit, record)| result(&self.replica.lock(), &needle, *hit, record))
                 .collect(),
             more: matches.more,
             ..Default::default()
         };
         answer.results.sort_by_key(|result| result.partial);
-        answer.cluster_time_ms = lock(&self.replica).time().as_millis();
-        answer.clock = lock(&self.replica).wall_clock.readings().to_vec();
+        answer.cluster_time_ms = self.replica.lock().time().as_millis();
+        answer.clock = self.replica.lock().wall_clock.readings().to_vec();
         if request.unserved {
             let search = v1::UnservedSearch {
                 id: 0,

@@ -6,7 +6,7 @@ use leasehold_store_raft::NodeMetrics;
 use tonic::Status;
 
 use super::{AdminService, errors, pools, processes, reservations, view, warnings};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 use crate::service::redirect::not_leader;
 
 /// The part of the status from which health is assessed. `own` is this node's name, and `older` lists the store nodes
@@ -60,7 +60,7 @@ impl AdminService {
         let reserved = reservations::count(&self.replica).await;
         let metrics = self.node.metrics_now();
         let processes = self.node.processes();
-        let mut replica = lock(&self.replica);
+        let mut replica = self.replica.lock();
         replica.refresh_states();
         let (cluster, incarnation) = replica.machine.cluster().unwrap_or((&self.cluster, 0));
         let (unconfirmed_leases, unconfirmed_reservations) = replica.machine.unconfirmed();

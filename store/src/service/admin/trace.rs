@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::{AdminService, errors};
-use crate::replica::{SharedReplica, lock};
+use crate::replica::SharedReplica;
 use crate::service::redirect::not_leader;
 
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -42,7 +42,9 @@ impl AdminService {
         }
         self.require_leader(errors::no_quorum).await?;
         let until = Instant::now() + duration;
-        let (id, responses) = lock(&self.replica)
+        let (id, responses) = self
+            .replica
+            .lock()
             .trace(client, &self.name)
             .map_err(|refusal| match refusal {
                 // Leadership was lost since the check above.
@@ -73,7 +75,7 @@ pub(super) struct ActiveTrace {
 
 impl Drop for ActiveTrace {
     fn drop(&mut self) {
-        lock(&self.replica).end_trace(self.id);
+        self.replica.lock().end_trace(self.id);
     }
 }
 

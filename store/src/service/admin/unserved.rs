@@ -20,7 +20,6 @@ use leasehold_store_core::machine::Machine;
 use super::AdminService;
 use super::matches::Matches;
 use crate::clock;
-use crate::replica::lock;
 use crate::replica::unserved::{NoReport, PendingReport};
 use crate::search::Record;
 
@@ -44,7 +43,7 @@ impl AdminService {
         matches: &Matches<'_>,
     ) -> v1::UnservedClients {
         let mut answer = v1::UnservedClients::default();
-        if lock(&self.replica).clock.is_none() {
+        if self.replica.lock().clock.is_none() {
             answer
                 .gaps
                 .push("only the leader can ask the frontends".to_owned());
@@ -57,7 +56,7 @@ impl AdminService {
         self.omit_served(&mut refused, matches).await;
         merge(&mut refused);
 
-        let now = lock(&self.replica).time().as_millis();
+        let now = self.replica.lock().time().as_millis();
         answer.unix_ms = clock::unix_ms();
         for Refused { mut client, at } in refused {
             let Some(hit) = best_match(&needle, &client) else {
@@ -89,10 +88,10 @@ impl AdminService {
         answer: &mut v1::UnservedClients,
     ) -> Vec<Refused> {
         let limit = search.limit as usize;
-        let pending = lock(&self.replica).ask_for_unserved(search);
+        let pending = self.replica.lock().ask_for_unserved(search);
         let receive = |(frontend, report): (FrontendId, PendingReport)| async move {
             let report = wait_for(report).await;
-            (frontend, report, lock(&self.replica).time().as_millis())
+            (frontend, report, self.replica.lock().time().as_millis())
         };
 
         let mut refused = Vec::new();
@@ -133,7 +132,7 @@ impl AdminService {
         let records: Vec<_> = own.iter().chain(matches.iter()).collect();
         for (_, record) in records {
             if let Record::Lease(lease) = record {
-                let machine = &lock(&self.replica).machine;
+                let machine = &self.replica.lock().machine;
                 refused.retain(|one| !one.is_outdated_by(machine, lease));
             }
             tokio::task::yield_now().await;

@@ -11,8 +11,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::{AdminService, errors, pools};
+use crate::replica::Replica;
 use crate::replica::journal::event_info;
-use crate::replica::{Replica, lock};
 use crate::service::streams::{acquire_permit, require_current, require_own_label, send};
 
 /// Maximum number of events per chunk.
@@ -28,13 +28,13 @@ impl AdminService {
     ) -> Result<Watch<v1::EventPiece>, Status> {
         require_current(&self.node, false)?;
         let after = {
-            let replica = lock(&self.replica);
+            let replica = self.replica.lock();
             if let Some(after) = after.filter(|after| after.incarnation > 0) {
                 require_own_label(&replica, after.incarnation)?;
             }
             after.map_or(replica.machine.last_event(), |after| after.number)
         };
-        let is_ahead = || lock(&self.replica).machine.last_event() < after;
+        let is_ahead = || self.replica.lock().machine.last_event() < after;
         if is_ahead() {
             // Only the leader can distinguish an event that is still being replicated from one that does not exist.
             self.require_leader(errors::no_quorum).await?;
@@ -52,7 +52,7 @@ impl AdminService {
         require_current(&self.node, false)?;
         // A caller that comes from another cluster can continue, because the stream starts with all pools.
         let is_ahead = |after: v1::Revision| {
-            let replica = lock(&self.replica);
+            let replica = self.replica.lock();
             replica.is_own_label(after.incarnation) && after.index > replica.revision().index
         };
         if after.is_some_and(is_ahead) {
@@ -125,11 +125,11 @@ async fn send_events(
     mut after: u64,
     chunks: ChunkSender<v1::EventPiece>,
 ) -> Result<(), Status> {
-    let mut updates = lock(node.replica()).recent.updates();
+    let mut updates = node.replica().lock().recent.updates();
     let mut due = Instant::now();
     loop {
         updates.mark_unchanged();
-        let chunk = events_after(&lock(node.replica()), after)?;
+        let chunk = events_after(&node.replica().lock(), after)?;
         if chunk.events.is_empty() && Instant::now() < due {
             timeout_at(due, updates.changed()).await.ok();
             continue;
@@ -151,7 +151,7 @@ async fn send_pools(
     loop {
         require_current(&node, false)?;
         let (all, revision, time) = {
-            let replica = lock(node.replica());
+            let replica = node.replica().lock();
             let _records = replica.keep_records()?;
             (
                 pools::committed(&replica),

@@ -14,7 +14,6 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{CredentialsService, invalid, refused, unix_secs};
-use crate::replica::lock;
 use crate::service::audit::JoinAudit;
 use crate::service::members;
 
@@ -46,7 +45,10 @@ impl CredentialsService {
     ) -> Result<v1::Joined, Status> {
         self.admin.prepare_write().await?;
         let hash = sha256(&request.secret);
-        let token = lock(&self.admin.replica)
+        let token = self
+            .admin
+            .replica
+            .lock()
             .machine
             .tokens()
             .iter()
@@ -119,7 +121,10 @@ impl CredentialsService {
 
         audit.start(&identity);
         self.commit(Change::Join(holder.clone())).await?;
-        let stored = lock(&self.admin.replica)
+        let stored = self
+            .admin
+            .replica
+            .lock()
             .machine
             .joined(role.as_str(), name)
             .cloned();
@@ -146,7 +151,7 @@ impl CredentialsService {
         };
         let (mut hooks, mut lookups) = (Vec::new(), Vec::new());
         if role == Role::Store {
-            let replica = lock(&self.admin.replica);
+            let replica = self.admin.replica.lock();
             hooks.extend(replica.hooks_in_use().into_iter().map(str::to_owned));
             lookups.extend(replica.lookups_in_use().into_iter().map(str::to_owned));
         }
@@ -172,7 +177,7 @@ impl CredentialsService {
     /// The identity and certificate lifetime that a token grants.
     fn grant(&self, holder: &v1::HolderRow, wanted: &str) -> Result<(Identity, i64), Status> {
         let (bound, lifetime_secs) = {
-            let machine = &lock(&self.admin.replica).machine;
+            let machine = &self.admin.replica.lock().machine;
             let (token, earlier) = machine.check_token(holder, unix_secs()).map_err(refused)?;
             (
                 earlier.map_or(&token.name, |earlier| &earlier.name).clone(),

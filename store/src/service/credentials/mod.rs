@@ -25,7 +25,6 @@ use tonic::{Request, Response, Status};
 use super::admin::AdminService;
 use super::audit::{AuditedCall, authorize};
 use super::authenticate::{find_token, unix_secs};
-use crate::replica::lock;
 
 type RpcResult<T> = Result<Response<T>, Status>;
 
@@ -73,7 +72,7 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::ListTokensAnswer> {
         authorize(&self.admin.replica, &request, ADMIN, "")?;
         self.admin.ensure_current(request.get_ref().stale).await?;
-        let (replica, now) = (lock(&self.admin.replica), unix_secs());
+        let (replica, now) = (self.admin.replica.lock(), unix_secs());
         let tokens = replica
             .machine
             .tokens()
@@ -128,9 +127,9 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::CheckTokenAnswer> {
         require_role(&request, &[Role::Store])?;
         // Anyone can cause this call, so an established leader answers without a round of heartbeats.
-        let is_leading = lock(&self.admin.replica).clock.is_some();
+        let is_leading = self.admin.replica.lock().clock.is_some();
         self.admin.ensure_current(is_leading).await?;
-        let found = find_token(&lock(&self.admin.replica), &request.get_ref().hash);
+        let found = find_token(&self.admin.replica.lock(), &request.get_ref().hash);
         found
             .map(Response::new)
             .map_err(|status| Status::not_found(status.message()))
@@ -312,7 +311,7 @@ impl CredentialsService {
     /// Includes the names that the store has only seen, since their certificates may have been issued offline.
     fn names_in_use(&self, role: Role) -> BTreeSet<String> {
         let members = self.members();
-        let machine = &lock(&self.admin.replica).machine;
+        let machine = &self.admin.replica.lock().machine;
         let holders = machine
             .holders()
             .iter()

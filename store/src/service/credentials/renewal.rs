@@ -14,7 +14,6 @@ use leasehold_proto_grpc::tls::{
 use tonic::Status;
 
 use super::{CredentialsService, invalid, save, unix_secs};
-use crate::replica::lock;
 
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How often an unchanged member list is compared with its file, in case a write failed.
@@ -56,7 +55,7 @@ impl CredentialsService {
 
     pub(crate) fn enforce_revocations(&self) {
         let Ok(tls) = self.tls() else { return };
-        let revoked: RevokedBefore = (lock(&self.admin.replica).machine.holders().iter())
+        let revoked: RevokedBefore = (self.admin.replica.lock().machine.holders().iter())
             .filter(|holder| holder.revoked_before_unix_secs > 0)
             .filter_map(|holder| {
                 Some((
@@ -137,7 +136,7 @@ impl CredentialsService {
                 members.is_empty() || members.iter().any(|member| member.name == name)
             }
             Role::Frontend => FrontendId::new(name)
-                .is_ok_and(|id| lock(&self.admin.replica).machine.is_configured(&id)),
+                .is_ok_and(|id| self.admin.replica.lock().machine.is_configured(&id)),
             Role::Admin | Role::Operator | Role::Viewer => true,
         };
         if is_member {

@@ -8,7 +8,6 @@ use leasehold_proto_grpc::token::{Token, sha256};
 use tonic::Status;
 
 use super::{CredentialsService, invalid, unix_secs};
-use crate::replica::lock;
 
 const TTL_SECS: RangeInclusive<u32> = 1..=365 * 86_400;
 const USES: RangeInclusive<u32> = 1..=1000;
@@ -102,7 +101,7 @@ impl CredentialsService {
         if token.role != Role::Frontend {
             return None;
         }
-        let machine = &lock(&self.admin.replica).machine;
+        let machine = &self.admin.replica.lock().machine;
         let mut absent = machine.configured_frontends();
         for session in machine.sessions() {
             absent.remove(session.frontend.as_str());
@@ -116,7 +115,10 @@ impl CredentialsService {
     pub(super) async fn delete(&self, id: &str) -> Result<v1::RevokeTokenAnswer, Status> {
         self.admin.prepare_write().await?;
         let has_id = |row: &v1::TokenRow| row.info.as_ref().is_some_and(|info| info.id == id);
-        if !lock(&self.admin.replica)
+        if !self
+            .admin
+            .replica
+            .lock()
             .machine
             .tokens()
             .iter()

@@ -6,16 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use leasehold_proto::lease::Lease;
 use leasehold_proto::time::ClusterTime;
 use leasehold_proto::types::{LinkId, Prefix};
 use leasehold_store_core::machine::{HeldChange, LeaseCopies, SharedLease};
+use leasehold_store_raft::TimedLock;
 
 use super::selection::{Key, Selection, keys_of, link_address_of};
+use crate::replica::Replica;
 use crate::replica::recent::EntryStamp;
-use crate::replica::{Replica, lock};
 
 /// A lease, and whether it has ended.
 pub(super) type Change = (Arc<Lease>, bool);
@@ -41,8 +42,8 @@ impl Index {
     }
 
     /// Brings the index up to the last applied entry and returns that entry's stamp.
-    pub(super) fn catch_up(&mut self, replica: &Mutex<Replica>) -> EntryStamp {
-        let replica = lock(replica);
+    pub(super) fn catch_up(&mut self, replica: &TimedLock<Replica>) -> EntryStamp {
+        let replica = replica.lock();
         let latest = replica.recent.latest();
         let missed = self.at.and_then(|at| {
             Some(

@@ -27,8 +27,8 @@ use tonic::{Request, Response, Status};
 use super::admin::view;
 use super::streams::{acquire_permit, require_current_leases, require_own_label, send};
 use crate::clock;
+use crate::replica::Replica;
 use crate::replica::recent::EntryStamp;
-use crate::replica::{Replica, lock};
 use index::{Change, Index, client_of};
 use selection::{Selection, chunk, no_link, to_wire};
 
@@ -78,7 +78,7 @@ impl LeasesService {
         read: impl FnOnce(&Index) -> T + Send + 'static,
     ) -> Result<(EntryStamp, T), Status> {
         let (index, replica) = (Arc::clone(&self.index), Arc::clone(self.node.replica()));
-        let records = lock(&replica).keep_records()?;
+        let records = replica.lock().keep_records()?;
         let work = move || {
             let _records = records;
             let mut index = index.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,7 +91,7 @@ impl LeasesService {
 
     /// A lease as the lists show it. If it has ended, `lease` is its last active record.
     fn info(&self, lease: &Lease, has_ended: bool, now: ClusterTime) -> Box<v1::LeaseInfo> {
-        let replica = lock(self.node.replica());
+        let replica = self.node.replica().lock();
         if !has_ended {
             return Box::new(view::lease(&replica, lease));
         }
@@ -123,8 +123,8 @@ impl LeasesService {
             Ok(leases)
         };
         let (at, leases) = self.with_index(find).await?;
-        let network = lock(self.node.replica()).machine.network().cloned();
-        let age = lock(self.node.replica()).recent.age_of(at);
+        let network = self.node.replica().lock().machine.network().cloned();
+        let age = self.node.replica().lock().recent.age_of(at);
         let chunk_of = |leases| LeasePiece {
             age_ms: u64::try_from(age.as_millis()).unwrap_or(u64::MAX),
             ..chunk(at, leases, true)
@@ -167,7 +167,7 @@ impl LeasesService {
         let not_retained =
             || Status::out_of_range("changes since that revision are no longer retained");
         let (mut updates, incarnation, mut index, since_ms) = {
-            let replica = lock(self.node.replica());
+            let replica = self.node.replica().lock();
             let (recent, latest) = (&replica.recent, replica.recent.latest());
             let (index, since_ms) = match from {
                 None => (latest.index, 0),
@@ -182,7 +182,7 @@ impl LeasesService {
             (recent.updates(), latest.incarnation, index, since_ms)
         };
         // A revision beyond the end of the log belongs to an earlier cluster.
-        let is_ahead = || lock(self.node.replica()).recent.latest().index < index;
+        let is_ahead = || self.node.replica().lock().recent.latest().index < index;
         if is_ahead()
             && matches!(
                 timeout(CHUNK_INTERVAL, self.node.linearizable()).await,
@@ -205,7 +205,7 @@ impl LeasesService {
         loop {
             updates.mark_unchanged();
             let (entries, latest, network) = {
-                let replica = lock(self.node.replica());
+                let replica = self.node.replica().lock();
                 let entries = replica
                     .recent
                     .after(incarnation, index)
@@ -302,8 +302,11 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, request.stale)?;
-        let _records = lock(self.node.replica()).keep_records()?;
-        if lock(self.node.replica())
+        let _records = self.node.replica().lock().keep_records()?;
+        if self
+            .node
+            .replica()
+            .lock()
             .machine
             .is_receiving_handover(clock::unix_ms())
         {
@@ -311,7 +314,7 @@ impl Leases for LeasesService {
                 "the frontends are handing over their leases after a restore",
             ));
         }
-        let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;
+        let selection = Selection::read(request.selection, &self.node.replica().lock().machine)?;
         let (permit, service, (chunks, receiver)) = (
             acquire_permit(&self.queries)?,
             self.clone(),
@@ -337,7 +340,7 @@ impl Leases for LeasesService {
         require_role(&request, &READERS)?;
         let request = request.into_inner();
         require_current_leases(&self.node, false)?;
-        let selection = Selection::read(request.selection, &lock(self.node.replica()).machine)?;
+        let selection = Selection::read(request.selection, &self.node.replica().lock().machine)?;
         let (permit, service, (chunks, receiver)) = (
             acquire_permit(&self.watches)?,
             self.clone(),

@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::admin::{AdminService, view};
 use super::audit::{AuditedCall, authorize};
-use crate::replica::{Replica, lock};
+use crate::replica::Replica;
 
 /// Maximum length of a DNS name plus port.
 const ADDRESS_LEN_MAX: usize = 260;
@@ -155,7 +155,10 @@ impl MembersService {
             && let Some(call) = call
             && let Some((subject, what)) = messages::event(change, &result)
         {
-            lock(&self.admin.replica).record_event(subject, &what, &call.by, false);
+            self.admin
+                .replica
+                .lock()
+                .record_event(subject, &what, &call.by, false);
             if is_handover {
                 call.predict("done");
             }
@@ -201,7 +204,10 @@ impl MembersService {
             return Ok(());
         };
         let role = Role::Store.to_string();
-        if lock(&self.admin.replica)
+        if self
+            .admin
+            .replica
+            .lock()
             .machine
             .joined(&role, name)
             .is_some()
@@ -225,7 +231,7 @@ impl MembersService {
     /// Waits until pending events and audit records are committed. Skipped during an upgrade, since the command would
     /// stop older nodes.
     async fn flush_records(&self) -> Result<(), Status> {
-        if lock(&self.admin.replica).machine.format() >= FORMAT_SECOND {
+        if self.admin.replica.lock().machine.format() >= FORMAT_SECOND {
             self.admin
                 .propose(Command::RecordEvents(Vec::new()))
                 .await?;
@@ -236,7 +242,7 @@ impl MembersService {
     /// An older node knows only the members in its node file, and would readmit a removed one.
     fn require_upgraded(&self, change: &Change) -> Result<(), Status> {
         if matches!(change, Change::Lead(_))
-            || lock(&self.admin.replica).machine.format() >= FORMAT_SECOND
+            || self.admin.replica.lock().machine.format() >= FORMAT_SECOND
         {
             return Ok(());
         }
@@ -257,7 +263,7 @@ pub(crate) async fn record_joins(node: RaftNode<Replica>) {
     let mut joined = node.joined();
     while joined.changed().await.is_ok() {
         let name = joined.borrow_and_update().clone();
-        lock(node.replica()).record_event(
+        node.replica().lock().record_event(
             &name,
             "votes",
             "joined with an empty data directory",
