@@ -160,10 +160,10 @@ bench: ## compare with Kea and ISC dhcpd, then measure large sites (or only BENC
 	"$(CARGO_TARGET_DIR)/release/peers" $(BENCH_ARGS)
 	$(if $(BENCH_ARGS),,$(MAKE) bench-large-sites)
 
-bench-large-sites: ## 8,000 links, 32 frontends, a million hosts, and recovering a million leases (root)
+bench-large-sites: ## 8,000 links, 32 frontends, a million hosts or leases (root)
 	@scripts/build/rocksdb.sh release >/dev/null
 	$(BENCH_BUILD)
-	for size in "links 800" "links 8000" "frontends 2" "frontends 8" "frontends 32" hosts recovery; do \
+	for size in "links 800" "links 8000" "frontends 2" "frontends 8" "frontends 32" hosts recovery lock; do \
 		echo "$$size:" && scripts/bench/large-site.sh "$(CARGO_TARGET_DIR)/release/leasehold" $$size || exit; \
 	done
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Measures one store node with many links, frontends, hosts or leases, in a private network namespace. Needs root, jq and ss.
+# Measures one store node with many links, frontends, hosts or leases, in a private network namespace. Needs root, curl,
+# jq, python3 and ss.
 # Usage: scripts/bench/large-site.sh PROGRAM links [LINKS]
 #          two frontends serve LINKS (4000) links with two pools each: first apply, crash, renumbering and idle CPU
 #        scripts/bench/large-site.sh PROGRAM frontends [FRONTENDS]
@@ -8,8 +9,10 @@
 #          two frontends and HOSTS (1000000) host reservations: import, memory and restarts
 #        scripts/bench/large-site.sh PROGRAM recovery [LEASES]
 #          two frontends with LEASES (1000000) leases: restoring the store from a backup, while clients are active
+#        scripts/bench/large-site.sh PROGRAM lock [LEASES]
+#          the longest hold of the store's lock with LEASES (1000000) leases: searches, an export, a backup and lookups
 set -euo pipefail
-[ $# -ge 2 ] || { sed -n '2,10s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# -ge 2 ] || { sed -n '2,13s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 if [ -z "${BENCH_INSIDE:-}" ]; then BENCH_INSIDE=yes exec unshare --net "$0" "$(realpath "$1")" "${@:2}"; fi
 leasehold=$1
 ip link set lo up
@@ -33,14 +36,22 @@ all_live() { status '.relationships | length > 0 and all(.primary_live and .seco
 cpu_seconds() { for one; do cat "/proc/$one/stat"; done | awk -v hz="$(getconf CLK_TCK)" '{ all += $14 + $15 } END { print all / hz }'; }
 mebibytes() { awk '/^VmRSS/ { print int($2 / 1024) }' "/proc/$1/status"; }
 bytes_sent() { ss -Htin 'sport = :7547' | grep -o 'bytes_sent:[0-9]*' | awk -F: '{ all += $2 } END { printf "%.0f", all }'; }
+scrape() { curl -fsS 'http://[::1]:9547/metrics' >/dev/null; }
 quoted() { printf '"%s",' "$@"; }
+
+# The longest hold of the store's lock since the last call, and where in the source it was taken.
+longest_hold() {
+    sed -nE 's/.*held_us=([0-9]+) holder=([^ ]+).*/\1 \2/p' store.log | sort -n |
+        awk 'END { if (NR) printf "%.0f ms at %s", $1 / 1000, $2; else printf "under 2 ms" }'
+    : >store.log
+}
 
 start_frontend() { # number
     "$leasehold" frontend -c "fe-$1.toml" >>"frontend-$1.log" 2>&1 &
     pid[$1]=$!
 }
 start_node() {
-    "$leasehold" store -c machines/127.0.0.1/store.toml >>store.log 2>&1 &
+    LEASEHOLD_LOG=info,leasehold_store_raft::timed_lock=debug "$leasehold" store -c machines/127.0.0.1/store.toml >>store.log 2>&1 &
     pid[store]=$!
 }
 crash() { # number, or `store`
@@ -52,7 +63,7 @@ crash() { # number, or `store`
 start_store() { # number of frontends to prepare
     local number
     "$leasehold" init --dir . --prefix 2001:db8:1::/64 --store 127.0.0.1 --frontend 127.0.0.1 >/dev/null
-    sed -i '/^\[log\]/,+1d; /^\[metrics\]/,+1d; s|/var/lib/leasehold-store|own|' machines/*/store.toml
+    sed -i '/^\[log\]/,+1d; /^\[backup\]/,+3d; s|/var/lib/leasehold-store|own|' machines/*/store.toml
     for number in $(seq "$1"); do
         "$leasehold" certs issue --dir authority --role frontend --name "fe-$number" >/dev/null 2>&1
         cat >"fe-$number.toml" <<END
@@ -146,6 +157,18 @@ measure() { # description, links, command...
     unset 'pid[probe]'
     slowest=$(sort -n calls | tail -1)
     echo "$1: $(calc "$served - $started" 2) s; slowest \`admin nodes\`: $slowest ms; $(longest_wait)"
+    echo "  idle after $(seconds_until_idle "$started") s; longest hold of the lock: $(longest_hold)"
+}
+
+# Waits for a second in which all processes together use under a fifth of a core.
+seconds_until_idle() { # start time
+    local before ended
+    for _ in {1..120}; do
+        before=$(cpu_seconds "${pid[@]}") ended=$EPOCHREALTIME
+        sleep 1
+        [ "$(calc "$(cpu_seconds "${pid[@]}") - $before < 0.2" 0)" = 0 ] || break
+    done
+    calc "$ended - $1" 0
 }
 restart() { crash 1 && start_frontend 1; }
 
@@ -157,11 +180,12 @@ links() {
     measure "frontend crash" "$1" restart
     write_network "$pair" "$1" 2
     measure "new prefix pools" "$1" apply
-    sleep 10
     before=$(cpu_seconds "${pid[@]}")
     sleep 10
     echo "idle: $(calc "($(cpu_seconds "${pid[@]}") - $before) / 10" 3) cores;" \
         "store $(mebibytes "${pid[store]}") MiB, frontend $(mebibytes "${pid[2]}") MiB"
+    scrape
+    echo "longest hold of the lock with a scrape of the metrics: $(longest_hold)"
 }
 
 frontends() {
@@ -219,8 +243,7 @@ hosts() {
     crash store && restart && start_node && until_served "restart of frontend and store"
 }
 
-recovery() {
-    local started
+start_pair_with_leases() { # leases
     start_pair 0
     sed -i 's|^pool = \[|limits = { leases_per_link = 100000000 }\n&{ prefixes = "3fff::/24", delegated_length = 56 }, |' network.toml
     apply
@@ -229,6 +252,12 @@ recovery() {
     pid[load]=$!
     for _ in {1..600}; do status ".leases.ACTIVE >= $1" >/dev/null && break; sleep 1; done
     kill "${pid[load]}" && wait "${pid[load]}" || true
+    unset 'pid[load]'
+}
+
+recovery() {
+    local started
+    start_pair_with_leases "$1"
     admin backup site.backup >/dev/null
     crash store && rm -r machines/*/own && start_node
     start_load 200 60 --seed 1 --ia both
@@ -240,10 +269,70 @@ recovery() {
     longest_wait
 }
 
+hold_during() { # description, command...
+    longest_hold >/dev/null
+    "${@:2}" >command.log 2>&1 || { tail -5 command.log >&2 && exit 1; }
+    echo "$1: $(longest_hold)"
+}
+
+# A lookup whose service accepts every client.
+add_lookup() {
+    python3 -c '
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+class Accept(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_POST(self) -> None:
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.wfile.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+ThreadingHTTPServer.request_queue_size = 128
+ThreadingHTTPServer(("127.0.0.1", 8000), Accept).serve_forever()' 2>/dev/null &
+    pid[service]=$!
+
+    (umask 077 && echo "whsec_$(head -c 32 /dev/urandom | base64)" >machines/127.0.0.1/crm.secret)
+    printf '[[lookup]]\nname = "crm"\nurl = "http://127.0.0.1:8000/"\nsecret_file = "crm.secret"\n' >>machines/127.0.0.1/store.toml
+    kill -HUP "${pid[store]}"
+    await admin lookups show crm
+
+    printf '[[link]]\nname = "access"\nprefixes = ["2001:db8:3::/64"]\nlookup = "crm"\n' >>network.toml
+    printf 'pool = [{ addresses = "2001:db8:3::/64" }]\n' >>network.toml
+    apply
+}
+
+flood() {
+    "$leasehold" load --relay "${servers[@]}" --link-address 2001:db8:3::1 --seed 3 --rate 20000/s --clients 200000 --duration 10s
+    admin --output json lookups | jq -e '.[0].accepted > 0'
+}
+
+lock() {
+    start_pair_with_leases "$1"
+    seconds_until_idle 0 >/dev/null
+    echo "assigning the leases: $(longest_hold)"
+
+    # Both read all leases: the first builds the index, and the second cannot use it.
+    hold_during "search" admin find 000200007ed90000000100000007
+    hold_during "partial search" admin find --partial 7ed9000000010001
+    cat >kea.conf <<END
+{ "Dhcp6": { "subnet6": [{
+  "id": 1, "subnet": "2001:db8:1::/64", "pools": [{ "pool": "2001:db8:1::/64" }],
+  "pd-pools": [{ "prefix": "3fff::", "prefix-len": 24, "delegated-len": 56 }]
+}] } }
+END
+    hold_during "export" "$leasehold" export kea -c admin.toml kea.conf --out kea
+    hold_during "backup" admin backup site.backup
+    hold_during "scrape of the metrics" scrape
+
+    add_lookup
+    hold_during "flood of lookups" flood
+}
+
 case $2 in
 links) links "${3:-4000}" ;;
 frontends) frontends "${3:-8}" ;;
 hosts) hosts "${3:-1000000}" ;;
 recovery) recovery "${3:-1000000}" ;;
-*) echo "unknown benchmark $2; use links, frontends, hosts or recovery" >&2; exit 2 ;;
+lock) lock "${3:-1000000}" ;;
+*) echo "unknown benchmark $2; use links, frontends, hosts, recovery or lock" >&2; exit 2 ;;
 esac

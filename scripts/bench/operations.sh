@@ -40,7 +40,7 @@ start_site() { # the nodes
     local hosts=() node
     for node; do hosts+=(--store "127.0.0.$node"); done
     "$leasehold" init --dir . --prefix 2001:db8:1::/64 --delegate 2001:db8:f000::/36 --frontend 127.0.0.1 "${hosts[@]}" >/dev/null
-    sed -i '/^\[log\]/,+1d; /^\[metrics\]/,+1d; s|/var/lib/leasehold-store|own|' machines/*/store.toml
+    sed -i '/^\[log\]/,+1d; /^\[metrics\]/,+1d; /^\[backup\]/,+3d; s|/var/lib/leasehold-store|own|' machines/*/store.toml
     sed -i '/^\[log\]/,+1d; /^status_socket/d; s|/var/lib/leasehold-frontend/||' machines/*/frontend.toml
     for node; do
         sed -i "s|\[::\]|127.0.0.$node|" "machines/127.0.0.$node/store.toml"

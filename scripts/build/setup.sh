@@ -58,6 +58,9 @@ if [ "${1:-}" = browser ]; then
     need libapache2-mod-auth-openidc "test -f /usr/lib/apache2/modules/mod_auth_openidc.so"
 fi
 if [ "${1:-}" = bench ]; then
+    need curl "command -v curl"
+    need jq "command -v jq"
+    need python3 "command -v python3"
     need iproute2 "command -v ip"
     need nftables "command -v nft"
     need postgresql "compgen -G '/usr/lib/postgresql/*/bin/postgres'"
