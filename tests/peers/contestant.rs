@@ -1,4 +1,4 @@
-//! The servers under benchmark and how to start them. All assign addresses from one /80.
+//! The servers under benchmark and how to start them. All assign addresses from one /80 of the clients' link.
 
 use std::ffi::OsString;
 use std::fs;
@@ -41,8 +41,7 @@ prefixes = ["2001:db8:2::/64"]
 
 [[pool]]
 name = "addresses"
-link = "far"
-addresses = "2001:db8:2:0:1::/80"
+LINK
 preferred_lifetime = "1h"
 valid_lifetime = "2h"
 POOL
@@ -59,13 +58,14 @@ default-lease-time 7200;
 preferred-lifetime 3600;
 dont-use-fsync true;
 subnet6 2001:db8:1::/64 { range6 2001:db8:1:0:1::/80; }
-subnet6 2001:db8:2::/64 { range6 2001:db8:2:0:1::/80; }
 ";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, serde::Serialize)]
 pub(crate) enum Contestant {
     Leasehold,
     Kea,
+    LeaseholdDirect,
+    KeaDirect,
     Dhcpd,
     LeaseholdPair,
     KeaPair,
@@ -87,7 +87,9 @@ impl Contestant {
         match self {
             Self::Leasehold => "Leasehold",
             Self::Kea => "Kea, memfile",
-            Self::Dhcpd => "ISC dhcpd",
+            Self::LeaseholdDirect => "Leasehold, directly attached",
+            Self::KeaDirect => "Kea, directly attached",
+            Self::Dhcpd => "ISC dhcpd, directly attached",
             Self::LeaseholdPair => "Leasehold, two frontends",
             Self::KeaPair => "Kea, hot standby",
             Self::LeaseholdCommitWait => "Leasehold, commit_wait",
@@ -107,7 +109,10 @@ impl Contestant {
     pub(crate) fn is_leasehold(self) -> bool {
         matches!(
             self,
-            Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait
+            Self::Leasehold
+                | Self::LeaseholdDirect
+                | Self::LeaseholdPair
+                | Self::LeaseholdCommitWait
         )
     }
 
@@ -121,11 +126,15 @@ impl Contestant {
     }
 
     /// dhcpd answers relays only on port 547 (no RFC 8357), so its clients are directly attached.
+    fn is_direct(self) -> bool {
+        matches!(self, Self::LeaseholdDirect | Self::KeaDirect | Self::Dhcpd)
+    }
+
     pub(crate) fn generator(self, lab: &Lab) -> Generator<'_> {
         Generator {
             lab,
             sides: self.sides(),
-            is_relay: self != Self::Dhcpd,
+            is_relay: !self.is_direct(),
         }
     }
 
@@ -137,11 +146,15 @@ impl Contestant {
         lab.wire_to_relay()?;
         let (mut cluster, mut database) = (None, None);
         let processes = match self {
-            Self::Leasehold | Self::LeaseholdPair | Self::LeaseholdCommitWait => {
+            Self::Leasehold
+            | Self::LeaseholdDirect
+            | Self::LeaseholdPair
+            | Self::LeaseholdCommitWait => {
                 cluster = Some(Deployment::start_with(lab, self.setup(program))?);
                 Vec::new()
             }
             Self::Kea => kea::standalone(lab, None)?,
+            Self::KeaDirect => kea::directly_attached(lab)?,
             Self::KeaPair => kea::pair(lab)?,
             Self::KeaPostgresql => {
                 let database = database.insert(Database::start(lab, "postgresql")?);
@@ -173,7 +186,16 @@ impl Contestant {
         } else {
             ""
         };
-        let network = Some(NETWORK.replace("POOL", pool).replace("PARTNER", partner));
+        let link = if self.is_direct() {
+            "link = \"lan\"\naddresses = \"2001:db8:1:0:1::/80\""
+        } else {
+            "link = \"far\"\naddresses = \"2001:db8:2:0:1::/80\""
+        };
+        let network = NETWORK
+            .replace("LINK", link)
+            .replace("POOL", pool)
+            .replace("PARTNER", partner);
+
         let program = program.map(Path::to_owned);
         let extra = ExtraConfig {
             store: [HISTORY, HTTP, METRICS].concat(),
@@ -181,7 +203,7 @@ impl Contestant {
             ..ExtraConfig::default()
         };
         Setup {
-            network,
+            network: Some(network),
             extra,
             frontends: self.sides(),
             program,

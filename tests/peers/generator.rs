@@ -26,7 +26,7 @@ const INTERFACE: &str = "to-a";
 pub(crate) struct Generator<'a> {
     pub(crate) lab: &'a Lab,
     pub(crate) sides: &'a [Side],
-    /// Whether `leasehold load` acts as a relay. Otherwise its clients are on the link of the first server.
+    /// Whether the generators act as a relay. Otherwise their clients are on the link of the first server.
     pub(crate) is_relay: bool,
 }
 
@@ -40,6 +40,13 @@ pub(crate) struct Measurement {
     store_behind_ms: f64,
     /// CPU time per exchange: all server processes, Leasehold's frontends, its store nodes.
     cpu_us: [f64; 3],
+}
+
+/// New leases per second, and the CPU time of all server processes for each.
+#[derive(Debug)]
+pub(crate) struct PerfdhcpResult {
+    pub(crate) per_second: f64,
+    pub(crate) cpu_us: f64,
 }
 
 impl Measurement {
@@ -172,25 +179,42 @@ impl Generator<'_> {
         served
     }
 
-    /// Runs `perfdhcp` with `per_second` new clients, and returns the achieved leases per second.
-    pub(crate) fn perfdhcp(&self, per_second: f64, seconds: u32) -> Result<f64> {
-        let (relay, server) = (
-            self.lab.relay_link_address(),
-            self.lab.near_address(Side::A),
-        );
+    /// Offers `per_second` new clients with `perfdhcp`.
+    pub(crate) fn perfdhcp(
+        &self,
+        server: &RunningServer<'_>,
+        per_second: f64,
+        seconds: u32,
+    ) -> Result<PerfdhcpResult> {
+        let target = if self.is_relay {
+            let relay = self.lab.relay_link_address();
+            format!("-A 1 -l {relay} {}", self.lab.near_address(Side::A))
+        } else {
+            format!("-l {INTERFACE} all")
+        };
         // Its second thread would take a core from the server.
-        let line = format!(
-            "-6 -g single -A 1 -l {relay} -R 100000000 -r {per_second:.0} -p {seconds} {server}"
-        );
+        let line = format!("-6 -g single -R 100000000 -r {per_second:.0} -p {seconds} {target}");
         let mut argv = debian::program("perfdhcp")?.argv();
         argv.extend(line.split(' ').map(OsString::from));
+
+        let before = usage::sample();
         let mut process = self.lab.spawn(Node::Relay, &argv)?;
         process.wait_exit(TIMEOUT)?;
+        server.settle()?;
+        let cpu_seconds = usage::cpu_seconds(&before, &usage::sample(), None);
+
         let output = process.output();
         let rate = output
             .lines()
             .find_map(|line| line.strip_prefix("Rate: ")?.split(' ').next()?.parse().ok());
-        rate.with_context(|| format!("perfdhcp printed no rate: {output}"))
+        let per_second: f64 =
+            rate.with_context(|| format!("perfdhcp printed no rate: {output}"))?;
+        ensure!(per_second > 0.0, "perfdhcp got no lease: {output}");
+
+        Ok(PerfdhcpResult {
+            per_second,
+            cpu_us: cpu_seconds * 1e6 / (per_second * f64::from(seconds)),
+        })
     }
 }
 

@@ -75,7 +75,30 @@ pub(crate) fn standalone(lab: &Lab, database: Option<Value>) -> Result<Vec<Proc>
     } else {
         Release::newest()?
     };
-    Ok(vec![start(lab, &release, Side::A, database, &json!([]))?])
+    Ok(vec![start(
+        lab,
+        &release,
+        Side::A,
+        &relayed_subnet(),
+        database,
+        &json!([]),
+    )?])
+}
+
+/// One server with a lease file, whose clients are on its own link.
+pub(crate) fn directly_attached(lab: &Lab) -> Result<Vec<Proc>> {
+    let subnet = json!({
+        "id": 1,
+        "subnet": "2001:db8:1::/64",
+        "interface": "eth0",
+        "pools": [{ "pool": "2001:db8:1:0:1::/80" }],
+    });
+    let server = start(lab, &Release::newest()?, Side::A, &subnet, None, &json!([]))?;
+    Ok(vec![server])
+}
+
+fn relayed_subnet() -> Value {
+    json!({ "id": 1, "subnet": "2001:db8:2::/64", "pools": [{ "pool": "2001:db8:2:0:1::/80" }] })
 }
 
 /// Two servers with lease files in hot standby. They talk over the store's network, without a control agent.
@@ -101,7 +124,7 @@ pub(crate) fn pair(lab: &Lab) -> Result<Vec<Proc>> {
             { "library": release.hooks.join("libdhcp_lease_cmds.so") },
             { "library": release.hooks.join("libdhcp_ha.so"), "parameters": { "high-availability": [relationship] } },
         ]);
-        start(lab, &release, side, None, &hooks)
+        start(lab, &release, side, &relayed_subnet(), None, &hooks)
     };
     let mut both = [(Side::A, "primary"), (Side::B, "standby")]
         .into_iter()
@@ -116,6 +139,7 @@ fn start(
     lab: &Lab,
     release: &Release,
     side: Side,
+    subnet: &Value,
     database: Option<Value>,
     hooks: &Value,
 ) -> Result<Proc> {
@@ -137,7 +161,7 @@ fn start(
         "preferred-lifetime": 3600,
         "valid-lifetime": 7200,
         "hooks-libraries": hooks,
-        "subnet6": [{ "id": 1, "subnet": "2001:db8:2::/64", "pools": [{ "pool": "2001:db8:2:0:1::/80" }] }],
+        "subnet6": [subnet],
         "loggers": [logger("kea-dhcp6", "WARN"), logger("kea-dhcp6.dhcp6", "INFO"), logger("kea-dhcp6.ha-hooks", "INFO")],
     }});
     fs::write(dir.join("kea.conf"), file.to_string())?;

@@ -117,11 +117,12 @@ fn run_round(
     }
     // perfdhcp supports only one server. It is open-loop, so offer the rate that was just achieved.
     if contestant.sides().len() == 1 {
-        metrics.record(
-            name,
-            "perfdhcp.per_second",
-            generator.perfdhcp(exchanges.per_second, seconds)?,
-        );
+        let overloaded = generator.perfdhcp(&server, exchanges.per_second, seconds)?;
+        metrics.record(name, "perfdhcp.per_second", overloaded.per_second);
+
+        // Under overload, offers that are never requested would count as CPU time per lease.
+        let sustained = generator.perfdhcp(&server, overloaded.per_second * 0.8, seconds)?;
+        metrics.record(name, "perfdhcp.cpu_us", sustained.cpu_us);
     }
     Ok(())
 }

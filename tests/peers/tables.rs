@@ -97,6 +97,7 @@ fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
         let values = [
             metrics.median(name, "exchanges.per_second"),
             metrics.median(name, rate),
+            metrics.median(name, "perfdhcp.cpu_us"),
         ];
         [name.to_owned()]
             .into_iter()
@@ -108,6 +109,7 @@ fn perfdhcp_table(metrics: &Metrics) -> Option<String> {
             "new leases by perfdhcp",
             "offered per second",
             "assigned per second",
+            "CPU each at 80% of that, µs",
         ],
         metrics.contestants_with(rate).into_iter().map(row),
     )
