@@ -6,6 +6,7 @@ use super::context::Context;
 use super::foreign::{defers_to_other_servers, is_foreign};
 use super::interfaces::{is_on_another, is_on_another_line};
 use super::plan::{IaAnswer, Plan};
+use crate::codec::wire::IAS_MAX;
 use crate::codec::{Discard, Ia, MessageKind};
 use crate::engine::exchange::admit::host::{self, ClientInterface};
 use crate::engine::exchange::admit::line;
@@ -216,7 +217,9 @@ fn prefixes_for(cx: &Context<'_, '_>, leases: &Leases, host: &Host, ia: &Ia<'_>)
     let is_hosts = |ia: &&Ia<'_>| {
         has_one_host || host_of(cx, leases, ia).is_some_and(|other| other.key == host.key)
     };
-    let own_ias: SmallVec<[&Ia<'_>; 4]> = cx.message.ias_of(ia.kind).filter(is_hosts).collect();
+    // This runs for each IA of a message, so the list must not allocate.
+    let own_ias: SmallVec<[&Ia<'_>; IAS_MAX]> =
+        cx.message.ias_of(ia.kind).filter(is_hosts).collect();
     let ias = || own_ias.iter();
     let fixed = host.fixed.iter().copied().filter(|prefix| {
         prefix.kind() == ia.kind
