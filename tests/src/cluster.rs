@@ -419,7 +419,15 @@ pub fn under_load_with(
         .iter()
         .filter(|(prefix, duid)| after.get(prefix) != Some(duid))
         .collect();
-    assert!(lost.is_empty(), "committed leases lost: {lost:?}");
+
+    // Frontends release the unused one of a client's two leases (R9), which is a different fault from a loss.
+    let leases_of = |duid| before.values().filter(|other| *other == duid).count();
+    let second_leases = lost.iter().filter(|(_, duid)| leases_of(*duid) > 1).count();
+    assert!(
+        lost.is_empty(),
+        "{} committed leases lost, {second_leases} of them by clients that had two: {lost:?}",
+        lost.len()
+    );
     let held: BTreeSet<Prefix> = renewers
         .held
         .iter()
