@@ -77,7 +77,8 @@ impl Search<'_> {
             {
                 let (removed, problem) = self.clean_zone(&network, zone).await;
                 is_final &= removed == 0 && problem.is_none();
-                let (mut replica, subject) = (self.replica.lock(), format!("zone {}", zone.name));
+                let mut replica = self.replica.lock();
+                let subject = format!("zone {}", zone.name);
                 if removed > 0 {
                     let reason =
                         format!("{removed} AAAA records from before the restore had no lease");

@@ -109,7 +109,8 @@ impl Requester<'_> {
     }
 
     fn record_health(&self, query: &v1::HostQuery, failure: Option<&Failure>) {
-        let (lookup, replica) = (&self.config.name, &mut *self.replica.lock());
+        let lookup = &self.config.name;
+        let replica = &mut *self.replica.lock();
         let Some(queue) = replica.lookups.get_mut(lookup) else {
             return;
         };
@@ -147,7 +148,8 @@ impl Requester<'_> {
     }
 
     fn count(&self, query: &v1::HostQuery, mut result: LookupResult) -> LookupResult {
-        let (lookup, mut replica) = (&self.config.name, self.replica.lock());
+        let lookup = &self.config.name;
+        let mut replica = self.replica.lock();
         let Some(queue) = replica.lookups.get_mut(lookup) else {
             return result;
         };

@@ -180,7 +180,8 @@ impl AuditedCall {
         subject: &str,
     ) -> Result<Self, Status> {
         let caller = authorize(replica, request, roles, subject)?;
-        let (record, mut locked) = (record_of(request, subject), replica.lock());
+        let record = record_of(request, subject);
+        let mut locked = replica.lock();
         let is_repeat = |(last, until_ms): &mut (AuditRecord, u64)| {
             record.unix_ms <= *until_ms
                 && last.name == record.name

@@ -85,7 +85,8 @@ impl<'r> Matches<'r> {
 
     /// Adds the records that overlap an address or prefix.
     pub(super) fn add_overlapping(&mut self, prefix: Prefix) {
-        let (machine, hit) = (&self.replica.lock().machine, Match::exact(Field::Address));
+        let machine = &self.replica.lock().machine;
+        let hit = Match::exact(Field::Address);
         let inside = leases_above(machine, Some(prefix)).take_while(|(at, _)| prefix.overlaps(*at));
         let inside = inside.take(SCAN_LIMIT).filter_map(|(_, lease)| lease);
         self.add_all(

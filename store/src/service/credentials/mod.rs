@@ -72,7 +72,8 @@ impl Credentials for CredentialsService {
     ) -> RpcResult<v1::ListTokensAnswer> {
         authorize(&self.admin.replica, &request, ADMIN, "")?;
         self.admin.ensure_current(request.get_ref().stale).await?;
-        let (replica, now) = (self.admin.replica.lock(), unix_secs());
+        let replica = self.admin.replica.lock();
+        let now = unix_secs();
         let tokens = replica
             .machine
             .tokens()
