@@ -2,7 +2,7 @@
 # Measures one store node with many links, frontends, hosts or leases, in a private network namespace. Needs root, curl,
 # jq, python3 and ss.
 # Usage: scripts/bench/large-site.sh PROGRAM links [LINKS]
-#          two frontends serve LINKS (4000) links with two pools each: first apply, crash, renumbering and idle CPU
+#          two frontends serve LINKS (4000) links with two pools each: first apply, crash, edit, renumbering and idle CPU
 #        scripts/bench/large-site.sh PROGRAM frontends [FRONTENDS]
 #          FRONTENDS (8) serve one link under [auto]: cost per lease, and of losing and adding a frontend
 #        scripts/bench/large-site.sh PROGRAM hosts [HOSTS]
@@ -46,8 +46,15 @@ longest_hold() {
     : >store.log
 }
 
+# The most CPU time that the first frontend's packet thread has spent away from packets since the last call.
+longest_tick() {
+    sed -nE 's/.*cpu_us=([0-9]+).*/\1/p' frontend-1.log | sort -n |
+        awk 'END { if (NR) printf "%.0f ms", $1 / 1000; else printf "under 2 ms" }'
+    : >frontend-1.log
+}
+
 start_frontend() { # number
-    "$leasehold" frontend -c "fe-$1.toml" >>"frontend-$1.log" 2>&1 &
+    LEASEHOLD_LOG=info,leasehold_frontend::process::tick_timer=debug "$leasehold" frontend -c "fe-$1.toml" >>"frontend-$1.log" 2>&1 &
     pid[$1]=$!
 }
 start_node() {
@@ -157,7 +164,8 @@ measure() { # description, links, command...
     unset 'pid[probe]'
     slowest=$(sort -n calls | tail -1)
     echo "$1: $(calc "$served - $started" 2) s; slowest \`admin nodes\`: $slowest ms; $(longest_wait)"
-    echo "  idle after $(seconds_until_idle "$started") s; longest hold of the lock: $(longest_hold)"
+    echo "  idle after $(seconds_until_idle "$started") s; longest hold of the lock: $(longest_hold);" \
+        "longest pause of the packet thread: $(longest_tick)"
 }
 
 # Waits for a second in which all processes together use under a fifth of a core.
@@ -178,6 +186,8 @@ links() {
     write_network "$pair" "$1" 1
     measure "first apply" "$1" apply
     measure "frontend crash" "$1" restart
+    sed -i 's/^name = "vlan1"$/&\nrapid_commit = true/' network.toml
+    measure "one link edited" "$1" apply
     write_network "$pair" "$1" 2
     measure "new prefix pools" "$1" apply
     before=$(cpu_seconds "${pid[@]}")

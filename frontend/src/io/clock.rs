@@ -27,6 +27,11 @@ pub fn wall_time() -> Duration {
     read(ClockId::CLOCK_REALTIME)
 }
 
+/// The CPU time that this thread has used. For logs only.
+pub(crate) fn thread_cpu_time() -> Duration {
+    read(ClockId::CLOCK_THREAD_CPUTIME_ID)
+}
+
 /// Both clocks, read together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockPair {

@@ -32,6 +32,7 @@ use super::send_log::SendLog;
 use super::shed::ShedReporter;
 use super::status_socket::LatestBudget;
 use super::survival_log::SurvivalLog;
+use super::tick_timer::TickTimer;
 use super::unanswered::Unanswered;
 use crate::io::clock::{self, ClockPair, PAUSE_SUSPECTED_AFTER, wall_time};
 use crate::io::link_layer::LinkLayerResolver;
@@ -282,7 +283,8 @@ impl EngineHandler {
                 }
                 FromSession::Disconnected => self.disconnect(now),
                 // Ignore late messages from a connection that the handler has dropped.
-                FromSession::Message(_) if self.connection.is_none() => {}
+                FromSession::Message(_) | FromSession::Network(_) if self.connection.is_none() => {}
+                FromSession::Network(prepared) => self.parts.engine.set_prepared_network(prepared),
                 FromSession::Message(message) => {
                     budget = budget.saturating_sub(record_count(&message));
                     self.parts.engine.apply(now, message, &mut Sink(out));
@@ -516,6 +518,7 @@ impl PacketHandler for EngineHandler {
     }
 
     fn tick(&mut self, now: LocalTime, out: &mut Outbox) {
+        let timer = TickTimer::start();
         self.begin_round(now);
         self.refresh_interfaces();
         self.handle_requests(now);
@@ -563,6 +566,7 @@ impl PacketHandler for EngineHandler {
         }
         self.batch_started = false;
         self.last_tick = now;
+        timer.finish();
     }
 
     fn send_limit(&self) -> SendLimit {

@@ -29,6 +29,7 @@ mod send_log;
 mod shed;
 pub mod status_socket;
 mod survival_log;
+mod tick_timer;
 mod unanswered;
 
 #[cfg(test)]
@@ -195,6 +196,7 @@ impl FrontendProcess {
             }
         };
         let session_config = SessionConfig {
+            frontend: config.frontend.clone(),
             cluster: config.cluster,
             stores: config.stores,
             security: config.security,

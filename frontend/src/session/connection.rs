@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
+use leasehold_frontend_core::engine::PreparedNetwork;
+use leasehold_model::network::Network;
 use leasehold_model::session::{FromStore, RefusalReason, Refused, StoreEvent, ToStore};
 use leasehold_proto::convert::ConvertError;
 use leasehold_proto::types::UpdateSeq;
@@ -223,6 +225,8 @@ async fn forward_messages(
         .map_err(|_| CloseReason::Timeout(WELCOME_TIMEOUT))?
         .map_err(|status| CloseReason::Broken(status_message(&status)))?
         .into_inner();
+
+    let mut networks = Vec::new();
     loop {
         let (limit, on_timeout) = match peer.welcomed_at {
             Some(_) => (IDLE_TIMEOUT, CloseReason::Idle),
@@ -274,6 +278,15 @@ async fn forward_messages(
             FromStore::Refused(refusal) => refused = Some(refusal.clone()),
             _ => {}
         }
+
+        // This task keeps the last reference to each network, so that the packet thread does not have to free it.
+        networks.retain(PreparedNetwork::is_in_use);
+        if let Some(network) = network_in(&message) {
+            let prepared = PreparedNetwork::new(Arc::clone(network), &config.frontend);
+            networks.push(prepared.clone());
+            inbox.send(FromSession::Network(prepared)).await?;
+        }
+
         inbox.send(FromSession::Message(message)).await?;
         if let Some(refusal) = refused {
             return Err(CloseReason::Refused(refusal));
@@ -281,6 +294,18 @@ async fn forward_messages(
         if commits.stalled(Instant::now()) {
             return Err(CloseReason::CommitStalled);
         }
+    }
+}
+
+/// The network that is active after a message, if the message has one.
+fn network_in(message: &FromStore) -> Option<&Arc<Network>> {
+    match message {
+        FromStore::Welcome(welcome) => welcome.network.as_ref(),
+        FromStore::Entry(entry) => entry.events.iter().rev().find_map(|event| match event {
+            StoreEvent::Network(network) => Some(network),
+            _ => None,
+        }),
+        _ => None,
     }
 }
 

@@ -4,6 +4,7 @@
 //! preserves order, with [`FromSession::Connected`] before a connection's first message and
 //! [`FromSession::Disconnected`] after its last. Each entry wakes the packet thread.
 
+use leasehold_frontend_core::engine::PreparedNetwork;
 use leasehold_model::session::{FromStore, ToStore};
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,6 +22,8 @@ pub const SEND_QUEUE_MAX: usize = 8_192;
 pub enum FromSession {
     /// A store node accepted the connection. Hello must be sent through this sender.
     Connected(StoreSender),
+    /// The indexes for the network in the next message.
+    Network(PreparedNetwork),
     Message(FromStore),
     /// The connection and its sender are closed.
     Disconnected,

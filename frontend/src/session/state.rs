@@ -1,12 +1,13 @@
 //! The session task's settings, and the state that it publishes.
 
-use leasehold_proto::types::Epoch;
+use leasehold_proto::types::{Epoch, FrontendId};
 use leasehold_proto::v1::ProcessInfo;
 use leasehold_proto_grpc::tls::Security;
 use tokio::sync::watch;
 
 #[derive(Debug, Clone)]
 pub struct SessionConfig {
+    pub frontend: FrontendId,
     /// The cluster's name, as in all its certificates.
     pub cluster: String,
     /// Store nodes as `HOST:PORT` or `[IPV6]:PORT`, at least one. Other nodes are tried only if an authenticated node

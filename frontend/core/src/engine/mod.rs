@@ -31,6 +31,7 @@ mod status;
 mod trace;
 
 pub use counters::{Cause, Counters};
+pub use exchange::PreparedNetwork;
 pub use packet::{Interface, Packet, ReplySink, ReplyTo};
 pub use relays::{IgnoreReason, IgnoredRelay, RelayRefusal};
 pub use settings::{Limits, Settings};
@@ -138,6 +139,11 @@ impl Engine {
                 self.ignored_relays.record(now, packet, verdict);
             }
         }
+    }
+
+    /// Provides the indexes for the network in the next message. Without them, [`Engine::apply`] builds its own.
+    pub fn set_prepared_network(&mut self, prepared: PreparedNetwork) {
+        self.local.prepared = Some(prepared);
     }
 
     /// Applies a message from the store, which may cause held messages to be answered.

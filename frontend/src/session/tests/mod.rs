@@ -39,6 +39,7 @@ fn start_session(stores: &[String]) -> TestSession {
     let (inbox, from_session): (Inbox, _) = inbox(Waker::new().unwrap());
     let (sender, state) = watch::channel(SessionState::Searching { problem: None });
     let config = SessionConfig {
+        frontend: leasehold_proto::types::FrontendId::new("fe-a").unwrap(),
         cluster: "test".to_owned(),
         stores: stores.to_vec(),
         security: Security::InsecureLoopback,
@@ -79,6 +80,7 @@ impl TestSession {
         loop {
             match self.next().await {
                 FromSession::Message(message) => messages.push(message),
+                FromSession::Network(_) => {}
                 FromSession::Disconnected => return messages,
                 FromSession::Connected(_) => panic!("connected twice"),
             }

@@ -34,5 +34,6 @@ mod unserved;
 mod tests;
 
 pub(super) use config::local::LocalNetwork;
+pub use config::local::PreparedNetwork;
 pub(super) use handler::Handler;
 pub(super) use state::Exchange;

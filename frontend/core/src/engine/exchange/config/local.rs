@@ -9,6 +9,24 @@ use leasehold_proto::v1::ClientField;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The indexes of a network. At a site with thousands of links, building and freeing them would delay packets, so the
+/// shell can do both on another thread.
+#[derive(Debug, Clone)]
+pub struct PreparedNetwork(Arc<Topology>);
+
+impl PreparedNetwork {
+    #[must_use]
+    pub fn new(network: Arc<Network>, frontend: &FrontendId) -> Self {
+        Self(Arc::new(Topology::new(network, frontend)))
+    }
+
+    /// Whether the engine has a copy. If not, dropping this one frees the network.
+    #[must_use]
+    pub fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+}
+
 /// This machine's interfaces and the indexed configuration.
 #[derive(Debug, Default)]
 pub(crate) struct LocalNetwork {
@@ -16,7 +34,9 @@ pub(crate) struct LocalNetwork {
     /// Positions in `interfaces`, by kernel index. An access router has thousands.
     positions: BTreeMap<u32, usize>,
     /// `None` until the first configuration arrives.
-    topology: Option<Topology>,
+    topology: Option<Arc<Topology>>,
+    /// The indexes for the next network, if the shell has built them.
+    pub(crate) prepared: Option<PreparedNetwork>,
     /// The link that each interface serves, by kernel index.
     served: Vec<(u32, LinkAt)>,
     /// Whether a class, an option or a lookup may depend on the link-layer address.
@@ -43,7 +63,12 @@ impl LocalNetwork {
                 .any(|test| test.uses.mac)
             || network.links.iter().any(|link| link.lookup.is_some())
             || network.has_computed_options();
-        self.topology = Some(Topology::new(network, frontend));
+
+        let prepared = match self.prepared.take() {
+            Some(prepared) if Arc::ptr_eq(prepared.0.network(), &network) => prepared,
+            _ => PreparedNetwork::new(network, frontend),
+        };
+        self.topology = Some(prepared.0);
         self.pair_interfaces();
     }
 
@@ -80,7 +105,7 @@ impl LocalNetwork {
 
     /// `None` until the first configuration arrives.
     pub(crate) fn topology(&self) -> Option<&Topology> {
-        self.topology.as_ref()
+        self.topology.as_deref()
     }
 
     /// The first interface that serves a link.

@@ -57,7 +57,7 @@ struct RangeInfo {
 #[derive(Default)]
 pub(super) struct Ranges {
     infos: RangeMap<RangeInfo>,
-    /// Boxed, because a configuration change moves all of them.
+    /// Boxed, because a half-empty node of the tree would waste the space of several pools.
     pools: BTreeMap<PoolId, Box<PoolRanges>>,
     /// Pools that may have ranges to scan for free slots.
     to_scan: BTreeSet<PoolId>,
@@ -134,17 +134,19 @@ impl Ranges {
         me: Epoch,
         loaded: bool,
     ) {
-        let mut old = std::mem::take(&mut self.pools);
+        let mut configured = Vec::new();
         for (pool, special) in pools {
-            let known = old.remove(&pool.id);
+            configured.push(pool.id);
+            if let Some(ranges) = self.pools.get_mut(&pool.id)
+                && ranges.matches_config(pool, &special)
+            {
+                ranges.demand.reconfigure(pool);
+                continue;
+            }
+
             // A pool keeps its ranges if it is resized, changed or re-added, but they are rescanned for free and kept
             // slots.
-            let mut ranges = match known {
-                Some(mut ranges) if ranges.matches_config(pool, &special) => {
-                    ranges.demand.reconfigure(pool);
-                    self.pools.insert(pool.id, ranges);
-                    continue;
-                }
+            let mut ranges = match self.pools.remove(&pool.id) {
                 Some(ranges) => (*ranges).reconfigured(pool, special),
                 None => PoolRanges::new(pool, special),
             };
@@ -163,10 +165,15 @@ impl Ranges {
                 self.outdated.insert(pool.id);
             }
         }
+
         // Removed pools leave the queues when they are checked.
-        self.to_check.get_mut().extend(old.keys());
-        self.removed.extend(old.into_values());
         self.check_all();
+
+        configured.sort_unstable();
+        let removed = self
+            .pools
+            .extract_if(.., |id, _| configured.binary_search(id).is_err());
+        self.removed.extend(removed.map(|(_, ranges)| ranges));
     }
 
     /// Applies the store's record of a range. Returns whether the range is new to this session.
@@ -354,7 +361,8 @@ impl Ranges {
     }
 
     fn check_all(&mut self) {
-        self.to_check.get_mut().extend(self.pools.keys());
+        let mut all = self.pools.keys().copied().collect();
+        self.to_check.get_mut().append(&mut all);
     }
 
     /// This session's ranges.
